@@ -132,8 +132,7 @@ async function storePart(
   { bucket, upload, name }: PartTarget,
   payload: Payload,
 ): Promise<Stored> {
-  // The object's checksum is derived from those of its parts, so compute it even if the client sends none for this
-  // part.
+  // The object's checksum is derived from those of its parts, so each part needs one, even if the client sends none.
   payload.algorithm = upload.info.wantedChecksum?.algorithm;
   const content = { to: { bucket }, name, payload, info: () => ({}) };
   return store(s3, content, { partsOf: upload.file.name, signal }).catch((cause: unknown) => {
@@ -215,7 +214,7 @@ function chosenParts(stored: readonly StoredVersion[], document: XmlElement): re
  *
  * A FULL_OBJECT checksum equals the checksum of the whole content. A COMPOSITE checksum is the checksum of the parts'
  * checksums, followed by `-` and the number of parts.
- * @param askedType the type in the completing request, which applies only if the upload was created without one
+ * @param askedType the type in the completing request. It applies only if the upload was created without an algorithm.
  */
 function checksumOf(
   { wantedChecksum: wanted }: ObjectInfo,
@@ -317,8 +316,8 @@ async function joinParts(
   const put = async (how: object) => {
     // The object will consist of every file under the prefix, so delete the parts that the client has not listed.
     for (const part of stored) if (!chosen.has(part)) await s3.store.remove(part.name, { erase: 0 });
-    // The object's own file holds only a digest of the parts' hashes. This gives people, and older releases that know
-    // nothing of parts, a single digest that stands for the whole object.
+    // The object's own content is only a digest of its parts' hashes. Its `sha256` thus stands for the whole object,
+    // which helps people who compare files, and older releases that know nothing of parts.
     const content = createHash('sha256')
       .update(parts.map(({ sha256 }) => sha256).join(''))
       .digest();

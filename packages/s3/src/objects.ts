@@ -120,7 +120,7 @@ async function send(s3: S3, { to, name, payload, info }: Content, put: Put): Pro
   }
 
   // A streamed put cannot be retried, and the bucket's versioning may change during a long upload. So reload the bucket
-  // after the last block. `put.ifBucket` reads from `to`, and thus is as fresh as possible when the store checks it.
+  // after the last block. This also updates `put.ifBucket`, which reads from `to`, just before the store checks it.
   async function* blocks(): AsyncGenerator<Buffer> {
     yield* payload.blocks();
     if (put.ifBucket !== undefined) await refresh(s3, to);
@@ -151,8 +151,7 @@ async function removeOlderNullVersion({ store }: S3, bucket: Bucket, name: strin
   for await (const one of store.versions(name)) {
     const isNull = one.version < version && versionIdOf(one, bucket) === 'null';
     if (isNull) await store.remove(name, { erase: one.version });
-    // There can be several in a row, if a server crashed between its write and this cleanup. Stop at the end of that
-    // run.
+    // There can be several in a row, if a server crashed between its write and this cleanup. Stop after the last one.
     if (isFound && !isNull) return;
     isFound = isNull;
   }
@@ -172,8 +171,8 @@ function foundHeader(bucket: Bucket, version: StoredVersion): Record<string, str
  * Stores a new version of an object by calling `put`, which must pass its argument on to the store. That argument
  * enforces the request's preconditions, such as `If-Match`, and the bucket's versioning.
  *
- * If the object or the versioning changes concurrently, `put` is called again, but only if `isRepeatable` says that its
- * content can be read a second time.
+ * If the store rejects the put because the object or the versioning has changed concurrently, `put` is called again,
+ * provided that `isRepeatable` says that its content can be read a second time.
  */
 export async function putVersion<Result extends { readonly version: number }>(
   s3: S3,
@@ -360,8 +359,7 @@ async function getVersion(s3: S3, call: Call): Promise<S3Response> {
   });
   checkReadable(bucket, user, version);
   if (checkRead(call, version)) {
-    // The client's cached copy is current. Omit the headers that describe a body, or some clients would try to read
-    // one.
+    // The cached copy is current. Omit the headers that describe the content, or some clients would try to read it.
     const { etag, 'last-modified': modified, 'cache-control': cache } = headersOf(version);
     return { status: 304, headers: defined({ etag, 'last-modified': modified, 'cache-control': cache }) };
   }
@@ -598,8 +596,8 @@ async function annotate(
 ): Promise<StoredVersion> {
   let { version } = found;
   for (let tries = 0; tries < annotateTriesMax; tries++) {
-    // A file that was stored without S3 has a derived id and ETag (see object-info.ts). Record them along with its
-    // first S3 attributes, so that clients keep seeing the same ones.
+    // A file that was stored without S3 must keep the ETag and version id that clients know (see object-info.ts).
+    // So record its ETag, and set `isVersioned`, without which the id would become `null`.
     const identity = isPlainFile(version) && { isVersioned: true, etag: etagOf(version) };
     const attributes = encodeAttributes({ ...identity, ...change }, version.attributes);
     try {

@@ -29,7 +29,7 @@ export interface Operation {
   readonly hasContent?: true;
   /** The query parameters that it supports, besides `chosenBy`. */
   readonly parameters?: readonly string[];
-  /** The `x-amz-` headers and the preconditions for writes that it supports, besides those accepted `everywhere`. */
+  /** The `x-amz-` headers and write preconditions that it supports, besides those in `everywhere` and `ofContent`. */
   readonly headers?: readonly string[];
   readonly run: (s3: S3, call: Call) => Promise<S3Response>;
 }
@@ -350,8 +350,8 @@ export function resolveOperation(request: Request): Operation {
 }
 
 /**
- * The query parameters that select a read operation that this server does not implement. They must be rejected, or `GET
- * /BUCKET?policy`, for example, would be answered with a list of objects.
+ * The query parameters that select a read operation that this server does not implement. They must be rejected, or a
+ * request such as `GET /BUCKET?policy` would be answered with a list of objects.
  */
 const otherReads: Readonly<Record<Operation['about'], readonly string[]>> = {
   store: [],

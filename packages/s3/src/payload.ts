@@ -2,7 +2,7 @@
 // handler reads it, either into memory or as a stream of blocks.
 //
 // The header `x-amz-content-sha256` says how the body is sent. It is the body's SHA-256, or `UNSIGNED-PAYLOAD`, or a
-// value that begins with `STREAMING-`. The last means that the body has the `aws-chunked` encoding, in which the
+// value that begins with `STREAMING-`. In the last case, the body has the `aws-chunked` encoding, in which the
 // signatures and the trailers (headers that follow the content) are optional:
 //
 //   HEX-LENGTH;chunk-signature=SIGNATURE
@@ -51,7 +51,6 @@ const streaming = 'STREAMING-';
 const contentSha256Values =
   /^(?:[\da-f]{64}|UNSIGNED-PAYLOAD|STREAMING-(?:UNSIGNED|AWS4-HMAC-SHA256)-PAYLOAD(?:-TRAILER)?)$/;
 const checksumPrefix = 'x-amz-checksum-';
-/** Large content is passed on in pieces of this size. */
 const blockBytes = 1_048_576;
 /**
  * How many blocks may be in flight to the MD5 thread while the next one is read. Content that fits into this many
@@ -282,8 +281,7 @@ export class Payload {
     let text = '';
     let length = 0;
     let signature: string | undefined;
-    // Read to the end of the body instead of stopping at an empty line, because minio-go sends one before the
-    // signature.
+    // An empty line does not end the trailers, because minio-go sends one before the signature.
     while (!(await reader.isAtEnd())) {
       const line = (await reader.line()).trim();
       length += line.length + 1;

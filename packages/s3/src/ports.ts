@@ -15,7 +15,7 @@ export interface StoredVersion {
   /** True for a delete marker: a version without content, which records that the file was removed. */
   readonly isDeleted: boolean;
   readonly bytes: number;
-  /** The content's SHA-256 as 64 hexadecimal digits. It is empty in a delete marker. */
+  /** The SHA-256 of the version's own content, not of its `parts`, in hexadecimal. It is empty in a delete marker. */
   readonly sha256: string;
   /** When the version was stored, in Unix milliseconds. */
   readonly at: number;
@@ -102,8 +102,7 @@ export interface StorePut extends StoreCondition {
   /** Makes the new version the owner of these parts. Reading it then returns their content instead of its own. */
   readonly parts?: StoredParts | undefined;
   /**
-   * The name of a multipart upload's file, which must still exist and own the parts. Otherwise, the put is a
-   * `conflict`.
+   * The name of a multipart upload's file. The put is a `conflict` unless that file still exists and owns the parts.
    * - Without `parts`, the new file becomes one of that upload's parts.
    * - With `parts`, the new version takes over the parts, and the upload's file is deleted in the same step.
    */
@@ -186,8 +185,8 @@ export interface ObjectStore {
    */
   bytesIn?(folder: string): Promise<number>;
   /**
-   * Returns the space that a bucket uses. A store with this method does not need `bytesIn`. Without it, each put into a
-   * bucket with a quota also lists the bucket's incomplete uploads.
+   * Returns the space that a bucket uses. A store with this method does not need `bytesIn`. If the store has only
+   * `bytesIn`, each put into a bucket with a quota still lists the bucket's incomplete uploads.
    * @param mayLag allows a stale result
    */
   space?(bucket: string, mayLag: boolean): Promise<BucketSpace>;

@@ -42,8 +42,8 @@ export function restoredAttributes(backedUp: BackedUpVersion): string | undefine
     );
   }
   const info = parseInfo(backedUp);
-  // Leave attributes that other programs have set alone. An `id` shows that the file is in a bucket, but older backups
-  // have no ids, so also recognize S3's objects and delete markers by their attributes.
+  // Other programs can set attributes too, and those must not be changed. An `id` shows that the file is in a bucket.
+  // Older backups have no ids, so S3's objects and delete markers are also recognized by their attributes.
   const isDeleteMarker = attributes === encodeAttributes({ isVersioned: true });
   const isObject = id !== undefined || info.etag !== undefined || isDeleteMarker;
   const versionId = info.isVersioned ? (id ?? info.versionId ?? String(version)) : undefined;

@@ -107,8 +107,7 @@ export interface S3ServerOptions extends OpenOptions {
   readonly listener?: ClientListener<Socket> | undefined;
 }
 
-// The whole object is passed on to Node.js, so it may have other TLS options, such as `pfx` instead of `cert` and
-// `key`.
+// The whole object is passed on to Node.js, so it may use other TLS options, such as `pfx`.
 const isTls = secret(
   is.such('an object with cert and key in PEM', (value) => {
     const { cert, key, pfx } = (value ?? {}) as Readonly<Record<string, unknown>>;
@@ -331,7 +330,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     }
   }
 
-  /** Deletes abandoned multipart uploads, now and then every hour. It is harmless that every server does this. */
+  /** Deletes abandoned multipart uploads, at startup and every hour. It is harmless that every server does this. */
   async #expireUploads(): Promise<void> {
     const { signal } = this.#closed;
     const expiry = new UploadExpiry(this.#s3, this.#config.uploadKeepMs);
@@ -339,8 +338,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
       try {
         await expiry.sweep();
       } catch (cause) {
-        // A `GrpError` is expected while the store is unavailable, for example without a quorum. The next sweep
-        // retries.
+        // A `GrpError` is expected while the store has no quorum, for example. The next sweep tries again.
         if (!(cause instanceof GrpError)) this.#report(callbackError('Deleting abandoned uploads', cause));
       }
       await pause(expiryMs, undefined, { signal, ref: false }).catch(() => {});
@@ -378,8 +376,8 @@ export class S3Server implements Closable, Listenable<S3Event> {
         await this.#sendLate(response, reply.lateBody.catch(refusal));
       }
     } catch (cause) {
-      // Send no error to a client that has gone. A failed write can set `errored` before the `close` event aborts
-      // `gone`.
+      // Do not respond to a client that has disconnected. Check the socket too, because a write can fail before the
+      // `close` event aborts `gone`.
       if (!gone.signal.aborted && !request.socket.errored) {
         await this.#refuse(request, response, this.#refusal(request, cause, id, gone.signal));
       }
@@ -526,7 +524,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     const length = String(Buffer.byteLength(body));
     const all = { ...headers, 'content-type': 'application/xml', 'content-length': length, connection: 'close' };
     response.writeHead(status, all).write(body);
-    // The client is still uploading, and ending the response closes the connection. Some clients would then fail on
+    // The client may still be uploading, and ending the response closes the connection. Some clients would then fail on
     // their next write and never read the error. So first discard the rest of the body, for up to `drainMs`.
     await Promise.race([finished(request.resume()).catch(() => {}), pause(drainMs, undefined, { ref: false })]);
     response.end();

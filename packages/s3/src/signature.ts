@@ -244,7 +244,7 @@ function isChecksumOfNothing([name, value]: Field): boolean {
   return found !== undefined && value === createChecksum(found).digest();
 }
 
-/** The `x-amz-` headers that anyone may add to a link. They either have no effect or are verified against the body. */
+/** The `x-amz-` headers that a link's user may send unsigned. They have no effect or are verified against the body. */
 const freeHeaders = /^x-amz-(?:content-sha256|date|user-agent|cf-id)$/;
 
 /**

@@ -56,9 +56,8 @@ export interface XmlElement {
 
 const depthMax = 16;
 /**
- * Matches the next token, which is one of: a declaration, a comment, a CDATA section, a tag, or text. The groups
- * capture the CDATA content, a closing tag's slash, the tag's name, its attributes, a self-closing tag's slash, and the
- * text.
+ * Matches the next token: a declaration, a comment, a CDATA section, a tag, or text. The groups capture the CDATA
+ * content, a closing tag's slash, the tag's name, its attributes, a self-closing tag's slash, and the text.
  */
 const tokens =
   /<\?[^>]*\?>|<!--[^]*?-->|<!\[CDATA\[([^]*?)\]\]>|<(\/?)([\w:.-]+)((?:\s+[\w:.-]+\s*=\s*(?:"[^"<]*"|'[^'<]*'))*)\s*(\/?)>|([^<]+)/y;
