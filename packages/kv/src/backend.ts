@@ -25,8 +25,8 @@ export interface ReadOptions {
 export interface WriteOptions extends ReadOptions {
   /**
    * For a server that forwards a client's write: a log index that was committed before the client's first attempt (see
-   * `KvBackend.position`). If the store has forgotten any request id from after that index, it may be unable to
-   * recognize a duplicate, and the write fails with KV_POSITION_TOO_OLD.
+   * `KvBackend.position`). If the store does not know the write's request id, and has forgotten ids from after that
+   * index, it cannot rule out a duplicate. The write then fails with KV_POSITION_TOO_OLD.
    */
   readonly position?: number | undefined;
 }
@@ -189,7 +189,7 @@ export interface ReplicatedLog {
    */
   clockDoubt?(): string | undefined;
   /**
-   * Whether this server discarded a damaged end of its log at startup, which may have contained acknowledged writes.
+   * Whether this server discarded the damaged tail of its log at startup, and may thus have lost acknowledged writes.
    * The result is valid once `serving` is true.
    */
   hasDroppedWrites?(): boolean;

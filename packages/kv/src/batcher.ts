@@ -9,8 +9,7 @@
 //   their next commands right away.
 //
 // The response to a batch must fit into one frame between servers, so a batch whose commands return many values is
-// split into several "parts", which are proposed separately. The end of the file has the helpers that estimate the size
-// of a response, and others that inspect transactions and results.
+// split into several "parts", which are proposed separately.
 import { invariant, type Cancel, type Clock, type Millis } from '@grp/core';
 import { detached } from '@grp/core/edge';
 import type { Carried } from './backend.ts';
@@ -36,7 +35,7 @@ export interface BatcherOptions {
   readonly sendsPartsInTurn?: boolean;
 }
 
-/** The maximum number of commands in a batch whose responses may contain values. */
+/** A batch holds at most this many commands that may return values. */
 const longResultsMax = 16;
 /**
  * The maximum number of values in the response to one entry, unless a single command asks for more. Under any settings,
@@ -58,8 +57,8 @@ interface Waiting {
  */
 const entryEveryMs: Millis = 5;
 /**
- * The pause between entries grows by `entryEveryMs` for each this many entries in flight: 5 ms for up to 32 entries, 10
- * ms for up to 64, and so on. This backoff limits how many entries pile up during an outage.
+ * The pause between entries grows in steps with the number of entries in flight: it is 5 ms for up to 32 entries,
+ * 10 ms for up to 64, and so on. This backoff limits how many entries pile up during an outage.
  */
 const entriesPerStep = 32;
 /**
@@ -80,7 +79,7 @@ export class Batcher {
   #entriesInFlight = 0;
   #sentAt: Millis = -Infinity;
   #answeredAt: Millis = -Infinity;
-  /** With no entry in flight, queued commands wait until this time for `#expected` to be reached. */
+  /** If no entry is in flight, the next batch is sent at this time, even if it has fewer commands than `#expected`. */
   #gatherUntil: Millis = -Infinity;
   /**
    * The number of queued commands at which the next batch is sent without further waiting. It is the size of the last

@@ -5,7 +5,7 @@
 // one revision per microsecond. This file handles three cases:
 // - `skipLostRevisions`: a store that is restored from a backup, or recovered from one server, jumps to the clock.
 // - `ClockStart`: with the option `clockRevisions`, a new store starts at the clock instead of at 1.
-// - `DroppedRevisions`: a server that discarded a damaged end of its log skips a million revisions.
+// - `DroppedRevisions`: a server that discarded the damaged tail of its log skips a million revisions.
 //
 // The last two propose a "clock command" (`clock_revision` in log.proto), so that every replica makes the same jump.
 // See docs/adr/0022-revisions-from-the-clock.md.
@@ -23,7 +23,10 @@ function revisionAt(wallMs: Millis): number {
 
 /** Revisions from this value on come from a clock, which passed it in 2001. Counting from 1 never gets this far. */
 const clockRevisionMin = 1e15;
-/** The minimum jump after a loss. It applies if the clock is behind the store's revision, or only just ahead of it. */
+/**
+ * The minimum jump after a loss. If the clock is behind the store's revision, it gives no upper bound, so we assume
+ * that fewer revisions than this were lost.
+ */
 const lostRevisionsMax = 1e9;
 
 /**
@@ -108,9 +111,9 @@ export class ClockStart {
 const droppedRevisionsMax = 1e6;
 
 /**
- * Skips the revisions of writes that this server may have dropped at startup. A group's only voter cannot tell a
- * corrupt end of its log from a write that a power failure interrupted, and discards both. Clients may already have
- * seen the revisions of those writes.
+ * Skips the revisions of writes that this server may have dropped at startup. A group's only voter cannot tell
+ * whether the tail of its log was corrupted or torn by a power failure, and discards it in either case. If it was
+ * corrupted, clients may already have seen the revisions of those writes.
  */
 export class DroppedRevisions {
   readonly #log: ReplicatedLog;

@@ -26,7 +26,7 @@ import { StoredVersion, type Version } from './store.ts';
 export interface AppliedCommand {
   /** The versions of keys that the command created, all with the same revision. Empty if it changed no key. */
   readonly changes: readonly Version[];
-  /** The id of the lease that the command granted, renewed or ended, if any. The lease may no longer exist. */
+  /** The id of the lease that the command granted, or tried to renew or end, if any. The lease may not exist. */
   readonly lease: bigint | undefined;
 }
 
@@ -164,9 +164,7 @@ export class KvMachine {
   }
 }
 
-/**
- * Calls `execute` and remembers its response, unless the request id is known, in which case it repeats the response.
- */
+/** Calls `execute` and remembers its response. For a known request id, returns the remembered response instead. */
 function applyOnce(
   requests: CompletedRequests,
   requestId: Uint8Array | undefined,

@@ -1,9 +1,9 @@
 // Expires leases that are not renewed in time. Each `KvService` runs one `LeaseKeeper`.
 //
 // The replicated state contains no times. Instead, every server keeps a deadline for each lease on its monotonic clock,
-// and resets it when it applies a grant or a renewal. Jumps of the wall clock therefore have no effect. The leader
-// checks the deadlines on each tick, and proposes an expiry for each overdue lease. If a renewal reaches the log before
-// that expiry, the renewal wins.
+// and resets it when it applies a grant or a renewal. The leader checks the deadlines on each tick, and proposes an
+// expiry for each overdue lease. If a renewal reaches the log before that expiry, the renewal wins. So a lease can end
+// too early only if a server's clock runs too fast, and never because the wall clock jumps.
 //
 // A client should not lose its lease because the servers were unable to accept its renewals. So there are three
 // exceptions:
@@ -26,9 +26,9 @@ interface LeaseKeeperOptions {
 const tickMs: Millis = 100;
 /** How long the leader holds back expiries after a stall, so that pending renewals can reach it first. */
 const graceMs: Millis = 1_000;
-/** A longer gap between two ticks means that the process was paused. */
+/** If two ticks are further apart than this, the process was paused. */
 const stallMs: Millis = 500;
-/** After a longer gap, clients may have given up on this server, as they would if there were no leader. */
+/** During a pause longer than this, clients may have given up on this server, as they would without a leader. */
 const frozenMs: Millis = 2_000;
 /** If a lease still exists this long after its expiry was proposed, the expiry is proposed again. */
 const retryMs: Millis = 1_000;
@@ -124,8 +124,8 @@ export class LeaseKeeper {
     }
 
     // A leader that stalls every second would never leave its grace period. So even during that period, it expires the
-    // leases that were already overdue ten ticks ago. Their clients have had as many turns of the event loop to renew
-    // them as a normal grace period has ticks.
+    // leases that were already overdue ten ticks ago. A normal grace period also lasts ten ticks, so their clients have
+    // had as many chances to renew them.
     const oldestTickAt = this.#ticks.push(now) > graceMs / tickMs ? this.#ticks.shift() : undefined;
     const dueAt = now >= this.#stalledUntil ? now : oldestTickAt;
     const expiries: Promise<unknown>[] = [];

@@ -5,7 +5,7 @@
 // leases, because any of them may become the leader. The leader "releases" them by proposing a `lease_release` command.
 //
 // It does so only when leases are scarce, for two reasons. The command needs format level 6, and once the log has that
-// level, the servers cannot be downgraded to a release that lacks it. Also, a program may still want to revoke such a
+// level, the servers cannot be downgraded to a version that lacks it. Also, a program may still want to revoke such a
 // lease or attach another key to it, which is why each command takes only the older half of the list.
 import type { Cancel, Clock, Millis } from '@grp/core';
 import type { ReplicatedLog } from './backend.ts';

@@ -26,9 +26,9 @@ const historyShare = 1 / 9;
 const keptShare = 3 / 4;
 /** The prefix of the keys of `@grp/jobs`. */
 const jobsPrefix = 'grp.jobs/';
-/** Matches the keys in which `runCoordinator` and `once` record that a task has run. */
+/** Matches the keys in which `runCoordinator` and `once` record the runs of a task. */
 const runKey = /^cron\/|\.done$/;
-/** The longest value with which the key of a lock or a run is still vital. Anything longer is application data. */
+/** A put to the key of a lock or a run is vital only up to this value size. A larger value is application data. */
 const vitalBytesMax = 16_384;
 /** A placeholder for a refused command. Every release answers it with the refusal `unknownKind` and changes nothing. */
 const emptyCommand = new Uint8Array(0);
@@ -55,8 +55,8 @@ export function sizedStore(state: () => KvState, requests: () => CompletedReques
     admit(command, allowance) {
       const { store } = state();
       const batch = codec.commandsOfBatch(command);
-      // A retried batch needs no memory, because it only gets its original response. That response may contain the
-      // results of placeholders, though.
+      // A retried batch needs no memory, because it only gets its original response. The results of any placeholders
+      // in that response must still become KV_FULL.
       if (batch !== undefined && isRepeated(command)) {
         return shortfallOfBatch(command, batch, () => storeFullResult(store, allowance));
       }

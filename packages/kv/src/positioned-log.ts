@@ -6,7 +6,7 @@
 // position, it cannot rule out a duplicate. It then refuses the attempt with KV_POSITION_TOO_OLD.
 //
 // `KvService` sends its clients' writes through this file, which chooses the position for each attempt and decides
-// whether a refused write can be retried. See "Each request once" in PROTOCOL.md.
+// whether a refused write can be retried. See "Each request once" in packages/kv/PROTOCOL.md.
 import { GrpError } from '@grp/core';
 import { mayRetry } from '@grp/core/edge';
 import type { ReplicatedLog } from './backend.ts';

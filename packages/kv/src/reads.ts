@@ -170,9 +170,7 @@ const comparisons: readonly Comparison[] = [
   (a, b) => compareBytes(a.value, b.value),
 ];
 
-/**
- * Compares bytes lexicographically. Returns a negative number if `a` comes first, 0 if equal, and else a positive one.
- */
+/** Compares bytes lexicographically, like `memcmp`. The result is negative if `a` sorts before `b`. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);
   for (let at = 0; at < length; at++) {
