@@ -228,7 +228,8 @@ export class KvService implements KvBackend {
     for (const { request } of operationsOf(txn)) {
       if (request.case === 'requestRange') this.store.checkNotLost(Number(request.value.revision));
     }
-    // Only this server evaluates the transaction, so it can use `counts_returned` whatever the format level is.
+    // Only this server evaluates the transaction, so it can use `counts_returned` at any format level (see
+    // `#wantsCountsReturned`).
     const countsReturned = true;
     const { answer } = this.#machine.state.apply({ case: 'txn', value: txn }, countsReturned);
     if (answer.case === 'refusal') throw codec.errorOfRefusal(answer.value);

@@ -46,9 +46,7 @@ type Request = Command['request'];
 /** The response to a command. */
 export type ResultBody = Answer['answer'];
 
-/**
- * The reason with which every release refuses a command of a missing or unknown kind. memory.ts looks for this text.
- */
+/** The reason that every release gives for refusing a command of a missing or unknown kind. memory.ts looks for it. */
 export const unknownKind = 'its kind is unknown';
 
 const noBytes = new Uint8Array(0);
@@ -197,7 +195,8 @@ export class KvState {
       throw kvError('KV_ANSWER_TOO_LARGE', { context: { max: answerBytesMax } });
     }
     const { liveBytes } = this.store;
-    // A full store still accepts commands that do not make it grow, so that clients can make room.
+    // A full store still accepts a command whose puts add no bytes overall, so that clients can make room. `added`
+    // gives no credit for deletions in the same transaction.
     if (added > 0 && liveBytes + added > stateBytesMax) {
       throw kvError('KV_FULL', { context: { bytes: liveBytes, max: stateBytesMax } });
     }
@@ -205,8 +204,8 @@ export class KvState {
 
   /**
    * Whether the response is sure to fit into `answerBytesMax`. The operations have not run yet, so this uses an upper
-   * bound. A read counts with its whole range, or, with `countsReturned`, only with what its limit, its filters and
-   * `keysOnly` let it return.
+   * bound. A read is charged for its whole range. With `countsReturned`, it is charged only for what its limit, its
+   * filters and `keysOnly` let it return.
    */
   #responseFits(ops: readonly PlannedOp[], { countsReturned }: { readonly countsReturned: boolean }): boolean {
     if (!countsReturned && this.#fitsWithAllKeys(ops)) return true;
@@ -322,7 +321,7 @@ export class KvState {
   }
 
   /**
-   * Counts a renewal. The lease's time is measured outside the replicated state, in lease-keeper.ts. As in etcd, an
+   * Records a renewal. The lease's time is measured outside the replicated state, in lease-keeper.ts. As in etcd, an
    * unknown lease is reported with a TTL of 0 and not as an error.
    */
   #renew(id: bigint): ResultBody {

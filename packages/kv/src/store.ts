@@ -1,9 +1,9 @@
 // The in-memory, multi-version storage of one replica, with the data model of etcd. `KvState` writes to it, and reads,
 // watches and snapshots are served from it.
 //
-// The store has one counter, the revision, which increases with each command that changes a key. Each put or deletion
-// creates a `Version` of its key at that revision. The version for a deletion is a tombstone. Versions can be found in
-// two ways:
+// The store has one counter, the revision, which increases by one with each command that changes a key. Each put or
+// deletion creates a `Version` of its key at that revision. The version for a deletion is a tombstone. Versions can be
+// found in two ways:
 // - By key. Sorted maps hold the newest version of each key, called its "tip", and each version links to the previous
 //   one. A read at a past revision follows these links.
 // - By revision. `#changes` lists the versions in the order in which they were written. Watchers read this list.
@@ -300,9 +300,9 @@ export class Store {
    * Returns bounds for the revisions, from `from` on, in which a range has changed. `first` is Infinity if the range is
    * known to be unchanged.
    *
-   * This spares each of, say, 10,000 watches on quiet ranges a scan of the whole history. It walks the versions of the
-   * range's keys instead, but for no more steps than that scan would take, and at most `boundStepsMax`. If that is not
-   * enough, it returns the trivial bounds `from` and Infinity.
+   * Without these bounds, 10,000 watches on quiet ranges would each scan the whole history. To find the bounds, this
+   * walks the versions of the range's keys. It gives up after as many steps as the scan would take, or after
+   * `boundStepsMax`, and then returns the trivial bounds `from` and Infinity.
    */
   changedBetween(range: KeyRange, from: number): { readonly first: number; readonly last: number } {
     const bounds = { first: Infinity, last: 0 };

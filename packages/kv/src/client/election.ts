@@ -5,8 +5,8 @@
 // and the candidate with the oldest key leads. A "term" is one period of leadership, and is represented by the
 // `KvLock`. It ends when the leader closes the lock or loses its lease, and the next candidate in line then takes over.
 //
-// `campaign` wins a single term, and `lead` campaigns in a loop and runs a callback in each term. `leader` and
-// `observe` tell any process who leads.
+// `campaign` wins a single term, and `lead` campaigns in a loop and runs a callback in each term. Any process can
+// find out who leads by calling `leader` or `observe`.
 import { sleep } from '@grp/core';
 import { anySignal, withResolvers } from '@grp/core/compat';
 import { callbackError, checkOptions, checkValue, is, waitChecks, warn } from '@grp/core/edge';

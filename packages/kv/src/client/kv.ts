@@ -448,8 +448,9 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
 
   /**
    * Acquires a lock, waiting until nobody else holds it. Use the result with `await using`, and stop the work when its
-   * `signal` aborts. Locks, elections, jobs and barriers with the same name wait for each other, even within one
-   * process.
+   * `signal` aborts. Locks, elections and jobs with the same name wait for each other, even within one process. Do not
+   * use that name for a barrier: the lock would wait for the processes at the barrier, and the barrier would count the
+   * lock's holder and waiters as arrivals.
    * @throws GrpError KV_LOCK_TAKEN after `waitMs` or `timeoutMs`, or another code if the store refuses a request; the
    *   reason of `options.signal`
    */
@@ -561,7 +562,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
 
   #end(error: Error | undefined): Promise<void> {
     const release = async (): Promise<void> => {
-      // Give the leases whose release has failed so far one last attempt, and wait for it as for a call.
+      // Retry each failed release of a lease one last time. `finish` waits for these attempts as it does for calls.
       for (const attempt of this.#client.releases.close()) void this.#calls.track(attempt);
       const finishing = this.#calls.finish(this.backend.closed);
       if (finishing !== undefined) await finishing;

@@ -46,8 +46,8 @@ interface LeaseThreadOptions {
   /** Returns how long ago the last successful renewal that the process knows of was sent. */
   readonly ageMs: () => Millis;
   /**
-   * Called with the reason when a renewal by the thread has failed. Of several failures in a row, only the first is
-   * reported.
+   * Called with the reason when a renewal by the thread has failed. While the process is blocked, only the first of
+   * several failures in a row is reported.
    */
   readonly onFailure: (problem: string) => void;
   /** Ends the thread. */
@@ -167,7 +167,7 @@ export class LeaseThread {
 
   /**
    * How long ago the thread's last successful renewal was sent, or Infinity if there was none. This reads the thread's
-   * messages synchronously, so it is correct right after a block, before the event loop has run.
+   * messages synchronously, so it is up to date as soon as a blocking call returns, before the event loop has run.
    */
   get ageMs(): Millis {
     for (let got = receiveMessageOnPort(this.#port); got !== undefined; got = receiveMessageOnPort(this.#port)) {
@@ -224,8 +224,9 @@ export class LeaseThread {
   /**
    * The thread's main loop, which runs until the process terminates the thread.
    *
-   * The process must never believe that its lease lasts longer than the servers do. They count from the arrival of a
-   * renewal, so the thread reports the earlier time at which it was sent, and only after it has succeeded.
+   * The process must never rely on a lease that the servers consider expired. They measure the time to live from the
+   * arrival of a renewal. So the thread reports the earlier time at which it sent the renewal, and only after the
+   * renewal has succeeded.
    */
   static async run({ module, id, ttlMs, port }: ThreadData): Promise<never> {
     const { route } = (await import(module)) as RouteModule;
