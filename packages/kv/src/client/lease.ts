@@ -1,3 +1,16 @@
+// The client's side of a lease. The servers delete a lease, together with the keys attached to it, unless it is renewed
+// within its time to live (TTL). `kv.lease` returns a `KvLease`, and locks, elections and barriers each use one so that
+// the key of a crashed process disappears.
+//
+// The holder must stop relying on a lease before the servers expire it (Gray and Cheriton 1989). It therefore measures
+// the TTL from the moment it sent a renewal, whereas the servers start later, once the renewal has arrived. It also
+// subtracts a margin. With a TTL of 10 s, it renews every 3.3 s, and gives up 9 s after sending the last renewal that
+// succeeded.
+//
+// A `KvLease` renews itself until it ends in one of two ways, both of which abort its `signal`:
+// - It is closed. The application calls `close`, and `Releases` (releases.ts) revokes the lease on the servers.
+// - It is lost. Renewals have failed for too long, the servers no longer know the lease, the backend has closed, or
+//   lock.ts has found that the lock's key is gone. The lease emits `lost`, and is left to expire on the servers.
 import {
   Events,
   sleep,
@@ -33,11 +46,11 @@ import type { LeaseThread } from './lease-thread.ts';
 import type { Releases } from './releases.ts';
 import { whole } from './transactions.ts';
 
-/** This process has lost a lease or a lock that it has not given up itself. */
+/** Reports that this process has lost a lease or a lock that it did not release itself. */
 export interface KvLostEvent {
   readonly type: 'lost';
   readonly lease: bigint;
-  /** The name of the lock, election or barrier. Undefined: a lease of `kv.lease`. */
+  /** The name of the lock, election or barrier, or undefined for a lease created with `kv.lease`. */
   readonly name: string | undefined;
   readonly error: GrpError;
 }
@@ -45,40 +58,47 @@ export interface KvLostEvent {
 /** The events of a `Kv`. */
 export type KvEvent = KvLostEvent;
 
-/** What leases, locks and elections need of their `Kv`. */
+/** The parts of a `Kv` that its leases, locks, elections and barriers share. */
 export interface Client {
   readonly backend: KvBackend;
   readonly calls: Calls;
   readonly releases: Releases;
   readonly clock: Clock;
-  /** How long the holder of a lock waits before it watches its key. */
+  /** How long a new lock holder waits before it watches its key. A lock that is released sooner needs no watch. */
   readonly watchDelayMs: Millis;
   readonly logger: Logger;
+  /** Receives the errors thrown by the application's callbacks. */
   readonly report: Report;
+  /** Logs an event and emits it on the `Kv`. */
   readonly tell: (event: KvEvent) => void;
 }
 
-/** Listeners whose errors go to `report`. */
+/** Creates the emitter for `lost` events. An error thrown by a listener goes to `report`. */
 export function newEvents(report: Report): Events<KvEvent> {
   return new Events((cause) => report(callbackError('A listener for "lost"', cause)), ['lost']);
 }
 
+/** The TTL of a lock, election or barrier, in seconds. */
 export const defaultTtl = 10;
-/** The client gives up a lease earlier than the server, by this share of its time. */
+/** The holder gives up this fraction of the TTL early, because its clock may run more slowly than the servers'. */
 const marginPart = 0.1;
 const renewalsPerTtl = 3;
-/** A lease whose creation has taken this share of its time is renewed before it is used. */
+/** If granting a lease took more than this fraction of its TTL, `open` renews the lease before returning it. */
 const latePart = 2 / 3;
-/** A store that works releases a lease within this time. */
+/** How long `withdraw` still waits after an abort. A healthy store revokes a lease within this time. */
 const withdrawalMs: Millis = 200;
 
-/** Creates a lease that is not renewed automatically. @throws GrpError if the store refuses it */
+/**
+ * Creates a lease that is not renewed automatically. `ttl` is in seconds. If `ID` is 0, a new id is chosen.
+ * @throws GrpError if the store refuses the request
+ */
 export async function grantLease(
   backend: KvBackend,
   ttl: number,
   options?: ReadOptions,
   ID = 0n,
 ): Promise<{ readonly id: bigint; readonly ttl: number }> {
+  // JavaScript callers may pass a string or null, which `Math.ceil` converts. It would throw for a bigint.
   const isNumeric = typeof ttl === 'number' || typeof ttl === 'string' || ttl === null;
   const request = create(LeaseGrantRequest, { ID, TTL: whole('the time to live', isNumeric ? Math.ceil(ttl) : ttl) });
   const { value } = await backend.execute({ case: 'leaseGrant', value: request }, options);
@@ -86,27 +106,31 @@ export async function grantLease(
 }
 
 /**
- * A lease that this process renews. Its time counts from the moment at which the renewal was sent, and on servers from
- * the later moment at which it arrived. So `signal` aborts before a server ends the lease.
+ * A lease that this process renews until it is closed or lost. The process measures the time to live from the moment it
+ * sent a renewal, and the servers from the later moment at which it arrived. `signal` therefore aborts before the
+ * servers expire the lease.
  */
 export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEvent> {
   readonly id: bigint;
   /** The time to live that the store has granted. */
   readonly ttlMs: number;
-  /** @deprecated Use `ttlMs`. This one is in seconds. */
+  /** @deprecated Use `ttlMs`. This property is in seconds. */
   readonly ttl: number;
   readonly #client: Client;
-  /** Of the lock that this lease is for. */
+  /** The name of the lock, election or barrier that uses this lease, if any. */
   readonly #name: string | undefined;
   readonly #events: Events<KvLostEvent>;
   readonly #ended = withResolvers<GrpError | undefined>();
   readonly #backend: KvBackend;
   readonly #clock: Clock;
+  /** Aborted when the lease is lost, and also when it is closed. */
   readonly #lost = sharedAbortController();
+  /** The time on `#clock` at which the lease is lost, unless a renewal succeeds first. */
   #validUntil: Millis;
   #cancelTimer: Cancel = () => {};
+  /** Created by the first call of `keepWhileBlocked`. */
   #thread: LeaseThread | undefined;
-  /** Why the last renewal has failed. */
+  /** Why the last renewal failed. If the lease is then lost, this becomes the `cause` of the error. */
   #problem: unknown;
 
   private constructor(client: Client, granted: { id: bigint; ttl: number; askedAt: Millis; name: string | undefined }) {
@@ -123,7 +147,8 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     this.#watchTime();
     withToJson(this);
 
-    // Not the option `signal` of `addEventListener`: after a garbage collection, Node.js removes only the newest listener.
+    // Remove the listener by hand. The `signal` option of `addEventListener` is unreliable when listeners share a
+    // signal: after a garbage collection, Node.js removes only the newest of them.
     const onClosed = (): void => this.lose(kvError('KV_CLOSED'));
     backend.closed?.addEventListener('abort', onClosed);
     this.signal.addEventListener('abort', () => backend.closed?.removeEventListener('abort', onClosed), { once: true });
@@ -131,13 +156,18 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     void this.#renew(granted.askedAt);
   }
 
-  /** @throws GrpError if the store refuses it */
+  /**
+   * Creates a lease with a time to live of `ttl` seconds, and starts renewing it.
+   * @param name the lock, election or barrier that the lease is for
+   * @throws GrpError if the store refuses the request
+   */
   static async open(client: Client, ttl: number, options: ReadOptions, name?: string): Promise<KvLease> {
     const { backend, clock } = client;
     let askedAt = clock.now();
     const granted = await grantLease(backend, ttl, options);
 
-    // The request may have waited behind thousands of others. Its time counts, so the lease would be lost at once.
+    // The request may have been queued behind thousands of others. That delay is part of the lease's time, so the lease
+    // could be lost as soon as it is returned. Renew it first to restart the time.
     const grantedAt = clock.now();
     if (grantedAt - askedAt > granted.ttl * 1_000 * latePart) {
       const value = create(LeaseKeepAliveRequest, { ID: granted.id });
@@ -149,12 +179,15 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     return detached(() => new KvLease(client, { ...granted, askedAt, name }));
   }
 
-  /** `close` as a part of another call. The store waits for it, also if it is closing already. */
+  /**
+   * Closes the lease as part of another call, so it is not traced separately. `kv.close()` waits for the revocation,
+   * even if the `Kv` has already begun to close.
+   */
   static end(lease: KvLease): Promise<void> {
     return lease.#client.calls.track(lease.#revoke());
   }
 
-  /** Resolves when the lease has ended: with `undefined` after `close`, and otherwise with the reason. */
+  /** Resolves when the lease has ended: with `undefined` after `close`, or with an error that says why it was lost. */
   get closed(): Promise<GrpError | undefined> {
     return this.#ended.promise;
   }
@@ -162,19 +195,23 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
   /** Calls the listener when the lease is lost. */
   readonly on: Listenable<KvLostEvent>['on'] = (...given: unknown[]) => this.#events.on(...(given as [never]));
 
-  /** The events from now on, until the lease has ended. */
+  /** Iterates over the lease's future events. The iteration finishes when the lease ends. */
   events(options?: IterateOptions): AsyncIterableIterator<KvLostEvent> {
     return this.#events.iterate(options);
   }
 
-  /** Aborts when the lease was revoked or may have ended. */
+  /** Aborts when the lease is closed or lost, which includes the case that it may have expired. */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
 
-  /** Also correct right after a pause of the process, before timers run. */
+  /**
+   * Whether the lease has been lost or closed. This checks the clock, and gives up the lease if its time has run out,
+   * so the result is correct even right after a pause of the process, before any timer has fired.
+   */
   get isLost(): boolean {
     const now = this.#clock.now();
+    // The thread may have renewed the lease while the event loop was blocked.
     if (this.#thread !== undefined) {
       this.#validUntil = Math.max(this.#validUntil, this.#endOf(now - this.#thread.ageMs));
     }
@@ -183,13 +220,15 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
   }
 
   /**
-   * Until the result is called, a thread renews the lease while the event loop is blocked for up to `limitMs`. After
-   * that, it writes a warning with `name` to stderr. Does nothing if `connectKv` was given a transport or a clock.
+   * Renews the lease from a worker thread while the event loop is blocked, for example by `execSync`. If a block lasts
+   * longer than `limitMs`, the thread stops renewing and writes a warning that mentions `name` to stderr.
+   *
+   * Resolves with a function that ends this protection. Does nothing if `connectKv` was given a transport or a clock.
    */
   async keepWhileBlocked(work: { readonly name: string; readonly limitMs: Millis }): Promise<Cancel> {
     const checks = { name: required(is.string), limitMs: required(is.duration) };
     checkOptions('lease.keepWhileBlocked', work, checks, { isKept: true });
-    // The thread, its timer and the modules that it loads outlive this call.
+    // The thread, its timer and the modules that it loads outlive this call, so they must not keep its async context.
     return detached(() => this.#keepInThread(work));
   }
 
@@ -198,6 +237,7 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     if (route === undefined) return () => {};
     const { LeaseThread } = await import('./lease-thread.ts');
     if (this.isLost) return () => {};
+    // How long ago the last successful renewal was sent.
     const ageMs = (): Millis => this.#endOf(this.#clock.now()) - this.#validUntil;
     const onFailure = (problem: string): void => {
       this.#problem = new Error(problem);
@@ -208,7 +248,9 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     return this.#thread.keep({ ...work });
   }
 
-  /** Gives up the lease, and stops its renewal. */
+  /**
+   * Treats the lease as lost: stops renewing it, aborts `signal` and emits `lost`. Does not revoke it on the servers.
+   */
   lose(reason?: unknown): void {
     if (this.#lost.signal.aborted) return;
     const name = this.#name;
@@ -223,7 +265,10 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     this.#ended.resolve(event.error);
   }
 
-  /** Ends the lease and deletes its keys. If that fails within 2 s, it warns, resolves, and tries again in the background. */
+  /**
+   * Revokes the lease, which deletes its keys. If that does not succeed within 2 s, `close` emits a warning, resolves
+   * anyway, and keeps trying in the background. Does nothing if the lease is already lost.
+   */
   close(): Promise<void> {
     return traced('kv.lease.revoke', undefined, () => KvLease.end(this));
   }
@@ -248,10 +293,14 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     return this.revoke();
   }
 
+  /** Returns the time until which the holder may rely on a grant or renewal that it sent at `askedAt`. */
   #endOf(askedAt: Millis): Millis {
     return askedAt + this.ttlMs * (1 - marginPart);
   }
 
+  /**
+   * Sets a timer for `#validUntil`. When it fires, reading `isLost` ends the lease, unless the thread has renewed it.
+   */
   #watchTime(): void {
     this.#cancelTimer();
     this.#cancelTimer = this.#clock.wakeAt(this.#validUntil, () => {
@@ -259,7 +308,10 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     });
   }
 
-  /** Each pause counts from the last request, as the lease's time does. So a slow response does not delay the next one. */
+  /**
+   * Renews the lease until it ends. Each pause is measured from the time the previous request was sent, like the TTL
+   * itself, so that a slow response does not postpone the next renewal.
+   */
   async #renew(grantAskedAt: Millis): Promise<void> {
     const value = create(LeaseKeepAliveRequest, { ID: this.id });
     for (let askedAt = grantAskedAt; ;) {
@@ -272,19 +324,23 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
           { case: 'leaseKeepAlive', value },
           { timeoutMs, signal: this.signal },
         );
+        // A TTL of 0 means that the servers no longer have the lease.
         if (renewed.value.TTL <= 0n) this.lose();
         if (this.isLost) return;
         this.#validUntil = this.#endOf(askedAt);
         this.#watchTime();
         this.#problem = undefined;
       } catch (cause) {
-        this.#problem = cause; // it is tried again until the lease's time is over
+        this.#problem = cause; // The loop retries until the lease's time runs out.
       }
     }
   }
 }
 
-/** Ends the lease of a waiter. Once its signal has aborted, it waits only a moment longer, and the release continues without it. */
+/**
+ * Removes a waiter from a lock or barrier by revoking its lease. Once `signal` is aborted, this waits for at most
+ * `withdrawalMs` more, so that an outage does not hold up the caller. The revocation then continues in the background.
+ */
 export async function withdraw({ clock }: Client, lease: KvLease, signal: AbortSignal | undefined): Promise<void> {
   const ended = KvLease.end(lease);
   const isInTime = await settlesWithin(clock, ended, { signal });

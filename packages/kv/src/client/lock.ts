@@ -1,3 +1,15 @@
+// Distributed locks, which also implement semaphores and elections. A lock is a semaphore with one permit, and the
+// leader of an election is the holder of a lock. The keys are the same as those of `etcdctl lock` and `etcdctl elect`.
+//
+// The keys `NAME/LEASE` form a queue, ordered by the revision at which they were created. To `acquire` a permit:
+// 1. Open a lease (lease.ts) and put a key that is attached to it. The revision of that put is the fencing token.
+// 2. Read the keys ahead in the queue. If there are fewer of them than permits, this process is a holder.
+// 3. Otherwise, wait until a key ahead is deleted, and repeat step 2.
+//
+// A holder releases the lock by revoking its lease, which deletes its key. If it crashes, the lease expires instead. A
+// holder also watches its own key, in case somebody else deletes it.
+//
+// The etcd server's lock and election services (etcd/calls.ts) use the same functions to read the queue.
 import { sleep, type Closable, type GrpError, type IterateOptions, type Listenable } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { checkOptions, detached, traced, waitChecks } from '@grp/core/edge';
@@ -20,8 +32,8 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
   /** The key of this holder: `NAME/LEASE`, as in etcd's tools. */
   readonly key: string;
   /**
-   * The fencing token, which is greater for each new holder. Send it with each request that the lock protects, and let
-   * the receiver refuse a token that is smaller than the greatest one so far.
+   * The fencing token, which is greater for each new holder. Send it with each request that the lock protects, and have
+   * the receiver refuse a token that is smaller than the greatest it has seen.
    */
   readonly token: number;
   /** Calls the listener when the lock is lost. */
@@ -42,7 +54,7 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
     this.on = lease.on;
   }
 
-  /** `close` as a part of another call. */
+  /** Releases the lock as part of another call, so it is not traced separately. */
   static end(lock: KvLock): Promise<void> {
     return KvLease.end(lock.#lease);
   }
@@ -52,35 +64,37 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
     return this.#lease.closed;
   }
 
-  /** The events from now on, until the lock has ended. */
+  /** Iterates over the lock's future events. The iteration finishes when the lock is released or lost. */
   events(options?: IterateOptions): AsyncIterableIterator<KvLostEvent> {
     return this.#lease.events(options);
   }
 
-  /** Aborts when the lock is lost, before another process can have it, or when it was released. */
+  /**
+   * Aborts when the lock is released or lost. If its lease runs out, this happens before another process can take it.
+   */
   get signal(): AbortSignal {
     return this.#lease.signal;
   }
 
-  /** Also correct right after a pause of the process, before timers run. */
+  /** Whether this process still holds the lock. Correct even right after a pause of the process, before timers fire. */
   get isHeld(): boolean {
     return !this.#lease.isLost;
   }
 
   /**
-   * A condition for transactions. It is true only while this process holds the lock, so a former holder cannot change
-   * anything.
+   * A condition for `kv.txn` that is true only while this holder's key exists. Add it to a transaction to prevent a
+   * former holder from changing anything.
    */
   get condition(): { readonly [Name in keyof KvCondition]: Exclude<KvCondition[Name], undefined> } {
     return { key: this.key, createdRevision: this.token };
   }
 
-  /** @throws GrpError KV_LOCK_LOST */
+  /** Throws if this process no longer holds the lock. @throws GrpError KV_LOCK_LOST */
   check(): void {
     if (!this.isHeld) throw kvError('KV_LOCK_LOST', { context: { name: this.name } });
   }
 
-  /** Changes the value that others can read. @throws GrpError KV_LOCK_LOST */
+  /** Changes the value of this holder's key, which other processes can read. @throws GrpError KV_LOCK_LOST */
   setValue(value: string | Uint8Array, options?: ReadOptions): Promise<void> {
     return this.#client.calls.run('kv.lock.setValue', options, () => this.#setValue(value, options));
   }
@@ -93,6 +107,7 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
     const { value: done } = await this.#client.backend
       .execute({ case: 'txn', value: request }, { signal, timeoutMs })
       .catch((cause: unknown) => {
+        // Losing the lock aborts the request. Report that as KV_LOCK_LOST rather than as an abort.
         if (codeOf(cause) !== 'KV_CLOSED') this.check();
         throw cause;
       });
@@ -100,7 +115,7 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
     this.check();
   }
 
-  /** Releases the lock for the next process. */
+  /** Releases the lock, so that the next waiter can take it. */
   close(): Promise<void> {
     return traced('kv.lock.release', undefined, () => KvLock.end(this));
   }
@@ -116,10 +131,12 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
 }
 
 /**
- * Waits for a permit. Waiters are served in the order of their keys' creation. The waiter for a lock watches the key
- * right before its own, so that a release wakes only the next. If the store closes, the waiter leaves the queue.
- * @param queues needed for more than one permit
- * @throws GrpError as the store refuses it; the reason of `signal`
+ * Joins the queue and waits for a permit. If the wait fails, is aborted, or the `Kv` closes, it leaves the queue again.
+ *
+ * A waiter for a lock watches only the key directly ahead of its own, so that a release wakes a single waiter. A waiter
+ * for a semaphore must watch all the keys, which `queues` does for it.
+ * @param queues required if there is more than one permit
+ * @throws GrpError KV_LOCK_TAKEN, KV_LOCK_LOST, and the errors of the store; the reason of `signal`
  */
 export async function acquire(
   client: Client,
@@ -133,10 +150,13 @@ export async function acquire(
   const ttl = resolveTtl(options);
   const waitMs = resolveWaitMs(options);
   const taken = (): Error => kvError('KV_LOCK_TAKEN', { context: { name } });
+  // A timeout is reported as KV_LOCK_TAKEN if another holder has been seen, and as KV_UNAVAILABLE otherwise.
   let isTaken = false;
   const timedOut = (): Error => (isTaken ? taken() : lateError(options.timeoutMs));
 
-  /** Resolves when it is the turn of the key with this token, with the revision from which to watch it. */
+  /**
+   * Waits until the key created at revision `token` has a permit. Returns the revision from which to watch that key.
+   */
   const waitForTurn = async (lease: KvLease, token: number, signal: AbortSignal, until: number): Promise<number> => {
     const own = { key: `${name}/${leaseText(lease.id)}`, token };
     for (;;) {
@@ -147,7 +167,7 @@ export async function acquire(
       const timeoutMs = until - clock.now();
       if (timeoutMs <= 0) throw taken();
       await timed(clock, { signal, timeoutMs }, taken, (over = signal) =>
-        queues === undefined ? oneDeleted(backend, before, over) : queues.nextChance({ name, permits }, own, over),
+        queues === undefined ? waitForKeyAhead(backend, before, over) : queues.nextChance({ name, permits }, own, over),
       );
     }
   };
@@ -168,6 +188,8 @@ export async function acquire(
       detached(() => void loseWhenDeleted(client, lock, lease, fromRevision));
       return lock;
     } catch (cause) {
+      // Look at the lease and the signal before withdrawing, which ends the lease and takes time. An abort, a close or
+      // a lost lease interrupts the pending request, so each of them explains the failure better than `cause` does.
       const isLost = lease.isLost;
       const isAborted = signal?.aborted === true;
       await withdraw(client, lease, signal);
@@ -182,17 +204,20 @@ export async function acquire(
   });
 }
 
+/** What is ahead of one key in the queue. */
 interface KeysBefore {
+  /** The nearest keys ahead, newest first. */
   readonly keys: readonly KeyValue[];
-  /** The lease of the key of revision `token`. Undefined: somebody has deleted that key. */
+  /** The lease of the waiter's own key, or undefined if somebody has deleted that key. */
   readonly ownLease: bigint | undefined;
-  /** The range of all keys of this name, from the revision after this response. */
+  /** The range of the whole queue. A watch from `fromRevision` sees every change after this read. */
   readonly range: WatchedRange & { readonly fromRevision: number };
 }
 
 /**
- * Up to `permits` keys that were created last before the one of revision `token`.
- * @param options `local`: asks for the server's own replica, which is enough once it has that key: older ones can only disappear
+ * Reads the key that was created at revision `token`, and up to `permits` keys directly ahead of it.
+ * @param options `local` reads the server's own replica, which may be stale. That is safe once the replica has the
+ *   waiter's key, because from then on the keys ahead can only disappear.
  */
 export async function keysBefore(
   backend: KvBackend,
@@ -208,8 +233,10 @@ export async function keysBefore(
 }
 
 /**
- * The first keys of a lock or an election in the order of their creation. Other keys can begin with the same name: a
- * lock `a/b` and an entry `a/c` have nothing to do with the lock `a`.
+ * Reads the first `count` keys of a queue, sorted by creation in the direction that `wanted` specifies.
+ *
+ * Unrelated keys can share the prefix: neither a lock `a/b` nor an entry `a/c` belongs to the lock `a`. They are
+ * filtered out here, and the read is repeated with a higher limit if too few keys remain.
  */
 async function readQueue(
   backend: KvBackend,
@@ -231,7 +258,8 @@ async function readQueue(
     if (codeOf(cause) !== 'KV_ANSWER_TOO_LARGE') throw cause;
   }
 
-  // The other keys exceed a response. Pages come in the order of the keys, so the queue is sorted here.
+  // The unrelated keys do not fit into one response. Read the range in pages and without values, sort it here because
+  // pages come in key order, and then fetch the values of the chosen keys at the same revision.
   const unsorted = create(RangeRequest, { ...range, ...wanted, sortOrder: sortOrders.none, keysOnly: true });
   const { revision, value: all } = await readPages(read, unsorted);
   const sign = wanted.sortOrder === sortOrders.descending ? -1 : 1;
@@ -244,18 +272,28 @@ async function readQueue(
   return { keys: withValues.flatMap(({ value }) => value.kvs), revision, range };
 }
 
-/** The oldest key of an election, and the range of all its keys. */
+/**
+ * Reads the leader of an election, which is the oldest key in its queue. Also returns the queue's range for a watch.
+ */
 export async function readLeader(backend: KvBackend, name: string, options?: ReadOptions) {
   const { keys, ...rest } = await readQueue(backend, name, 1, { sortOrder: sortOrders.ascending }, options);
   return { kv: keys[0], ...rest };
 }
 
-/** Resolves when the key before that of a lock's waiter was deleted, or may have been. */
-export async function oneDeleted(backend: KvBackend, { keys, range }: KeysBefore, signal: AbortSignal): Promise<void> {
+/**
+ * Waits until the key directly ahead of a waiter is deleted. Also returns if the watch may have missed the deletion, so
+ * the caller must read the queue again.
+ */
+export async function waitForKeyAhead(
+  backend: KvBackend,
+  { keys, range }: KeysBefore,
+  signal: AbortSignal,
+): Promise<void> {
   const watched = { ...range, key: (keys[0] as KeyValue).key, rangeEnd: new Uint8Array(0) };
   if (await nextChange(backend, watched, { signal }, isDeletion)) return;
   signal.throwIfAborted();
-  // A closed server still reads its replica, and ends each watch at once. The caller's loop would block the process.
+  // A closed server still serves reads from its replica, but ends every watch immediately. Without this check, the
+  // caller would spin between the two and block the event loop.
   backend.closed?.throwIfAborted();
 }
 
@@ -264,8 +302,8 @@ function isDeletion({ type }: Event): boolean {
 }
 
 /**
- * Ends the lock if somebody revokes the lease or deletes the key. Whenever the watch ends or fails, a read tells whether
- * the key is still there. If the store refuses that, too, the holder cannot know, and gives up.
+ * Marks the lock as lost if somebody revokes its lease or deletes its key. Whenever the watch ends or fails, this reads
+ * the key to see whether it still exists. If the store refuses the read too, the holder cannot know, and gives up.
  */
 async function loseWhenDeleted(client: Client, lock: KvLock, lease: KvLease, from: number): Promise<void> {
   const { backend, clock, watchDelayMs } = client;
@@ -275,14 +313,15 @@ async function loseWhenDeleted(client: Client, lock: KvLock, lease: KvLease, fro
   const watchFrom = (fromRevision: number): Promise<unknown> =>
     nextChange(backend, { ...range, fromRevision }, { signal }, isDeletion).catch(pause);
 
-  // After a delay, a read comes first: it finds a deletion, and also a store that was replaced meanwhile.
+  // If the watch is delayed, begin with a read instead of watching from `from`. The read detects a deletion, and also a
+  // store that has been replaced in the meantime.
   let isDeleted = await (watchDelayMs > 0 ? sleep(clock, watchDelayMs, signal) : watchFrom(from));
   while (isDeleted !== true && !signal.aborted) {
     try {
       const { revision, value } = await backend.range(create(RangeRequest, range), { signal });
       isDeleted = Number(value.kvs[0]?.createRevision) !== lock.token || (await watchFrom(revision + 1));
     } catch (cause) {
-      // Without a majority, the lease cannot be renewed either.
+      // Keep trying during an outage. If it lasts, the renewals fail too, and the lease ends the lock.
       if (codeOf(cause) !== 'KV_UNAVAILABLE') return lease.lose(cause);
       await pause();
     }

@@ -1,4 +1,7 @@
-// The options of the client's methods, and their checks. Numbers of requests are checked by `whole`.
+// The options of the methods of `Kv`, the tables that `checkOptions` validates them against, and helpers for timeouts.
+//
+// An option marked `is.anything` is validated later, when the request is built. For numbers, `whole` in transactions.ts
+// does that.
 import type { Clock, Millis } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { checkOptions, checkValue, is, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
@@ -7,7 +10,7 @@ import { kvError } from '../errors.ts';
 
 /** The options of a read. */
 export interface KvReadOptions extends ReadOptions {
-  /** True: the server responds from its own replica. This needs no majority, but the replica may be outdated. */
+  /** If true, the server responds from its own replica. This needs no majority, but the result may be stale. */
   readonly local?: boolean | undefined;
   /** Reads the state at this revision. */
   readonly revision?: number | undefined;
@@ -15,17 +18,23 @@ export interface KvReadOptions extends ReadOptions {
 
 /** The options of `list`. */
 export interface KvListOptions extends KvReadOptions {
-  /** The most entries to return (default: all). */
+  /** The maximum number of entries to return (default: all). */
   readonly limit?: number | undefined;
-  /** Leaves the values out. */
+  /** Returns the entries without their values. */
   readonly keysOnly?: boolean | undefined;
 }
 
 /** The options of a write. */
 export interface KvPutOptions extends ReadOptions {
-  /** The key is deleted after this time, which is rounded up to whole seconds. It gets a lease of its own, which may end once it has no key. */
+  /**
+   * Deletes the key after this time, which is rounded up to whole seconds. The key gets a lease of its own, which the
+   * store may revoke early once the key has been replaced or deleted.
+   */
   readonly ttlMs?: number | undefined;
-  /** @deprecated Use `ttlMs`. This one is in seconds, and emits a warning that the key will end. 0: it stays. */
+  /**
+   * @deprecated Use `ttlMs`. This option is in seconds, and emits a warning that the key will expire. With 0, the key
+   *   never expires.
+   */
   readonly ttl?: number | undefined;
   /** The key is deleted when this lease ends. */
   readonly lease?: bigint | undefined;
@@ -33,9 +42,9 @@ export interface KvPutOptions extends ReadOptions {
 
 /** The options of a watch. */
 export interface KvWatchOptions extends WatchOptions {
-  /** The first revision (default: the next one). */
+  /** The first revision to report (default: the store's next revision). */
   readonly fromRevision?: number | undefined;
-  /** Include the entries before each change. */
+  /** Includes with each change the entry as it was before. */
   readonly previous?: boolean | undefined;
 }
 
@@ -47,13 +56,13 @@ export interface KvLeaseOptions extends ReadOptions {
 
 /** The options of a barrier. */
 export interface BarrierOptions {
-  /** After this time, a process that has crashed no longer counts (default 10 s). It is rounded up to whole seconds. */
+  /** How long a crashed process keeps its place (default 10 s). It is rounded up to whole seconds. */
   readonly ttlMs?: number | undefined;
-  /** @deprecated Use `ttlMs`. This one is in seconds. */
+  /** @deprecated Use `ttlMs`. This option is in seconds. */
   readonly ttl?: number | undefined;
   /** Stops waiting and throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
-  /** Longest time for the whole call (default: no limit). */
+  /** The time limit for the whole call (default: no limit). */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -61,19 +70,19 @@ export interface BarrierOptions {
 export interface LockOptions extends BarrierOptions {
   /** A value that others can read, such as the holder's host name. */
   readonly value?: string | Uint8Array | undefined;
-  /** Longest time to wait for other holders (default: no limit). 0: take the lock only if it is free now. */
+  /** How long to wait for other holders (default: no limit). With 0, the lock is taken only if it is free now. */
   readonly waitMs?: number | undefined;
-  /** @deprecated Use `waitMs`. This one is in seconds. */
+  /** @deprecated Use `waitMs`. This option is in seconds. */
   readonly wait?: number | undefined;
 }
 
 export const clockCheck: Check = is.objectWith('now', 'wakeAt');
 export const randomCheck: Check = is.objectWith('nextU32');
 
-/** The value of a flag, which can also be 0 or 1. */
+/** Whether a flag is on. JavaScript callers may pass 0 or 1 instead of a boolean. */
 export const isSet = (value: unknown): boolean => value === true || value === 1;
 const ttlMs = is.such('a number of milliseconds above 0', (value) => Number.isFinite(value) && Number(value) > 0);
-/** `null` and `false` have always meant 0. */
+/** Checks the deprecated option `wait`. Existing programs pass `null` or `false` to mean 0. */
 const seconds = is.such(
   'a number of seconds',
   (value) => value === null || (['number', 'string', 'boolean'].includes(typeof value) && !Number.isNaN(Number(value))),
@@ -106,12 +115,16 @@ const nameCheck = is.such(
   (name) => typeof name === 'string' || typeof name === 'bigint' || Number.isFinite(name),
 );
 
-/** A number also works as the name of a lock. @throws GrpError ARGUMENT_INVALID */
+/** Checks the name of a lock, election or barrier. A number is accepted too. @throws GrpError ARGUMENT_INVALID */
 export function checkName(call: string, name: string): void {
   checkValue(call, 'name', name, nameCheck);
 }
 
-/** The arguments of `lease` and `grantLease`, with the time to live in seconds. @throws GrpError ARGUMENT_INVALID */
+/**
+ * Normalizes the arguments of `kv.lease` and `kv.grantLease`, whose first argument is either a number of seconds or an
+ * object with `ttlMs`. Returns the time to live in seconds, and the options of the request.
+ * @throws GrpError ARGUMENT_INVALID, KV_REQUEST_INVALID
+ */
 export function leaseArguments(
   call: string,
   first: number | KvLeaseOptions,
@@ -125,14 +138,14 @@ export function leaseArguments(
   return [given / 1_000, { ...options, ...own }];
 }
 
-/** The time to live in seconds. @throws GrpError KV_REQUEST_INVALID */
+/** Returns `ttlMs` or the deprecated `ttl`, in seconds. @throws GrpError KV_REQUEST_INVALID if both are set */
 export function resolveTtl(options: Pick<BarrierOptions, 'ttl' | 'ttlMs'>): number | undefined {
   if (options.ttlMs === undefined) return options.ttl;
   if (options.ttl !== undefined) throw invalid('it has both ttlMs and ttl');
   return options.ttlMs / 1_000;
 }
 
-/** @throws GrpError KV_REQUEST_INVALID */
+/** Returns `waitMs` or the deprecated `wait`, in milliseconds. @throws GrpError KV_REQUEST_INVALID if both are set */
 export function resolveWaitMs({ wait, waitMs }: LockOptions): Millis {
   if (wait === undefined) return waitMs ?? Infinity;
   if (waitMs !== undefined) throw invalid('it has both waitMs and wait');
@@ -140,8 +153,10 @@ export function resolveWaitMs({ wait, waitMs }: LockOptions): Millis {
 }
 
 /**
- * Gives `work` a signal that also aborts after `timeoutMs`. Unlike `within` of core, it waits until the work has
- * tidied up, so that a caller who has given up is in nobody's way.
+ * Runs `work` with a signal that aborts when `signal` does, or after `timeoutMs` with the error from `timedOut`.
+ *
+ * Unlike `within` from `@grp/core`, this waits for `work` to clean up. A caller that has given up on a lock can thus
+ * leave the queue before it gets the error, and does not block other waiters.
  */
 export async function timed<Result>(
   clock: Clock,
@@ -159,7 +174,7 @@ export async function timed<Result>(
   }
 }
 
-/** The error of a call whose requests got no response in time. */
+/** Creates the error for a call whose requests got no response in time. */
 export function lateError(timeoutMs: Millis | undefined): Error {
   return kvError('KV_UNAVAILABLE', { context: { problem: `no majority has responded within ${timeoutMs} ms` } });
 }

@@ -1,4 +1,7 @@
-// Reads ranges that do not fit into one response.
+// Reads ranges that do not fit into one response, by splitting them into pages.
+//
+// All pages are read at the revision of the first, so the result is a consistent snapshot. This requires the store to
+// keep that revision in its history until the last page has been read.
 import type { Clock } from '@grp/core';
 import type { AtRevision, KvBackend, ReadOptions } from '../backend.ts';
 import { prefixEnd } from '../bytes.ts';
@@ -7,14 +10,14 @@ import { codeOf } from './following.ts';
 
 type Read = (request: RangeRequest) => Promise<AtRevision<RangeResponse>>;
 
-/** A server responds to a page of short keys in much less time than an election timeout. */
+/** Small enough that a server builds a page of short keys in much less time than an election timeout. */
 const pageKeysMax = 10_000;
-/** How often the pages are read from the start, if the history loses their revision before the last one. */
+/** How many times `readAll` tries to read all pages, if their revision becomes unavailable before it has finished. */
 const triesMax = 3;
 
 /**
- * Returns the keys of a range in their order, all at one revision. Only a range that is refused as too large is read in
- * pages, because a single response does not depend on the history. `timeoutMs` counts for all pages together.
+ * Returns the entries of a range in key order, all at one revision. It tries a single request first, because compaction
+ * cannot interrupt that, and uses pages only if the response is too large. `timeoutMs` covers all requests together.
  * @throws GrpError as `backend.range`
  */
 export async function readAll(
@@ -36,14 +39,18 @@ export async function readAll(
     try {
       return await readPages(read, request);
     } catch (cause) {
-      // A local read may have moved to a server that is behind.
+      // The revision has been compacted, or a local read has failed over to a server that does not have it yet. Start
+      // again at a current revision, unless the caller asked for a specific revision.
       const isLost = codeOf(cause) === 'KV_COMPACTED' || codeOf(cause) === 'KV_REVISION_FUTURE';
       if (!isLost || request.revision > 0n || tries === triesMax) throw cause;
     }
   }
 }
 
-/** Returns the keys of a range in their order, at the revision of the first page. */
+/**
+ * Reads a range page by page, at the requested revision or else at that of the first page. The page size shrinks when a
+ * page is refused as too large, and grows again after each success.
+ */
 export async function readPages(read: Read, request: RangeRequest): Promise<AtRevision<readonly KeyValue[]>> {
   const wanted = request.limit > 0n ? Number(request.limit) : Infinity;
   const kvs: KeyValue[] = [];
@@ -58,12 +65,14 @@ export async function readPages(read: Read, request: RangeRequest): Promise<AtRe
       for (const kv of value.kvs) kvs.push(kv);
       const last = value.kvs.at(-1);
       if (!value.more || last === undefined || kvs.length >= wanted) return { revision: Number(revision), value: kvs };
+      // The smallest key after the last one is that key followed by a zero byte.
       key = Uint8Array.of(...last.key, 0);
       pageKeys = Math.min(pageKeysMax, 2 * pageKeys);
     } catch (cause) {
       const last = kvs.at(-1)?.key;
       const isAfterLongest = codeOf(cause) === 'KV_KEY_INVALID' && last !== undefined && key.length > last.length;
-      // No other key begins with a key of the greatest length.
+      // If the last key has the maximum length, appending the zero byte made the start key invalid. No other key can
+      // have such a key as its prefix, so it is safe to continue after that prefix.
       if (isAfterLongest) key = prefixEnd(Uint8Array.from(last));
       else if (codeOf(cause) === 'KV_ANSWER_TOO_LARGE' && limit > 1) pageKeys = Math.ceil(limit / 4);
       else throw cause;

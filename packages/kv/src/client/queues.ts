@@ -1,5 +1,11 @@
-// Any holder of a semaphore can make room for the next waiter, so waiters must watch all keys of its name. The waiters
-// of one client share that watch, and a release wakes only the one whose turn it is.
+// Wakes the waiters of a semaphore when it may be their turn. lock.ts explains the queue of keys that they wait in.
+//
+// A waiter for a lock only has to watch the key ahead of it. With several permits, any holder can make room, so a
+// waiter must watch the whole queue. To keep that cheap, all waiters of one client share one watch and one local copy
+// of the queue, and a release wakes only the waiter whose turn has come.
+//
+// The copy is only a hint. A waiter that is woken reads the store to decide whether it has a permit, so waking it
+// needlessly is harmless.
 import type { Clock } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { detached } from '@grp/core/edge';
@@ -24,23 +30,27 @@ interface Waiter {
   readonly reject: (cause: unknown) => void;
 }
 
-/** A copy of the keys of one semaphore. */
+/** A local copy of one semaphore's queue. It exists while this client has waiters for that semaphore. */
 interface Queue extends Semaphore {
   /** The keys of all holders and waiters at `revision`, in the order of their creation. */
   readonly keys: Set<string>;
-  /** 0: the keys have not been read yet. */
+  /** The revision that `keys` reflects, or 0 before the first read. */
   revision: number;
-  /** Those of this client, by their keys. */
+  /** This client's waiters, by key. */
   readonly waiters: Map<string, Waiter>;
+  /** Aborted to stop the watch when the copy is discarded. */
   readonly unused: AbortController;
 }
 
-/** Whether a key belongs to a holder or waiter. Other keys can begin with the same name, such as `shard/0`. */
+/**
+ * Whether an entry belongs to a holder or waiter of `name`, which means that its key is `NAME/LEASE` with the entry's
+ * own lease. Unrelated keys can share the prefix, such as `shard/0` for the name `shard`.
+ */
 export function isQueued(name: string, { key, lease }: KeyValue): boolean {
   return lease !== 0n && keyOf(key) === keyOf(utf8(`${name}/${leaseText(lease)}`));
 }
 
-/** The semaphores for which a client waits. */
+/** The queues of all semaphores that one client is waiting for. */
 export class Queues {
   readonly #client: { readonly backend: KvBackend; readonly clock: Clock };
   readonly #byId = new Map<string, Queue>();
@@ -50,8 +60,9 @@ export class Queues {
   }
 
   /**
-   * Resolves when it may be the turn of a key, or when the key may be gone. Only a read of the store decides that.
-   * @throws GrpError as the store refuses it; the reason of `signal`
+   * Resolves when the key `own` may have a permit, or may have been deleted. The caller must read the store to find
+   * out.
+   * @throws GrpError if the store refuses the read or the watch; the reason of `signal`
    */
   async nextChance(semaphore: Semaphore, own: { key: string; token: number }, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
@@ -63,6 +74,7 @@ export class Queues {
 
     signal.addEventListener('abort', abort);
     queue.waiters.set(key, { resolve, reject });
+    // The copy is recent enough to contain the key, so a missing key has been deleted.
     if (queue.revision >= own.token && !queue.keys.has(key)) resolve();
     wakeFirst(queue);
     try {
@@ -77,6 +89,7 @@ export class Queues {
   #open(id: string, { name, permits }: Semaphore): Queue {
     const unused = new AbortController();
     const queue: Queue = { name, permits, keys: new Set(), revision: 0, waiters: new Map(), unused };
+    // If the copy has merely become unreliable, wake all waiters. They read the store, and start a new copy if needed.
     const end = (cause?: unknown): void => {
       this.#close(id, queue);
       const isFailure = cause !== undefined && codeOf(cause) !== 'KV_COMPACTED';
@@ -96,7 +109,10 @@ export class Queues {
     queue.unused.abort();
   }
 
-  /** Keeps the copy current, until it may be wrong: the store behind a new connection may be another one. */
+  /**
+   * Reads the queue and keeps the copy up to date. Returns when the copy can no longer be trusted, for example after a
+   * reconnect, because the store behind the new connection may be a different one.
+   */
   async #follow(queue: Queue): Promise<void> {
     const { name, keys, waiters } = queue;
     const { signal } = queue.unused;
@@ -111,15 +127,18 @@ export class Queues {
 
     const changes = this.#client.backend.watch({ ...range, fromRevision: first.revision + 1 }, { signal });
     for await (const { revision, events, isResumed } of changes) {
-      if (isResumed === true || !events.every((event) => follow(queue, event))) return;
+      if (isResumed === true || !events.every((event) => applyEvent(queue, event))) return;
       queue.revision = revision;
       wakeFirst(queue);
     }
   }
 }
 
-/** Applies a change to the copy. False: an older key has joined the queue, and its place is not known. */
-function follow({ name, keys, waiters }: Queue, { type, kv }: Event): boolean {
+/**
+ * Applies a change to the copy, and wakes a waiter whose key has left the queue. Returns false if an update has turned
+ * an existing key into a member of the queue, because the copy cannot tell where that key belongs in the order.
+ */
+function applyEvent({ name, keys, waiters }: Queue, { type, kv }: Event): boolean {
   if (kv === undefined) return true;
   const key = keyOf(kv.key);
   if (type === eventTypes.delete || !isQueued(name, kv)) {
@@ -133,6 +152,7 @@ function follow({ name, keys, waiters }: Queue, { type, kv }: Event): boolean {
   return true;
 }
 
+/** Wakes this client's waiters among the first `permits` keys. */
 function wakeFirst({ keys, permits, waiters }: Queue): void {
   let left = permits;
   for (const key of keys) {

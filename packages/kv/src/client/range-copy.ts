@@ -1,7 +1,7 @@
-// Keeps the entries of `kv.observe` up to date by applying the events of a watch, so that a change costs the servers one
-// event and not a read of the whole range.
+// Keeps the entries of `kv.observe` up to date by applying the events of a watch to a local copy. A change then costs
+// the servers one event instead of a read of the whole range.
 //
-// Events are applied in the background as they arrive, also while the reader is busy. Nothing queues up for a slow
+// Events are applied in the background as they arrive, even while the reader is busy. Nothing queues up for a slow
 // reader: it gets the newest state whenever it asks for the next one.
 import { nextTurn } from '@grp/core/edge';
 import type { AtRevision, WatchedEvents, WatchedRange } from '../backend.ts';
@@ -53,14 +53,16 @@ class RangeCopy {
   }
 }
 
-/** The bytes of an event can be a view of a whole response, which a long-lived entry must not keep in memory. */
+/**
+ * Copies an event's bytes. They can be a view of a whole response, which a long-lived entry must not keep in memory.
+ */
 function copyOf(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return Uint8Array.prototype.slice.call(bytes);
 }
 
 /**
- * Yields the entries of a range after its changes, and ends or throws when the watch does. A caller that stops earlier
- * must abort the watch.
+ * Yields the entries of a range after it has changed, and ends or throws when the watch does. A caller that stops
+ * earlier must abort the watch.
  */
 export async function* applyChanges(
   changes: AsyncIterable<WatchedEvents>,
@@ -68,6 +70,7 @@ export async function* applyChanges(
 ): AsyncGenerator<Entries, void, void> {
   let copy: RangeCopy | undefined;
   let hasChanged = false;
+  // How the background task `follow` has ended, or undefined while it runs.
   let end: PromiseSettledResult<void> | undefined;
   let wake = (): void => {};
 
@@ -89,8 +92,9 @@ export async function* applyChanges(
 
   for (;;) {
     if (!hasChanged && end === undefined) await new Promise<void>((resolve) => (wake = resolve));
-    // More events may be waiting, for example in a socket after the reader has blocked the event loop. Without this turn,
-    // such a reader would get one state for each batch, and fall further and further behind.
+    // More events may be waiting, for example in a socket after the reader has blocked the event loop. Let the event
+    // loop run once to apply them, or such a reader would get one state per batch and fall further and further behind.
+    // This is unnecessary if the copy has caught up with a server in this thread.
     if (end === undefined && copy?.revision !== localRevision()) await new Promise<void>(nextTurn);
 
     if (end?.status === 'rejected') throw end.reason;

@@ -1,4 +1,8 @@
-// Revokes the leases that this process has given up. A lock that nobody releases would stay held for its whole time.
+// Revokes the leases that this process has closed, and retries in the background if that fails. Otherwise, a lock that
+// is released during an outage would stay held until its lease expires.
+//
+// Retries continue until the `Kv` is closed, even beyond the lease's time to live, because a new leader restarts the
+// time of every lease. The backlog needs no limit of its own, since the store limits the number of leases.
 import { causeText, FailoverBackoff, sleep, type Clock, type Millis, type OpenOptions } from '@grp/core';
 import { detached, warnThrough } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
@@ -9,30 +13,28 @@ import { LeaseRevokeRequest } from '../messages.ts';
 import { codeOf } from './following.ts';
 
 const attemptMs: Millis = 2_000;
-/** Enough for a store that works again, and short, because an outage delays `kv.close()` by this time. */
+/** The timeout of the attempts made by `close`. It is short because an outage delays `kv.close()` by this long. */
 const lastAttemptMs: Millis = 500;
 const pauses = { firstMs: 250, maxMs: 4_000 };
-/** Concurrent requests, once a server responds again. */
-const togetherMax = 64;
-/** After these errors, there is nothing left to do. */
+/** How many revocations are retried concurrently once the store responds again. */
+const concurrentAttemptsMax = 64;
+/** After these errors, retrying is pointless. */
 const finalCodes: readonly unknown[] = ['KV_LEASE_NOT_FOUND', 'KV_CLOSED'];
 
 /**
- * Repeats failed releases until the store is closed, also beyond their time to live: a new leader gives each lease its whole
- * time again. Each waiting release has a lease, so the store's limit of leases also limits them.
- *
- * Invariant: during a pause, no release is under way. So the process can end then, however many of them wait.
+ * The revocations of one `Kv`. A single loop retries all that have failed, and has no request in flight while it
+ * pauses. The process can therefore exit during a pause, however many revocations are waiting.
  */
 export class Releases {
   readonly #backend: KvBackend;
   readonly #clock: Clock;
   readonly #logger: OpenOptions['logger'];
-  /** The ids of the leases, in the order of their last attempts. */
+  /** The leases whose revocation has failed. The lease that was tried longest ago comes first. */
   readonly #waiting = new Set<bigint>();
   readonly #closed = new AbortController();
   #isRepeating = false;
 
-  /** @param clock for the pauses */
+  /** @param clock times the pauses between retries, and should not keep the process alive */
   constructor(backend: KvBackend, clock: Clock, logger: OpenOptions['logger']) {
     this.#backend = backend;
     this.#clock = clock;
@@ -40,8 +42,9 @@ export class Releases {
   }
 
   /**
-   * Resolves after the first attempt, and never rejects. Only the first failure of an outage gives a warning.
-   * @param name of the lock, election or barrier
+   * Revokes a lease. Resolves after the first attempt, and never rejects. Only the first failure of an outage causes a
+   * warning.
+   * @param name the lock, election or barrier that used the lease, for the warning
    */
   async release(id: bigint, name: string | undefined): Promise<void> {
     const problem = await this.#attempt(id);
@@ -53,12 +56,13 @@ export class Releases {
     detached(() => void this.#repeat());
   }
 
-  /** Returns a last attempt for each waiting release, because the store may have returned during a pause. */
+  /** Stops retrying, and returns one last attempt for each waiting lease, in case the store has recovered meanwhile. */
   close(): readonly Promise<unknown>[] {
     this.#closed.abort();
     return [...this.#waiting].map((id) => this.#attempt(id, lastAttemptMs));
   }
 
+  /** Retries until no lease is waiting. After a failure, it pauses and then probes the store with a single request. */
   async #repeat(): Promise<void> {
     const closed = this.#closed.signal;
     const backoff = new FailoverBackoff(pauses);
@@ -67,14 +71,16 @@ export class Releases {
       if (hasFailed) await sleep(this.#clock, backoff.next(), closed);
       if (closed.aborted) return;
 
-      const ids: readonly bigint[] = [...this.#waiting].slice(0, hasFailed ? 1 : togetherMax);
+      const ids: readonly bigint[] = [...this.#waiting].slice(0, hasFailed ? 1 : concurrentAttemptsMax);
       const problems = await Promise.all(ids.map((id) => this.#attempt(id)));
       hasFailed = problems.some((problem) => problem !== undefined);
     }
     this.#isRepeating = false;
   }
 
-  /** If it fails, the lease waits for another attempt, and the result says why. */
+  /**
+   * Tries to revoke a lease. If that needs a retry, moves the lease to the end of `#waiting` and returns the reason.
+   */
   async #attempt(id: bigint, timeoutMs: Millis = attemptMs): Promise<string | undefined> {
     try {
       const value = create(LeaseRevokeRequest, { ID: id });

@@ -5,10 +5,12 @@ import type { CommandRequest } from '../codec.ts';
 import type { LeaseTimeToLiveRequest, RangeRequest } from '../messages.ts';
 import { lateError } from './options.ts';
 
-/** A backend gives the better reason, so it gets this much more time than the caller allows. */
-const reasonMs: Millis = 50;
+/** Extra time for the backend to report a timeout itself, because its error explains the cause better than ours. */
+const graceMs: Millis = 50;
 
-/** A backend that keeps to `timeoutMs`. */
+/**
+ * Wraps the backend of a `Kv`, and rejects a request soon after its `timeoutMs` even if the backend is still waiting.
+ */
 export class TimedBackend implements KvBackend {
   readonly #backend: KvBackend;
   readonly #clock: Clock;
@@ -23,7 +25,7 @@ export class TimedBackend implements KvBackend {
   }
 
   execute<Request extends CommandRequest>(request: Request, options?: ExecuteOptions): Promise<Carried<Request>> {
-    // A lease that renews itself has a timer of its own.
+    // A `KvLease` needs no second timer for its renewals, because it aborts their signal when its time runs out.
     if (request.case === 'leaseKeepAlive' && options?.signal !== undefined) {
       return this.#backend.execute(request, options);
     }
@@ -43,7 +45,8 @@ export class TimedBackend implements KvBackend {
   }
 
   watch(range: WatchedRange, options?: WatchOptions) {
-    // `Kv` passes on only changes, and thousands of quiet watches should not wake up for each heartbeat.
+    // Turn off progress reports. `Kv` only passes on changes, and thousands of idle watches should not wake up for
+    // every heartbeat.
     return this.#backend.watch({ ...range, reportsProgress: false }, options);
   }
 
@@ -58,6 +61,6 @@ export class TimedBackend implements KvBackend {
   #limit<Value>(send: () => Promise<Value>, { timeoutMs }: ReadOptions = {}): Promise<Value> {
     if (timeoutMs === undefined) return send();
     const limits = { clock: this.#clock, timedOut: () => lateError(timeoutMs) };
-    return within({ timeoutMs: timeoutMs + reasonMs }, limits, send);
+    return within({ timeoutMs: timeoutMs + graceMs }, limits, send);
   }
 }

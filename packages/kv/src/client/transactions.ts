@@ -1,3 +1,8 @@
+// The types that applications use for transactions, entries and changes, and their conversion to and from the store's
+// messages (../messages.ts). The messages follow etcd's API, with bytes for keys and bigints for revisions, whereas
+// applications use strings and numbers.
+//
+// The functions that build requests also validate what the application has passed.
 import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import { utf8, valueBytes, compareResults, compareTargets, prefixEnd, decodeText, eventTypes } from '../bytes.ts';
@@ -16,16 +21,18 @@ import { kvError } from '../errors.ts';
 import { withToJson } from './json.ts';
 
 /**
- * A condition for a key. If it has several properties, all of them must match. If all that it has are `undefined`, as in
- * `{ key, revision: entry?.revision }` without an entry, the key must not exist.
+ * A condition on one key. If it has several properties, all of them must match. If the values to compare are all
+ * `undefined`, the key must not exist. For example, `{ key, revision: entry?.revision }` also works without an entry.
  */
 export interface KvCondition {
   readonly key: string;
   readonly exists?: boolean;
   readonly value?: string | Uint8Array | undefined;
-  /** The revision of its last change. */
+  /** The revision of the key's last change. */
   readonly revision?: number | undefined;
+  /** The revision that created the key. */
   readonly createdRevision?: number | undefined;
+  /** The number of puts since the key was created. */
   readonly version?: number | undefined;
 }
 
@@ -36,8 +43,8 @@ export type KvOperation =
   | { readonly delete: KvKeys };
 
 /**
- * A transaction. If all conditions are true, `do` is executed, otherwise `else`. Other clients never see a part of
- * it.
+ * A transaction. If all conditions are true, the steps in `do` are executed, and otherwise those in `else`. It is
+ * atomic: other clients see either all of its changes or none.
  */
 export interface KvTransaction {
   readonly if?: readonly KvCondition[];
@@ -45,7 +52,7 @@ export interface KvTransaction {
   readonly else?: readonly KvOperation[];
 }
 
-/** The result of a step: the entries that it has read, and the number of deleted keys. */
+/** The result of one step: the entries that a `get` has read, or the number of keys that a `delete` has removed. */
 export interface KvOperationResult {
   readonly entries: readonly KvEntry[];
   readonly deleted: number;
@@ -61,9 +68,10 @@ export interface KvTransactionResult {
 }
 
 /**
- * Checks a number for a request. JavaScript programs also pass numbers as they get them from the environment or from a
- * database: as text or bigint.
- * @throws GrpError KV_REQUEST_INVALID
+ * Converts a whole number to the bigint that a request needs. Strings and bigints are accepted too, because JavaScript
+ * programs often pass numbers as they got them from the environment or a database.
+ * @param name what the error message calls the value
+ * @throws GrpError KV_REQUEST_INVALID if the value is not an integer, is below `min`, or does not fit into 64 bits
  */
 export function whole(name: string, value: number | bigint | string, min = -Infinity): bigint {
   const isWhole =
@@ -85,7 +93,7 @@ function invalid(problem: string): Error {
   return kvError('KV_REQUEST_INVALID', { context: { problem } });
 }
 
-// `utf8` and `whole` check the values.
+// Fields marked `anything` are validated when they are converted, by `utf8`, `valueBytes` or `whole`.
 const { anything } = is;
 const anObject = is.such('an object', (value) => typeof value === 'object' && value !== null);
 const objects = is.listOf(anObject);
@@ -99,21 +107,27 @@ const conditionChecks: OptionChecks<KvCondition> = {
   version: anything,
 };
 const putChecks = { put: anything, value: anything, lease: anything };
-/** The names of etcd and its clients. */
+/** Maps the names that etcd and its clients use to ours, so that the error for an unknown name can suggest ours. */
 const meant = Object.fromEntries([
   ...['then', 'success'].map((name) => [name, 'do'] as const),
   ['compare', 'if'] as const,
   ['failure', 'else'] as const,
 ]);
 
-/** @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN, KV_REQUEST_INVALID */
+/**
+ * Validates a transaction and converts it to a request.
+ * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN, KV_REQUEST_INVALID
+ */
 export function buildTxnRequest(given: KvTransaction): TxnRequest {
   checkValue('kv.txn', 'the transaction', given, anObject);
-  // To leave out conditions or steps would write what should not be written.
-  const losesList = Object.entries(given).some(([name, list]) => !(name in transactionChecks) && Array.isArray(list));
+  // An unknown property normally causes only a warning. An unknown array, however, probably holds conditions or steps
+  // under a wrong name, and running the transaction without them could write the wrong data.
+  const hasUnknownList = Object.entries(given).some(
+    ([name, list]) => !(name in transactionChecks) && Array.isArray(list),
+  );
   const transaction = checkOptions('kv.txn', given, transactionChecks, {
     meant,
-    unknown: losesList ? 'refuse' : 'warn',
+    unknown: hasUnknownList ? 'refuse' : 'warn',
   });
   return {
     compare: (transaction.if ?? []).flatMap(buildCompares),
@@ -137,6 +151,7 @@ function buildCompares(condition: KvCondition): Compare[] {
     compares.push(create(Compare, { key: utf8(key), target, targetUnion, result }));
   };
   if (exists !== undefined) {
+    // As in etcd, a key that does not exist has the creation revision 0.
     add(compareTargets.create, { case: 'createRevision', value: 0n }, exists ? notEqual : equal);
   }
   if (value !== undefined) add(compareTargets.value, { case: 'value', value: valueBytes(value) });
@@ -146,7 +161,7 @@ function buildCompares(condition: KvCondition): Compare[] {
   }
   if (version !== undefined) add(compareTargets.version, { case: 'version', value: whole('version', version) });
   if (compares.length > 0) return compares;
-  // `revision: entry?.revision` says that there was no entry.
+  // A property that is present but undefined, as in `revision: entry?.revision`, means that there was no entry.
   if (['value', 'revision', 'createdRevision', 'version'].some((name) => name in condition)) {
     return buildCompares({ key, exists: false });
   }
@@ -181,7 +196,7 @@ export interface KvEntry {
   readonly createdRevision: number;
   /** The number of puts since it was created. */
   readonly version: number;
-  /** The id of its lease; 0: none. `JSON.stringify` writes it as a decimal string. */
+  /** The id of its lease, or 0 if it has none. `JSON.stringify` writes it as a decimal string. */
   readonly lease: bigint;
 }
 
@@ -196,21 +211,21 @@ export type KvChange =
       readonly revision?: number;
     };
 
-/** All changes of a range in one revision, or in several if there are many. */
+/** The changes of a watched range in one or more revisions. The changes of a revision always arrive together. */
 export interface KvChanges {
-  /** All changes up to this revision were reported. The next watch can start after it. */
+  /** All changes up to this revision have been reported. To resume, start the next watch at the revision after it. */
   readonly revision: number;
   readonly changes: readonly KvChange[];
 }
 
-/** One key, all keys with a prefix, or the keys from `from` on without `to`. */
+/** One key, all keys with a prefix, or the keys from `from` (inclusive) to `to` (exclusive). */
 export type KvKeys = string | { readonly prefix: string } | { readonly from: string; readonly to: string };
 
 export function entryOf({ key, value, lease, modRevision, createRevision, version }: KeyValue): KvEntry {
   return withToJson({
     key: decodeText(key),
     value: decodeText(value),
-    // A server in this process gives its own bytes.
+    // Copy the bytes. A server in this process returns the stored value itself, which the application must not modify.
     bytes: Uint8Array.prototype.slice.call(value),
     revision: Number(modRevision),
     createdRevision: Number(createRevision),
@@ -224,11 +239,14 @@ export function changeOf({ type, kv, prevKv }: Event): KvChange {
   const previous = prevKv && entryOf(prevKv);
   if (kv === undefined) return { type: 'delete', key, previous };
   if (type !== eventTypes.delete) return { type: 'put', key, entry: entryOf(kv), previous };
-  // Programs compare whole changes, and write them as JSON.
+  // `revision` is not enumerable, so that it does not affect programs that compare whole changes or write them as JSON.
   return Object.defineProperty({ type: 'delete', key, previous }, 'revision', { value: Number(kv.modRevision) });
 }
 
-/** Converts keys for a request. */
+/**
+ * Converts `keys` to etcd's form of a range. An empty `rangeEnd` selects the single key `key`, and a `rangeEnd` of one
+ * zero byte selects all keys from `key` on.
+ */
 export function rangeOfKeys(keys: KvKeys): { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } {
   if (typeof keys === 'string') return { key: utf8(keys), rangeEnd: new Uint8Array(0) };
   if (typeof keys !== 'object' || keys === null || !('from' in keys || 'prefix' in keys)) {
@@ -236,7 +254,7 @@ export function rangeOfKeys(keys: KvKeys): { readonly key: Uint8Array; readonly 
   }
   if ('from' in keys) {
     const { from, to } = checkOptions('A range of keys', keys, { from: anything, to: anything });
-    // No key is empty, so the first possible one is a zero byte.
+    // The store refuses an empty key, so start at the smallest possible key, which is a single zero byte.
     const isFromStart = from === '' && to !== '';
     return { key: isFromStart ? new Uint8Array(1) : utf8(from), rangeEnd: utf8(to) };
   }

@@ -1,10 +1,13 @@
-// Which token may make which call of etcd's API.
+// Authorization for etcd's API: decides whether the token sent with a call allows that call. server.ts asks before it
+// serves a call, and again for all open calls when a token is withdrawn.
+//
+// The tokens are those of the node, and each has one of the rights `metrics`, `read` and `all`.
 import { hash, timingSafeEqual } from 'node:crypto';
 import type { ClientListener, TokenCheck, TokenRefusal, TokenRight } from '@grp/core/edge';
 import { StatusError, type GrpcStatus } from '@grp/grpc';
 import { etcdErrors } from './errors.ts';
 
-/** A call in gRPC or as JSON. */
+/** An incoming call, made over gRPC or through the JSON gateway. */
 export interface Asking {
   readonly path: string;
   readonly metadata: ReadonlyMap<string, string>;
@@ -12,10 +15,13 @@ export interface Asking {
   readonly peer: string;
 }
 
-/** What checks tokens, and records refusals. */
+/** Checks tokens and records refused calls. This is the node's listener, or the result of `gateOf`. */
 export type Gate = Pick<ClientListener<never>, 'tokens' | 'refused'>;
 
-/** The methods that need less than the right `all`. Null: no token, as in etcd 3.5.17. */
+/**
+ * The right that each method requires. A method that is not listed requires `all`. Null means that the method needs no
+ * token, as in etcd 3.5.17.
+ */
 const rights = new Map<string, TokenRight | null>([
   ['/etcdserverpb.Auth/Authenticate', null],
   ['/etcdserverpb.Auth/AuthStatus', null],
@@ -35,6 +41,7 @@ const rights = new Map<string, TokenRight | null>([
   ['/v3electionpb.Election/Observe', 'read'],
 ]);
 
+/** The status that the client gets for each kind of refusal. */
 const statuses: Readonly<Record<TokenRefusal, GrpcStatus>> = {
   'no-token': etcdErrors.userEmpty,
   'wrong-token': etcdErrors.invalidToken,
@@ -46,12 +53,12 @@ export function isOpen(path: string): boolean {
   return rights.get(path) === null;
 }
 
-/** Records the refusal of a call and returns its error. Undefined: its token is enough now. */
+/** Returns undefined if the call is allowed. Otherwise, records the refusal and returns the error for the client. */
 export function refusalOf({ tokens, refused }: Gate, call: Asking): StatusError | undefined {
   if (!tokens.isNeeded) return undefined;
   const { path, metadata } = call;
   const right = rights.get(path);
-  // Clients send what `Authenticate` has given them.
+  // Clients send the token that `Authenticate` returned, in either of these two headers.
   const sent = metadata.get('token') ?? metadata.get('authorization')?.replace(/^Bearer +/i, '');
   const refusal = right === null ? undefined : tokens.refusalOf(sent, right ?? 'all');
   if (refusal === undefined) return undefined;
@@ -59,7 +66,10 @@ export function refusalOf({ tokens, refused }: Gate, call: Asking): StatusError 
   return new StatusError(statuses[refusal]);
 }
 
-/** The gate of a server without a node: one token with all rights. @param token is asked for each call */
+/**
+ * Creates the gate for a server that runs without a node. It knows a single token, which has all rights.
+ * @param token called for each check. If it returns undefined, no token is needed.
+ */
 export function gateOf(token: () => string | undefined): Gate {
   const tokens: TokenCheck = {
     get isNeeded() {
@@ -69,7 +79,7 @@ export function gateOf(token: () => string | undefined): Gate {
       const expected = token();
       if (expected === undefined) return undefined;
       if (sent === undefined) return 'no-token';
-      // Digests have the same length, so that the time of the comparison does not depend on the sent text.
+      // Compare digests, which have the same length, so that the time taken reveals nothing about the expected token.
       return timingSafeEqual(digest(sent), digest(expected)) ? undefined : 'wrong-token';
     },
     nameOf: () => undefined,

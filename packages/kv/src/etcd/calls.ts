@@ -1,3 +1,12 @@
+// Implements the methods of etcd's v3 API on top of `KvService`, except for watches (watch-stream.ts).
+//
+// Each `…Calls` function returns the handlers of a gRPC service, by method name. A handler takes the encoded request
+// and returns the encoded response without its header, which responses.ts adds. Handlers know nothing about the
+// transport, so server.ts uses the same ones for gRPC and for the JSON gateway. It also checks tokens, and converts
+// errors.
+//
+// The store's own messages have the same encoding as etcd's. Puts, deletions and transactions with writes therefore go
+// into the log without being encoded again.
 import { crc32 } from 'node:zlib';
 import type { TokenCheck } from '@grp/core/edge';
 import { ByteReader, ByteWriter, create, decodeShape, encodeShape, type Shape } from '@grp/core/wire';
@@ -6,7 +15,7 @@ import type { AtRevision } from '../backend.ts';
 import { bytesOf, compareResults, compareTargets, keyOf, sortOrders, sortTargets, decodeText, utf8 } from '../bytes.ts';
 import { countPlainPuts } from '../codec.ts';
 import { grantLease } from '../client/lease.ts';
-import { keysBefore, readLeader, oneDeleted } from '../client/lock.ts';
+import { keysBefore, readLeader, waitForKeyAhead } from '../client/lock.ts';
 import { type KvOperation, buildTxnRequest } from '../client/transactions.ts';
 import { leaseText } from '../leases.ts';
 import * as kv from '../messages.ts';
@@ -20,29 +29,34 @@ import type { LeaderKey } from './messages.ts';
 import type { EtcdCluster } from './ports.ts';
 import { emptyResponse, idOf, type Response, responseOf } from './responses.ts';
 
-/** The parts that all calls need. */
+/** The dependencies of the handlers. */
 export interface CallParts {
   readonly service: KvService;
   readonly cluster: EtcdCluster;
   readonly tokens: TokenCheck;
-  /** How clients reach the servers. */
+  /** The scheme of the client URLs in the member list. */
   readonly scheme: 'http' | 'https';
 }
 
-/** Responds to one request. `gone` returns a signal that aborts when the client no longer waits. */
+/**
+ * Handles a call with one request and one response. `gone` returns a signal that aborts if the client stops waiting.
+ */
 export type UnaryCall = (request: Uint8Array, gone: () => AbortSignal) => Promise<Response | LateResponse>;
-/** Makes the response when the server has time for it. `mustFit` throws an error if there is no memory for so many bytes. */
+/**
+ * Builds a response later, when it is the client's turn to be sent one. Call `mustFit` with the size before allocating
+ * the response. It throws if the client's share of memory has no room for that many bytes.
+ */
 export type LateResponse = (mustFit: (bytes: number) => void) => Response;
 
-/** Responds to one request with a stream of responses. */
+/** Handles a call with one request and a stream of responses. */
 export type StreamedCall = (request: Uint8Array, gone: AbortSignal) => AsyncIterable<Response>;
 
-/** @throws StatusError if the bytes are invalid */
+/** Decodes a request. @throws StatusError if the bytes are invalid */
 export function decode<Request>(shape: Shape<Request>, bytes: Uint8Array): Request {
   return decodeShape(shape, bytes) ?? refuse({ code: status.INTERNAL, details: 'the request is not valid' });
 }
 
-/** A call whose request and response are messages. Missing fields of the response stay empty. */
+/** Creates a handler that decodes the request and encodes the result of `respond`. Omitted fields stay empty. */
 function unary<Request, Value extends object>(
   request: Shape<Request>,
   response: Shape<Value>,
@@ -58,7 +72,7 @@ function refuse(status: GrpcStatus): never {
   throw new StatusError(status);
 }
 
-/** An encoded entry without its key and value. */
+/** An upper bound for the size of an encoded entry, excluding its key and value. */
 const entryBytesMax = 72;
 
 /** The service `etcdserverpb.KV`. */
@@ -81,6 +95,7 @@ export function kvCalls({ service }: CallParts): Readonly<Record<string, UnaryCa
     Put: (bytes) => service.executeEncoded('put', bytes),
     DeleteRange: (bytes) => service.executeEncoded('deleteRange', bytes),
     async Txn(bytes) {
+      // A transaction that consists only of plain puts, without conditions or options, need not be decoded.
       const puts = countPlainPuts(bytes);
       if (puts > 0) {
         const { revision } = await service.txn(undefined, bytes);
@@ -100,7 +115,9 @@ function checkSort({ sortOrder, sortTarget }: kv.RangeRequest): void {
   if (!isKnown) refuse(etcdErrors.invalidSortOption);
 }
 
-/** Checks both branches, as etcd does. The store itself checks only operations that it executes. */
+/**
+ * Validates both branches of a transaction, as etcd does. The store checks these rules only in the branch that runs.
+ */
 function checkTxn({ compare, success, failure }: kv.TxnRequest): void {
   if (compare.some(({ key }) => key.length === 0)) refuse(etcdErrors.emptyKey);
   for (const { request } of [...success, ...failure]) {
@@ -118,17 +135,23 @@ function checkTxn({ compare, success, failure }: kv.TxnRequest): void {
   }
 }
 
-/** `responses` of `TxnResponse`. */
+/** The protobuf tag of `TxnResponse.responses`. */
 const responsesTag = bytesTag(3);
-/** `response_txn` of `ResponseOp`. */
+/** The protobuf tag of `ResponseOp.response_txn`. */
 const responseTxnTag = bytesTag(4);
 
-/** Some clients read the revision from the inner responses of a transaction. */
+/**
+ * Returns a message with only a header, for the response to each operation of a transaction. Some clients read the
+ * revision from there. The header is field 1 of every response, so the encoding of a `PutResponse` fits all of them.
+ */
 function innerHeader(revision: number): kv.PutResponse {
   return { header: create(kv.ResponseHeader, { revision: BigInt(revision) }) };
 }
 
-/** The response to a transaction of plain puts. Its inner responses are all the same, so only one of them is encoded. */
+/**
+ * Encodes the response to a transaction of `count` plain puts. The inner responses are identical, so one is encoded and
+ * repeated. In protobuf, concatenating messages appends their lists, and `succeeded: false` encodes to nothing.
+ */
 function encodePutsResponse(revision: number, count: number): Uint8Array {
   const response = { case: 'responsePut', value: innerHeader(revision) } as const;
   const one = encodeShape(kv.TxnResponse, { succeeded: false, responses: [{ response }] });
@@ -136,7 +159,7 @@ function encodePutsResponse(revision: number, count: number): Uint8Array {
   return Buffer.concat([head, Buffer.alloc(count * one.length, one)]);
 }
 
-/** Adds a header to the inner responses of a transaction without decoding the rest. */
+/** Copies an encoded `TxnResponse`, and inserts `header` into each inner response without decoding that response. */
 function withHeaders(txn: Uint8Array, header: Uint8Array): Uint8Array {
   const reader = new ByteReader(txn);
   const writer = new ByteWriter(4 * txn.length + 64);
@@ -144,10 +167,11 @@ function withHeaders(txn: Uint8Array, header: Uint8Array): Uint8Array {
     const tag = reader.varint();
     writer.varint(tag);
     if (tag !== responsesTag) {
+      // The only other field is `succeeded`.
       writer.varint(reader.varint());
       continue;
     }
-    reader.varint(); // the length of the response with its kind
+    reader.varint(); // Skip the length of the `ResponseOp`, which the header changes.
     const kind = reader.varint();
     const response = reader.bytes();
     const content = kind === responseTxnTag ? withHeaders(response, header) : response;
@@ -156,11 +180,12 @@ function withHeaders(txn: Uint8Array, header: Uint8Array): Uint8Array {
   return writer.finish();
 }
 
-/** The service `etcdserverpb.Lease`, without the stream of `renewLease`. */
+/** The service `etcdserverpb.Lease`, except for the stream `LeaseKeepAlive`, which uses `renewLease`. */
 export function leaseCalls({ service }: CallParts): Readonly<Record<string, UnaryCall>> {
   return {
     LeaseGrant: unary(kv.LeaseGrantRequest, kv.LeaseGrantResponse, ({ ID, TTL }) => {
-      const value = { ID, TTL: TTL < 1n ? 1n : TTL }; // etcd also uses at least 1
+      // Like etcd, raise a TTL that is too short instead of refusing it.
+      const value = { ID, TTL: TTL < 1n ? 1n : TTL };
       return service.execute({ case: 'leaseGrant', value });
     }),
     LeaseRevoke: unary(kv.LeaseRevokeRequest, kv.LeaseRevokeResponse, (value) =>
@@ -176,7 +201,7 @@ export function leaseCalls({ service }: CallParts): Readonly<Record<string, Unar
   };
 }
 
-/** Responds to one message of the stream that renews leases. A time to live of 0 means that there is no such lease. */
+/** Handles one message of a `LeaseKeepAlive` stream. A TTL of 0 in the response means that the lease does not exist. */
 export async function renewLease({ service }: CallParts, bytes: Uint8Array): Promise<Response> {
   const request = decode(kv.LeaseKeepAliveRequest, bytes);
   const { revision, value } = await service.execute({ case: 'leaseKeepAlive', value: request });
@@ -184,15 +209,16 @@ export async function renewLease({ service }: CallParts, bytes: Uint8Array): Pro
 }
 
 /**
- * The version of etcd whose API this is. Clients ask for it to know which requests they can send. For example, Kubernetes
- * requests progress reports from 3.5.13 on.
+ * The etcd version that this server reports. Clients use it to decide which requests they can send. For example,
+ * Kubernetes requests progress reports from 3.5.13 on.
  */
 export const apiVersion = '3.5.17';
+/** etcd's `AlarmType.NOSPACE`. */
 const spaceAlarm = 1;
-/** The database of etcd is never smaller than a page, and `etcdctl endpoint status` divides by its size. */
+/** The smallest size to report. etcd's database has at least one page, and `etcdctl endpoint status` divides by it. */
 const emptyBytes = 4_096;
 
-/** The service `etcdserverpb.Maintenance`, without the stream of `snapshotCall`. */
+/** The service `etcdserverpb.Maintenance`, except for the stream `Snapshot`, which is `snapshotCall`. */
 export function maintenanceCalls({ service, cluster }: CallParts): Readonly<Record<string, UnaryCall>> {
   return {
     async Status() {
@@ -213,7 +239,7 @@ export function maintenanceCalls({ service, cluster }: CallParts): Readonly<Reco
         isLearner,
       });
     },
-    // The alarm ends when keys are deleted, so it cannot be turned off.
+    // This ignores the requested action and only lists the alarms. The alarm clears by itself when keys are deleted.
     async Alarm() {
       const memberID = idOf(cluster.status()?.id ?? '');
       const alarms = service.isFull ? [{ memberID, alarm: spaceAlarm }] : [];
@@ -244,7 +270,7 @@ export function maintenanceCalls({ service, cluster }: CallParts): Readonly<Reco
   };
 }
 
-/** `etcdserverpb.Maintenance/Snapshot`. */
+/** `etcdserverpb.Maintenance/Snapshot`, which streams a backup in grp's own format. */
 export function snapshotCall({ service, cluster }: CallParts): StreamedCall {
   return async function* snapshot(): AsyncGenerator<Response, void, void> {
     for await (const blob of cluster.backup()) {
@@ -253,7 +279,7 @@ export function snapshotCall({ service, cluster }: CallParts): StreamedCall {
   };
 }
 
-/** The service `etcdserverpb.Cluster`. Members are changed by their nodes, and by `grp raft`. */
+/** The service `etcdserverpb.Cluster`. It only lists members, which are changed by their nodes and by `grp raft`. */
 export function clusterCalls({ service, cluster, scheme }: CallParts): Readonly<Record<string, UnaryCall>> {
   return {
     async MemberList() {
@@ -269,13 +295,17 @@ export function clusterCalls({ service, cluster, scheme }: CallParts): Readonly<
   };
 }
 
-/** The service `etcdserverpb.Auth`: the password is a token of the node's HTTP API, with any user name. */
+/**
+ * The service `etcdserverpb.Auth`. There are no users: a client logs in with any name, and with a token of the node's
+ * HTTP API as its password. It gets the same token back, to send with its calls.
+ */
 export function authCalls({ service, tokens }: CallParts): Readonly<Record<string, UnaryCall>> {
   return {
     async Authenticate(bytes) {
       const { name, password } = decode(etcd.AuthenticateRequest, bytes);
       if (!tokens.isNeeded) refuse(etcdErrors.authNotEnabled);
       if (name === '') refuse(etcdErrors.userEmpty);
+      // `metrics` is the lowest right, so any valid token passes.
       if (tokens.refusalOf(password, 'metrics') !== undefined) refuse(etcdErrors.authFailed);
       return responseOf(service.revision, etcd.AuthenticateResponse, { token: password });
     },
@@ -285,7 +315,7 @@ export function authCalls({ service, tokens }: CallParts): Readonly<Record<strin
   };
 }
 
-/** A number that is the same on all servers which have the same keys and values at this revision. */
+/** Returns a checksum of all entries at `revision`. Servers with the same entries compute the same checksum. */
 function hashOfStore(store: Store, revision: number): number {
   store.checkRevision(revision);
   let hash = 0;
@@ -297,16 +327,20 @@ function hashOfStore(store: Store, revision: number): number {
   return hash;
 }
 
-/** The time to live of a lock without a lease in seconds, as in etcd. */
+/** The TTL in seconds of the lease that is created for a lock request without a lease, as in etcd. */
 const defaultTtl = 60;
 
+/** A client that asks for a lock or campaigns in an election. `lease` is 0 if it has not supplied a lease. */
 interface Candidate {
   readonly name: string;
   readonly lease: bigint;
   readonly value: Uint8Array;
 }
 
-/** The services `v3lockpb.Lock` and `v3electionpb.Election`: they use the same keys as `Kv.lock` and `Kv.election`. */
+/**
+ * The services `v3lockpb.Lock` and `v3electionpb.Election`, in which the server waits on the client's behalf. They use
+ * the same queue of keys as `Kv.lock` and `Kv.election` (see client/lock.ts), so both kinds of client can share a lock.
+ */
 export function lockCalls({ service }: CallParts): Readonly<Record<'lock' | 'election', Record<string, UnaryCall>>> {
   return {
     lock: {
@@ -332,12 +366,12 @@ export function lockCalls({ service }: CallParts): Readonly<Record<'lock' | 'ele
       async Proclaim(bytes) {
         const { leader = refuse(etcdErrors.missingLeaderKey), value } = decode(etcd.ProclaimRequest, bytes);
         const operation = { put: decodeText(leader.key), value, lease: leader.lease };
-        const { revision, succeeded } = await whileLeading(service, leader, operation);
+        const { revision, succeeded } = await executeIfLeader(service, leader, operation);
         return succeeded ? emptyResponse(revision) : refuse(etcdErrors.electionNotLeader);
       },
       async Resign(bytes) {
         const { leader = refuse(etcdErrors.missingLeaderKey) } = decode(etcd.ResignRequest, bytes);
-        return emptyResponse((await whileLeading(service, leader, { delete: decodeText(leader.key) })).revision);
+        return emptyResponse((await executeIfLeader(service, leader, { delete: decodeText(leader.key) })).revision);
       },
       async Leader(bytes) {
         const { revision, kv } = await readLeader(service, decodeText(decode(etcd.LeaderRequest, bytes).name));
@@ -349,13 +383,14 @@ export function lockCalls({ service }: CallParts): Readonly<Record<'lock' | 'ele
   };
 }
 
-/** `v3electionpb.Election/Observe`: the leader, each new one, and each new value that one proclaims. */
+/** `v3electionpb.Election/Observe`, which streams the current leader, and then each new leader or new value. */
 export function observeCall({ service }: CallParts): StreamedCall {
   return async function* observe(bytes, signal): AsyncGenerator<Response, void, void> {
     const name = decodeText(decode(etcd.LeaderRequest, bytes).name);
     let lastSent: KeyValue | undefined;
     let { revision, kv, range } = await readLeader(service, name, { signal });
     const changes = service.watch({ ...range, fromRevision: revision + 1 }, { signal });
+    // A watch begins with an empty batch, so the first iteration sends the current leader.
     for await (const { events } of changes) {
       if (events.length > 0) ({ revision, kv } = await readLeader(service, name, { signal }));
       if (kv === undefined || kv.modRevision === lastSent?.modRevision) continue;
@@ -365,35 +400,45 @@ export function observeCall({ service }: CallParts): StreamedCall {
   };
 }
 
-/** Waits until there is no older key with this name. */
+/** Adds the candidate's key to the queue of a lock or election, and waits until no older key is left. */
 async function campaign(service: KvService, { name, lease: given, value }: Candidate, signal: AbortSignal) {
   const lease = given === 0n ? (await grantLease(service, defaultTtl)).id : given;
   const key = utf8(`${name}/${leaseText(lease)}`);
-  const { value: entered, revision } = await service.execute({ case: 'txn', value: entering(key, value, lease) });
+  const { value: entered, revision } = await service.execute({
+    case: 'txn',
+    value: buildEnqueueTxn(key, value, lease),
+  });
   const [found] = entered.responses;
-  const before = found?.response.case === 'responseRange' ? found.response.value.kvs[0] : undefined;
-  const createdRevision = before === undefined ? revision : Number(before.createRevision);
+  const existing = found?.response.case === 'responseRange' ? found.response.value.kvs[0] : undefined;
+  const createdRevision = existing === undefined ? revision : Number(existing.createRevision);
   try {
+    // Once this server's replica has the key, local reads of the queue are safe.
     await service.reach(revision, { signal });
     for (;;) {
       const before = await keysBefore(service, { name, permits: 1 }, createdRevision, { local: true, signal });
       if (before.keys.length === 0) break;
-      await oneDeleted(service, before, signal);
+      await waitForKeyAhead(service, before, signal);
     }
-    signal.throwIfAborted(); // otherwise, the key would stay although nobody uses it
+    signal.throwIfAborted(); // If the client has gone, delete its key below instead of letting it hold the lock.
   } catch (cause) {
-    // If the client has asked again meanwhile, the key belongs to that call, which may already hold the lock.
+    // Leave the queue, but only if the key has not been written since. If the client has retried in the meantime, the
+    // key belongs to the newer call, which may already hold the lock. If the deletion fails, the lease removes the key.
     const request = buildTxnRequest({ if: [{ key: decodeText(key), revision }], do: [{ delete: decodeText(key) }] });
-    await service.execute({ case: 'txn', value: request }).catch(() => {}); // otherwise, it ends with the lease
+    await service.execute({ case: 'txn', value: request }).catch(() => {});
     throw cause;
   }
-  // The lease may have ended while this waited.
+  // The lease may have ended during the wait, and taken the key with it.
   if (service.store.get(keyOf(key))?.createdRevision !== createdRevision) refuse(etcdErrors.sessionExpired);
   return { key, lease, createdRevision, revision: service.revision };
 }
 
-/** A client that sends its request again keeps its place. Not `buildTxnRequest`, whose checks would slow each lock. */
-function entering(key: Uint8Array, value: Uint8Array, lease: bigint): kv.TxnRequest {
+/**
+ * Builds the transaction that puts a candidate's key. If the key already exists because the client is retrying, the
+ * transaction also reads it. The client keeps its place in the queue, which the key's creation revision determines.
+ *
+ * This avoids `buildTxnRequest`, whose validation would slow down every lock.
+ */
+function buildEnqueueTxn(key: Uint8Array, value: Uint8Array, lease: bigint): kv.TxnRequest {
   const targetUnion = { case: 'createRevision', value: 0n } as const;
   const isNew = create(kv.Compare, { key, target: compareTargets.create, targetUnion, result: compareResults.equal });
   const put = { request: { case: 'requestPut', value: create(kv.PutRequest, { key, value, lease }) } } as const;
@@ -401,7 +446,8 @@ function entering(key: Uint8Array, value: Uint8Array, lease: bigint): kv.TxnRequ
   return { compare: [isNew], success: [put], failure: [get, put] };
 }
 
-async function whileLeading(service: KvService, { key, rev }: LeaderKey, operation: KvOperation) {
+/** Executes `operation` only if the leader's key still exists with the creation revision that `Campaign` returned. */
+async function executeIfLeader(service: KvService, { key, rev }: LeaderKey, operation: KvOperation) {
   const request = buildTxnRequest({ if: [{ key: decodeText(key), createdRevision: Number(rev) }], do: [operation] });
   const { revision, value } = await service.execute({ case: 'txn', value: request });
   return { revision, succeeded: value.succeeded };

@@ -1,7 +1,9 @@
+// The gRPC statuses of etcd's errors, and the mapping from grp's errors to them.
+//
+// etcd's clients recognize an error by comparing its text, so a text that etcd also has must match it exactly.
 import { GrpError } from '@grp/core';
 import { StatusError, status, type GrpcStatus } from '@grp/grpc';
 
-// Clients of etcd compare the text of a status, so it must be exactly that of etcd.
 const emptyKey = invalidArgument('etcdserver: key is not provided');
 const tooLarge = invalidArgument('etcdserver: request is too large');
 const tooManyOps = invalidArgument('etcdserver: too many operations in txn request');
@@ -11,7 +13,7 @@ const leaseGiven = invalidArgument('etcdserver: lease is provided');
 const tooManyRequests = { code: status.RESOURCE_EXHAUSTED, details: 'etcdserver: too many requests' };
 const timedOut = { code: status.UNAVAILABLE, details: 'etcdserver: request timed out' };
 
-/** Errors that this server creates itself. */
+/** The statuses that the etcd server returns directly, without an error from the store. */
 export const etcdErrors = {
   tooManyRequests,
   tooLarge,
@@ -32,7 +34,10 @@ export const etcdErrors = {
   invalidToken: { code: status.UNAUTHENTICATED, details: 'etcdserver: invalid auth token' },
   permissionDenied: { code: status.PERMISSION_DENIED, details: 'etcdserver: permission denied' },
   noLeader: { code: status.UNAVAILABLE, details: 'etcdserver: no leader' },
-  /** After `noLeader`, etcd's client for Go gives up a watch. After any other text, it continues at the next server. */
+  /**
+   * A text that etcd does not have, on purpose. etcd's Go client gives up a watch when it gets `noLeader`, but resumes
+   * the watch on the next server after any other text.
+   */
   noLeaderHere: { code: status.UNAVAILABLE, details: 'etcdserver: this server has no leader, so ask another one' },
   canceled: { code: status.CANCELLED, details: 'etcdserver: request canceled' },
   compacted: { code: status.OUT_OF_RANGE, details: 'etcdserver: mvcc: required revision has been compacted' },
@@ -42,6 +47,7 @@ export const etcdErrors = {
   electionNotLeader: { code: status.UNKNOWN, details: 'election: not leader' },
 } as const satisfies Readonly<Record<string, GrpcStatus>>;
 
+/** etcd's status for each `GrpError` code that has an equivalent. */
 const byCode: Readonly<Record<string, GrpcStatus>> = {
   KV_VALUE_TOO_LARGE: tooLarge,
   KV_REQUEST_TOO_LARGE: tooLarge,
@@ -68,7 +74,7 @@ const byCode: Readonly<Record<string, GrpcStatus>> = {
   RAFT_OVERLOADED: tooManyRequests,
 };
 
-/** The status that etcd returns for this error. If etcd has no such error, the text is that of grp. */
+/** Converts an error to the status that etcd would return. A `GrpError` without an equivalent keeps its own message. */
 export function etcdStatusOf(cause: unknown): GrpcStatus {
   if (cause instanceof StatusError) return cause.status;
   if (!(cause instanceof GrpError)) {

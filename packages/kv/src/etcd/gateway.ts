@@ -1,3 +1,9 @@
+// The JSON gateway, which serves etcd's API as JSON over HTTP/1.1 for clients such as Patroni and etcd3gw. server.ts
+// passes it the HTTP/1.1 requests that arrive at the gRPC port.
+//
+// For a request such as `POST /v3/kv/put`, the gateway converts the JSON body to protobuf, calls the same handler as
+// gRPC does (calls.ts), and converts the response back to JSON in etcd's spelling. A watch responds with a stream of
+// lines. The gateway also serves `/version` and the health checks `/health`, `/livez` and `/readyz`, without a token.
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { decodeShape, encodeShape, list, message, nested, optional, type Shape } from '@grp/core/wire';
 import { StatusError, status, type GrpcStatus } from '@grp/grpc';
@@ -9,18 +15,20 @@ import type { Response } from './responses.ts';
 import { etcdErrors } from './errors.ts';
 import * as etcd from './messages.ts';
 
-// The requests of etcd's gRPC API as JSON over HTTP/1.1, for clients such as Patroni and etcd3gw.
-
 /** What the gateway needs from the server. */
 export interface GatewayParts {
-  /** By their path in gRPC. */
+  /** The handlers, by gRPC path. */
   readonly calls: ReadonlyMap<string, UnaryCall>;
-  /** Keeps the call under watch until its response closes. @throws StatusError */
+  /**
+   * Checks that the call is allowed. If its token is withdrawn before the response closes, the response is destroyed.
+   * @throws StatusError
+   */
   readonly admit: (call: Asking, response: ServerResponse) => void;
-  /** A call has failed. */
+  /** Called for each failed request, so that the server can record wrong passwords. */
   readonly onFailed: (cause: unknown, peer: string) => void;
-  /** The response of a call with its header. */
+  /** Adds the header to a response, and returns the parts of the encoded message. */
   readonly encode: (response: Response) => readonly Uint8Array[];
+  /** Opens a `WatchStream`. `write` gets each encoded response, and returns false to signal backpressure. */
   readonly watch: (
     write: (response: Uint8Array) => boolean,
     fail: (cause: unknown) => void,
@@ -32,14 +40,17 @@ export interface GatewayParts {
   readonly requestBytesMax: number;
 }
 
+/** A gRPC method with the shapes of its messages. */
 type Route = readonly [path: string, request: Shape<object>, response: Shape<object>];
 
 const nothing = message({});
+/** The lease methods that are served under two paths, with and without the prefix `kv/`. */
 const leases: Readonly<Record<string, Route>> = {
   'lease/revoke': ['etcdserverpb.Lease/LeaseRevoke', kv.LeaseRevokeRequest, nothing],
   'lease/timetolive': ['etcdserverpb.Lease/LeaseTimeToLive', kv.LeaseTimeToLiveRequest, kv.LeaseTimeToLiveResponse],
   'lease/leases': ['etcdserverpb.Lease/LeaseLeases', nothing, etcd.LeaseLeasesResponse],
 };
+/** The unary methods, by the part of the URL after `/v3/`. */
 const routes: Readonly<Record<string, Route>> = {
   ...leases,
   ...Object.fromEntries(Object.entries(leases).map(([name, route]) => [`kv/${name}`, route])),
@@ -55,11 +66,11 @@ const routes: Readonly<Record<string, Route>> = {
 };
 const keepAlivePath = 'etcdserverpb.Lease/LeaseKeepAlive';
 const watchPath = 'etcdserverpb.Watch/Watch';
-/** These messages have their names in camel case, also in etcd. */
+/** The responses whose field names etcd writes in camel case. All others use snake case. */
 const camelCase: readonly Shape<object>[] = [etcd.StatusResponse, etcd.MemberListResponse];
 
-/** The names of numbers, by field. */
-const names: Readonly<Record<string, readonly string[]>> = {
+/** The names of the values of each enum, by field. A name's index is its number in protobuf. */
+const enumNames: Readonly<Record<string, readonly string[]>> = {
   result: ['EQUAL', 'GREATER', 'LESS', 'NOT_EQUAL'],
   target: ['VERSION', 'CREATE', 'MOD', 'VALUE', 'LEASE'],
   sort_order: ['NONE', 'ASCEND', 'DESCEND'],
@@ -68,10 +79,11 @@ const names: Readonly<Record<string, readonly string[]>> = {
   filters: ['NOPUT', 'NODELETE'],
 };
 
+// The shapes in messages.ts omit the header and the events of a watch, so these two shapes decode them separately.
 const withHeader = message({ header: optional(nested(1, kv.ResponseHeader)) });
 const withEvents = message({ events: list(11, kv.Event) });
 
-/** The HTTP status of each gRPC status; 500 for the others. */
+/** The HTTP status for each gRPC status. Any other status becomes 500. */
 const httpStatuses: Readonly<Record<number, number>> = {
   [status.CANCELLED]: 408,
   [status.INVALID_ARGUMENT]: 400,
@@ -111,38 +123,40 @@ async function respond(parts: GatewayParts, request: IncomingMessage, response: 
   const name = /^\/v3(?:beta|alpha)?\/([\w/]+)$/.exec(pathname)?.[1] ?? '';
   const [path, requestShape, responseShape] = requireRoute(name);
   if (method !== 'POST') throw refusal(status.UNIMPLEMENTED, `${method} is not supported; use POST`);
-  if (mayBeOfPage(headers)) {
+  if (mayComeFromWebPage(headers)) {
     throw refusal(status.INVALID_ARGUMENT, 'requests must not come from a web page; use the type application/json');
   }
   parts.admit({ path: `/${path}`, metadata: metadataOf(headers), peer: request.socket.remoteAddress ?? '' }, response);
-  const bytes = encodeShape(
-    requestShape,
-    parseMessage(requestShape, await readBody(request, parts.requestBytesMax), true),
-  );
-  if (path === watchPath) return follow(parts, bytes, response);
+  const json = await readBody(request, parts.requestBytesMax);
+  const ignoresUnknown = true;
+  const bytes = encodeShape(requestShape, parseMessage(requestShape, json, ignoresUnknown));
+  if (path === watchPath) return streamWatch(parts, bytes, response);
   const gone = new AbortController();
   response.on('close', () => gone.abort());
   const call = parts.calls.get(`/${path}`) as UnaryCall;
   const made = await call(bytes, () => gone.signal);
   const encoded = parts.encode(typeof made === 'function' ? made(() => {}) : made);
   const document = decodeDocument(responseShape, Buffer.concat(encoded));
+  // `LeaseKeepAlive` is a stream in gRPC, and etcd wraps each message of a stream in `result`.
   return send(response, 200, path === keepAlivePath ? { result: document } : document);
 }
 
 /**
- * A web page may send a form to any server without asking it first. `curl -d` uses the same content type, but browsers
- * name the page's origin. Old ones that do not are known by their user agent.
+ * Guards against cross-site request forgery. A web page can post a form to any server without a CORS preflight. The
+ * form content type cannot simply be refused, because `curl -d` uses it too. Browsers give themselves away by sending
+ * `Origin`, and old browsers that omit it are recognized by their user agent.
  */
-function mayBeOfPage(headers: IncomingMessage['headers']): boolean {
+function mayComeFromWebPage(headers: IncomingMessage['headers']): boolean {
   const { origin, 'content-type': type = 'application/json', 'user-agent': agent = '' } = headers;
-  const isOfCurl = type.startsWith('application/x-www-form-urlencoded') && !agent.startsWith('Mozilla/');
-  return origin !== undefined || !(isOfCurl || type.startsWith('application/json'));
+  const isFromCurl = type.startsWith('application/x-www-form-urlencoded') && !agent.startsWith('Mozilla/');
+  return origin !== undefined || !(isFromCurl || type.startsWith('application/json'));
 }
 
-/** `/livez` and `/readyz`, or one of their checks, such as `/readyz/linearizable_read`. */
+/** Serves `/livez` and `/readyz`, or a single check of theirs, such as `/readyz/linearizable_read`. */
 function probe(parts: GatewayParts, pathname: string, query: URLSearchParams, response: ServerResponse): void {
   const [, kind, only] = pathname.split('/');
-  // A server that reads its log must not be restarted, so it is alive. One with a corrupt log does not serve.
+  // Liveness always succeeds, so that a server is not restarted while it is still replaying its log. A server with a
+  // corrupt log does not serve, so `isServing` also answers the check for corruption.
   const all =
     kind === 'livez'
       ? { serializable_read: true }
@@ -169,8 +183,8 @@ function requireRoute(name: string): Route {
   return route;
 }
 
-/** Sends each response of a watch as one line. */
-function follow({ watch, errorOf }: GatewayParts, request: Uint8Array, response: ServerResponse): void {
+/** Starts a watch, and sends each of its responses as one line of JSON until the client disconnects or it fails. */
+function streamWatch({ watch, errorOf }: GatewayParts, request: Uint8Array, response: ServerResponse): void {
   const write = (bytes: Uint8Array): boolean =>
     response.write(`${JSON.stringify({ result: decodeDocument(etcd.WatchResponse, bytes) })}\n`);
   const stream = watch(write, (cause) => {
@@ -185,25 +199,27 @@ function follow({ watch, errorOf }: GatewayParts, request: Uint8Array, response:
   stream.take(request);
 }
 
+/** Converts an encoded response, including its header, to the JSON that etcd would send. */
 function decodeDocument(shape: Shape<object>, bytes: Uint8Array): JsonObject {
   const parts = [withHeader, shape, ...(shape === etcd.WatchResponse ? [withEvents] : [])] as readonly Shape<object>[];
   const json = Object.assign({}, ...parts.map((one) => jsonOf(one, decodeShape(one, bytes) ?? {}))) as JsonObject;
   const { header, ...rest } = json;
-  return { header: renamed(header), ...(camelCase.includes(shape) ? rest : (renamed(rest) as JsonObject)) };
+  return { header: toEtcdJson(header), ...(camelCase.includes(shape) ? rest : (toEtcdJson(rest) as JsonObject)) };
 }
 
-/** With names as in etcd: `createRevision` becomes `create_revision`, but `clientURLs` stays. */
-function renamed(json: unknown): unknown {
-  if (Array.isArray(json)) return json.map(renamed);
+/** Converts field names to snake case, and enum numbers to their names. */
+function toEtcdJson(json: unknown): unknown {
+  if (Array.isArray(json)) return json.map(toEtcdJson);
   if (typeof json !== 'object' || json === null) return json;
   return Object.fromEntries(
     Object.entries(json).map(([name, value]) => {
-      const own = snakeCase(name);
-      return [own, typeof value === 'number' ? (names[own]?.[value] ?? value) : renamed(value)];
+      const field = snakeCase(name);
+      return [field, typeof value === 'number' ? (enumNames[field]?.[value] ?? value) : toEtcdJson(value)];
     }),
   );
 }
 
+/** Converts a field name to etcd's spelling: `createRevision` becomes `create_revision`, but `clientURLs` stays. */
 function snakeCase(name: string): string {
   return name.replaceAll(/(?<=[a-z])[A-Z](?=[a-z])/g, (letter) => `_${letter.toLowerCase()}`);
 }
@@ -217,33 +233,36 @@ async function readBody(request: IncomingMessage, bytesMax: number): Promise<Jso
     chunks.push(chunk);
   }
   try {
-    const json: unknown = JSON.parse(withExactNumbers(Buffer.concat(chunks).toString()) || '{}', numbered);
+    const json: unknown = JSON.parse(withExactNumbers(Buffer.concat(chunks).toString()) || '{}', reviveEnums);
     if (typeof json === 'object' && json !== null) return json as JsonObject;
   } catch {
-    // It is refused in the same way.
+    // Invalid JSON gets the same error as JSON that is not an object.
   }
   throw refusal(status.INVALID_ARGUMENT, 'the request is not a JSON object');
 }
 
-/** Puts long whole numbers in quotes, because `JSON.parse` would round them. Texts are matched only to skip them. */
+/**
+ * Puts integers of 16 or more digits, such as lease ids, in quotes, because `JSON.parse` could round them. The pattern
+ * also matches strings, so that the digits inside them are left alone.
+ */
 function withExactNumbers(json: string): string {
   const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?\d[\d.eE+-]*/g;
   return json.replaceAll(tokens, (token) => (/^-?\d{16,}$/.test(token) ? `"${token}"` : token));
 }
 
-/** Replaces the names of numbers. */
-function numbered(field: string, value: unknown): unknown {
-  if (field === 'filters' && Array.isArray(value)) return value.map((one) => numberOf(field, one));
-  return numberOf(snakeCase(field), value);
+/** A reviver for `JSON.parse` that replaces enum names, such as `"EQUAL"`, with their numbers. */
+function reviveEnums(field: string, value: unknown): unknown {
+  if (field === 'filters' && Array.isArray(value)) return value.map((one) => enumNumberOf(field, one));
+  return enumNumberOf(snakeCase(field), value);
 }
 
-function numberOf(field: string, value: unknown): unknown {
-  const known = Object.hasOwn(names, field) ? names[field] : undefined;
+function enumNumberOf(field: string, value: unknown): unknown {
+  const known = Object.hasOwn(enumNames, field) ? enumNames[field] : undefined;
   const number = typeof value === 'string' ? (known?.indexOf(value) ?? -1) : -1;
   return number < 0 ? value : number;
 }
 
-/** The headers that a client of gRPC sends as metadata. */
+/** Converts HTTP headers to gRPC metadata, removing the optional prefix `grpc-metadata-`. */
 function metadataOf(headers: IncomingMessage['headers']): ReadonlyMap<string, string> {
   return new Map(Object.entries(headers).map(([name, value]) => [name.replace(/^grpc-metadata-/, ''), String(value)]));
 }

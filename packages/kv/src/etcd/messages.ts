@@ -1,5 +1,7 @@
-// What etcd's v3 API has besides the requests of `../messages.ts`: `proto/grp/kv/v1/etcd.proto` has the same as a schema. The server
-// puts the header, field 1, in front of each response by itself.
+// The messages of etcd's v3 API that the store itself does not use. The shared messages are in `../messages.ts`, and
+// `proto/grp/kv/v1/etcd.proto` has the schema of those in this file.
+//
+// The responses omit field 1, the header, because responses.ts encodes it separately and puts it in front.
 import {
   blob,
   bool,
@@ -38,7 +40,7 @@ export const WatchRequest = message({
   }),
 });
 
-/** The events, field 11, are encoded by themselves: see `EventCodec` in `responses.ts`. */
+/** Omits field 11, the events, which `EventCodec` in responses.ts encodes separately. */
 export const WatchResponse = message({
   watchId: int64(2),
   created: bool(3),

@@ -1,3 +1,9 @@
+// Encodes the responses of etcd's API.
+//
+// Every response starts with a header that names the cluster, the member, the revision and the Raft term. In protobuf,
+// two encoded messages in a row form one message with the fields of both. A response can therefore be assembled from
+// parts that are encoded separately: the header, the body, and the events of a watch. `Responses` caches the header and
+// `EventCodec` caches the events, so that a change with many watchers is encoded only once.
 import type { Clock, Millis } from '@grp/core';
 import { ByteWriter, create, encodeShape, type Shape } from '@grp/core/wire';
 import { Event } from '../messages.ts';
@@ -7,12 +13,12 @@ import { bytesTag, varintTag } from '../tags.ts';
 
 /** A response without its header. */
 export interface Response {
-  /** The newest revision when it was made. */
+  /** The store's revision, for the header. */
   readonly revision: number;
   readonly body: Uint8Array;
 }
 
-/** `header` of every response. */
+/** The protobuf tag of `header`, which is the same in every response. */
 const headerTag = bytesTag(1);
 /** The fields of `ResponseHeader`. */
 const headerTags = {
@@ -22,9 +28,10 @@ const headerTags = {
   raftTerm: varintTag(4),
 } as const;
 const noBody: Uint8Array = new Uint8Array(0);
-/** Clients only print the term. Asking for it costs more than the rest of a header. */
-const termMs: Millis = 100;
+/** How long the Raft term is cached. Fetching it costs more than the rest of a header, and clients only print it. */
+const termCacheMs: Millis = 100;
 
+/** Encodes the body of a response. Fields that `values` omits stay empty. */
 export function responseOf<Value extends object>(
   revision: number,
   shape: Shape<Value>,
@@ -38,7 +45,7 @@ export function emptyResponse(revision: number): Response {
   return { revision, body: noBody };
 }
 
-/** Ids in etcd's API are numbers of 64 bits, and never 0. FNV-1a spreads names over them. */
+/** Derives the id of a member or cluster from its name with FNV-1a, because etcd's ids are nonzero 64-bit numbers. */
 export function idOf(name: string): bigint {
   let hash = 0xcbf2_9ce4_8422_2325n;
   for (const byte of new TextEncoder().encode(name)) {
@@ -54,17 +61,15 @@ export interface ResponsesOptions {
   readonly term: () => number;
 }
 
-/**
- * Writes responses with their header. Two encoded messages in a row are one message with the fields of both, so that nothing
- * is encoded twice.
- */
+/** Adds headers to responses. */
 export class Responses {
+  /** The encoded ids of the cluster and the member, which are the same in every header. */
   readonly #ids: Uint8Array;
   readonly #options: ResponsesOptions;
   #term = 0;
   #nextCheckAt: Millis = -Infinity;
-  /** All watchers of a change, and all reads between two changes, get the same. */
-  #headerOf = { revision: -1, term: -1, bytes: noBody };
+  /** The most recent header. All watchers of a change, and all reads between two changes, can reuse it. */
+  #lastHeader = { revision: -1, term: -1, bytes: noBody };
 
   constructor(options: ResponsesOptions) {
     const { cluster, member } = options;
@@ -77,20 +82,20 @@ export class Responses {
       .finish();
   }
 
-  /** The header, then the body. */
+  /** Returns the parts of the encoded response: the header, and then the body unless it is empty. */
   encode({ revision, body }: Response): readonly Uint8Array[] {
     const now = this.#options.clock.now();
     if (now >= this.#nextCheckAt) {
-      this.#nextCheckAt = now + termMs;
+      this.#nextCheckAt = now + termCacheMs;
       this.#term = this.#options.term();
     }
-    if (revision !== this.#headerOf.revision || this.#term !== this.#headerOf.term) {
-      this.#headerOf = this.#header(revision);
+    if (revision !== this.#lastHeader.revision || this.#term !== this.#lastHeader.term) {
+      this.#lastHeader = this.#encodeHeader(revision);
     }
-    return body.length === 0 ? [this.#headerOf.bytes] : [this.#headerOf.bytes, body];
+    return body.length === 0 ? [this.#lastHeader.bytes] : [this.#lastHeader.bytes, body];
   }
 
-  #header(revision: number) {
+  #encodeHeader(revision: number) {
     const writer = new ByteWriter(64).u8(headerTag);
     writer.nested(() =>
       writer.raw(this.#ids).u8(headerTags.revision).varint(revision).u8(headerTags.raftTerm).varint(this.#term),
@@ -99,16 +104,19 @@ export class Responses {
   }
 }
 
-/** `events` of `WatchResponse`. */
+/** The protobuf tag of `WatchResponse.events`. */
 const eventsTag = bytesTag(11);
-/** Memory for encoded events. Without a limit, each watched value would stay twice, outside the store's budget. */
+/**
+ * The cache of encoded events is cleared when it exceeds this size. Without a limit, it would hold a second copy of
+ * every watched value in the store's history, outside the store's memory budget.
+ */
 const eventsBytesMax = 8_388_608;
-/** The memory of an encoded event besides its bytes. */
-const eventBytes = 250;
+/** The estimated memory that a cached event takes in addition to its bytes. */
+const eventOverheadBytes = 250;
 
 /**
- * Encodes changes as `events` of a watch response. If several watches need the same fields of a change, it is encoded
- * once.
+ * Encodes changes as `events` of a watch response, and caches the result for other watches. There are two caches,
+ * because a watch may or may not ask for the previous entry with each change.
  */
 export class EventCodec {
   #plain = new WeakMap<Version, Uint8Array>();
@@ -123,7 +131,7 @@ export class EventCodec {
     const whole = new ByteWriter(16 + event.length).u8(eventsTag).bytes(event).finish();
     known.set(change, whole);
 
-    this.#bytes += whole.length + eventBytes;
+    this.#bytes += whole.length + eventOverheadBytes;
     if (this.#bytes > eventsBytesMax) {
       this.#plain = new WeakMap();
       this.#withPrevious = new WeakMap();

@@ -1,3 +1,14 @@
+// The server for etcd's v3 API, which lets `etcdctl` and etcd's client libraries use the store.
+//
+// This file connects the gRPC server from `@grp/grpc` (docs/adr/0015-own-grpc-server.md) to the other modules here:
+// - admission.ts decides whether a call's token allows it.
+// - calls.ts implements the methods, except for watches, which are in watch-stream.ts.
+// - responses.ts adds the header to each response, and errors.ts converts errors to etcd's statuses.
+// - gateway.ts serves the same handlers as JSON over HTTP/1.1, on the same port.
+//
+// The server also ends calls that should not continue. When a token is withdrawn, it ends the calls that used it. When
+// it has had no leader for a while, it may be cut off from the majority. It then ends the streams that renew leases or
+// have asked for a leader, so that their clients move to another server.
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { GrpError, type Address, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
@@ -43,20 +54,23 @@ import { WatchStream } from './watch-stream.ts';
 /** The certificate of a server, in PEM. */
 export type EtcdServerTls = GrpcServerTls;
 
-/** What serves etcd's clients, and where. */
+/** The options of `EtcdServer`. */
 export interface EtcdServerOptions {
-  /** `host:port`; port 0 takes a free one. */
+  /** The `host:port` to listen on. Port 0 picks a free port. */
   readonly bind: Address;
   readonly service: KvService;
   readonly cluster: EtcdCluster;
   readonly clock: Clock;
   readonly logger?: Logger | undefined;
   readonly tls?: EtcdServerTls | undefined;
-  /** The password that clients need, with any user name (default: none). Asked for each call: it may change. */
+  /**
+   * Returns the password that clients must log in with, under any user name (default: no login). It is called for each
+   * check, so the password may change.
+   */
   readonly token?: (() => string | undefined) | undefined;
-  /** The listener of a node, instead of `tls` and `token`. With it, the server opens no socket of its own. */
+  /** A node's listener, which replaces `tls` and `token`. The server then opens no socket of its own. */
   readonly listener?: ClientListener<Socket> | undefined;
-  /** Gets the errors of `token`. Default: a process warning. */
+  /** Receives the errors thrown by `token`. By default, they become process warnings. */
   readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
@@ -72,24 +86,27 @@ const checks: OptionChecks<EtcdServerOptions> = {
   onError: openChecks.onError,
 };
 
-/** A request has a command, with some room for what stands around it. */
+/** Enough for one of the store's commands, with some room for its framing. */
 const requestBytesMax = 2_000_000;
 const watchesPerStreamMax = 100_000;
-/** Renewals of leases that one client waits for. */
+/** The maximum number of lease renewals in flight on one stream. */
 const renewalsMax = 10_000;
 const graceMsDefault = 300;
-/** With this metadata, a client wants an error when the server has no leader, so that it can ask another one. */
-const leaderKey = 'hasleader';
+/** A client sets this metadata to get an error if the server has no leader, so that it can try another server. */
+const requireLeaderKey = 'hasleader';
 const loginPath = '/etcdserverpb.Auth/Authenticate';
 const leaderCheckMs: Millis = 500;
-/** Renewals of leases fail earlier than other calls without a leader, so that a lease of 8 s can be renewed elsewhere in time. */
+/**
+ * How long the server may be without a leader before it fails lease renewals. This is shorter than `leaderlessMs`, the
+ * limit for other streams, so that a client can still renew a lease of 8 s on another server in time.
+ */
 const renewalLeaderlessMs: Millis = 1_000;
 
 function needsLeader({ metadata }: { readonly metadata: ReadonlyMap<string, string> }): boolean {
-  return metadata.get(leaderKey) === 'true';
+  return metadata.get(requireLeaderKey) === 'true';
 }
 
-/** If the program's function fails, the call is refused. */
+/** Wraps the option `token`. If it throws, the error is reported and rethrown, so that the call is refused. */
 function createTokenSource({ token }: EtcdServerOptions, report: Report): () => string | undefined {
   if (token === undefined) return () => undefined;
   return () => {
@@ -103,24 +120,27 @@ function createTokenSource({ token }: EtcdServerOptions, report: Report): () => 
   };
 }
 
-/** Serves the gRPC API of etcd's version 3 from the store, also as JSON over HTTP/1.1. */
+/** Serves the store through etcd's v3 API, both over gRPC and as JSON over HTTP/1.1. */
 export class EtcdServer {
   readonly #options: EtcdServerOptions;
   readonly #logger: Logger;
   readonly #server: GrpcServer;
   readonly #parts: CallParts;
   readonly #gate: Gate;
-  /** The open calls in JSON. */
+  /** The gateway's open calls that needed a token, so that `#endWithdrawn` can find them. */
   readonly #jsonCalls = new Map<ServerResponse, Asking>();
   readonly #events = new EventCodec();
+  /** The gRPC methods, by path. */
   readonly #methods = new Map<string, GrpcMethod>();
+  /** The handlers that the gateway can call, by gRPC path. They do not check tokens themselves. */
   readonly #unary = new Map<string, UnaryCall>();
-  /** Open streams that end when there is no leader for so long, and with what. */
-  readonly #needLeader = new Map<GrpcCall, readonly [Millis, GrpcStatus]>();
-  /** When there was a leader the last time. */
-  #ledAt: Millis = -Infinity;
+  /** The streams to end if there is no leader, each with how long it tolerates that and the status to end it with. */
+  readonly #streamsNeedingLeader = new Map<GrpcCall, readonly [Millis, GrpcStatus]>();
+  /** When `#pollLeaderless` last saw a leader. */
+  #leaderSeenAt: Millis = -Infinity;
   #cancelCheck: Cancel = () => {};
   #isClosed = false;
+  /** Created on first use, because the member's id is not known while the server is starting. */
   #responses: Responses | undefined;
 
   constructor(given: EtcdServerOptions) {
@@ -144,7 +164,7 @@ export class EtcdServer {
         this.#jsonCalls.set(response, call);
         response.once('close', () => this.#jsonCalls.delete(response));
       },
-      onFailed: (cause, peer) => this.#noteLogin(cause, peer),
+      onFailed: (cause, peer) => this.#recordFailedLogin(cause, peer),
       encode: (response) => this.#encode(response),
       watch: (write, fail) => this.#newWatch((...parts) => write(Buffer.concat(parts)), fail),
       errorOf,
@@ -161,18 +181,20 @@ export class EtcdServer {
     this.#serve('etcdserverpb.Auth', calls.authCalls(parts));
     this.#serve('v3lockpb.Lock', lock);
     this.#serve('v3electionpb.Election', election);
+    // Replace the method that `#serve` registered for logins with one that also records wrong passwords.
     const login = this.#unary.get(loginPath) as UnaryCall;
     this.#methods.set(loginPath, (call) =>
       serveUnary(call, (request, gone) =>
         login(request, gone).then(
           (response) => this.#encode(response as Response),
           (cause: unknown) => {
-            this.#noteLogin(cause, call.peer);
+            this.#recordFailedLogin(cause, call.peer);
             throw cause;
           },
         ),
       ),
     );
+    // The gateway renews a lease with a single request. gRPC uses a stream, which is registered below.
     this.#unary.set('/etcdserverpb.Lease/LeaseKeepAlive', async (request) => {
       this.#admitRenewal();
       return calls.renewLease(parts, request);
@@ -190,13 +212,13 @@ export class EtcdServer {
     this.#methods.set('/v3electionpb.Election/Observe', (call) => this.#streamed(call, calls.observeCall(parts)));
   }
 
-  /** @throws GrpError KV_PORT_UNUSABLE */
+  /** Starts listening, and resolves with the port. @throws GrpError KV_PORT_UNUSABLE */
   async start(): Promise<{ readonly port: number }> {
     const { bind } = this.#options;
     this.#isClosed = false;
     try {
       const listening = await this.#server.start(bind);
-      if (!this.#isClosed) this.#check();
+      if (!this.#isClosed) this.#endLeaderlessStreams();
       return listening;
     } catch (cause) {
       const problem = cause instanceof Error ? cause.message : String(cause);
@@ -204,18 +226,19 @@ export class EtcdServer {
     }
   }
 
-  /** New connections get this certificate; open ones stay. Only for a server that was made with `tls`. */
+  /** Uses this certificate for new connections, and keeps the open ones. Only for a server created with `tls`. */
   setTls(tls: EtcdServerTls): void {
     this.#server.setTls(tls);
   }
 
-  /** Lets calls end for `graceMs`, then cuts them. */
+  /** Stops the server. Open calls get `graceMs` to finish, and are then cut off. */
   close(graceMs = graceMsDefault): Promise<void> {
     this.#isClosed = true;
     this.#cancelCheck();
     return this.#server.close(graceMs);
   }
 
+  /** Registers the unary methods of a service, for both gRPC and the gateway. */
   #serve(service: string, calls: Readonly<Record<string, UnaryCall>>): void {
     for (const [name, handler] of Object.entries(calls)) {
       const path = `/${service}/${name}`;
@@ -230,6 +253,7 @@ export class EtcdServer {
     }
   }
 
+  /** Serves a call with one request and a stream of responses, and pauses the stream under backpressure. */
   #streamed(call: GrpcCall, handler: StreamedCall): CallHandlers {
     this.#admitStream(call);
     const gone = new AbortController();
@@ -254,14 +278,15 @@ export class EtcdServer {
 
   #watch(call: GrpcCall): CallHandlers {
     this.#admitUser(call);
-    // Without a leader, it ends at the next check: clients that are refused at once ask again without a pause.
+    // If there is no leader now, accept the stream anyway and let the next periodic check end it. A client that is
+    // refused immediately would retry without a pause.
     const forMs = this.#hasLeader() ? leaderlessMs : 1;
-    if (needsLeader(call)) this.#needLeader.set(call, [forMs, etcdErrors.noLeaderHere]);
+    if (needsLeader(call)) this.#streamsNeedingLeader.set(call, [forMs, etcdErrors.noLeaderHere]);
     const stream = this.#newWatch(
       (...parts) => call.send(...parts),
       (cause) => call.fail(cause),
     );
-    // It continues when the client has sent its last request.
+    // There is no `onEnd`, because the watches continue after the client has sent its last request.
     return {
       onMessage: (request) => stream.take(request),
       onDrain: () => stream.resume(),
@@ -276,10 +301,11 @@ export class EtcdServer {
     return new WatchStream({ service, clock, codec: this.#events, watchesMax: watchesPerStreamMax, write, fail });
   }
 
+  /** Serves a stream of lease renewals. It ends once the client has stopped sending and all renewals are answered. */
   #keepAlive(call: GrpcCall): CallHandlers {
     this.#admit(call);
     this.#admitRenewal();
-    this.#needLeader.set(call, [renewalLeaderlessMs, etcdErrors.noLeader]);
+    this.#streamsNeedingLeader.set(call, [renewalLeaderlessMs, etcdErrors.noLeader]);
     let renewals = 0;
     let isEnding = false;
     const renewed = (response: Response): void => {
@@ -318,20 +344,20 @@ export class EtcdServer {
     });
   }
 
-  /** @throws StatusError for a client whose token is not enough */
+  /** Checks the call's token. @throws StatusError if the token does not allow the call */
   #admitUser(call: Asking): void {
     const refusal = refusalOf(this.#gate, call);
     if (refusal !== undefined) throw refusal;
   }
 
-  /** Records the error of a call if it is a wrong password. */
-  #noteLogin(cause: unknown, peer: string): void {
+  /** Records a refusal at the gate if `cause` is the error for a wrong password. */
+  #recordFailedLogin(cause: unknown, peer: string): void {
     if (cause instanceof StatusError && cause.status.details === etcdErrors.authFailed.details) {
       this.#gate.refused(peer, 'wrong-token', loginPath);
     }
   }
 
-  /** Ends the open calls whose token is no longer enough. Other calls on their connections continue. */
+  /** Ends the open calls that their token no longer allows. Other calls on the same connections continue. */
   #endWithdrawn(): void {
     for (const call of this.#server.calls()) {
       const refusal = refusalOf(this.#gate, call);
@@ -340,42 +366,50 @@ export class EtcdServer {
     for (const [response, call] of this.#jsonCalls) if (refusalOf(this.#gate, call) !== undefined) response.destroy();
   }
 
-  /** @throws StatusError as `admitUser`, and for a client that needs a leader when there is none */
+  /** @throws StatusError if the token does not allow the call, or if the client requires a leader and there is none */
   #admit(call: Asking): void {
     this.#admitUser(call);
     if (needsLeader(call) && !this.#hasLeader()) throw new StatusError(etcdErrors.noLeader);
   }
 
+  /** Like `#admit`. If the client requires a leader, the stream also ends later if there is none for too long. */
   #admitStream(call: GrpcCall): void {
     this.#admit(call);
-    if (needsLeader(call)) this.#needLeader.set(call, [leaderlessMs, etcdErrors.noLeader]);
+    if (needsLeader(call)) this.#streamsNeedingLeader.set(call, [leaderlessMs, etcdErrors.noLeader]);
   }
 
-  /** Not all clients send `hasleader` with renewals, but all of them need a leader in time. @throws StatusError */
+  /**
+   * Refuses a renewal if there has been no leader for too long. This ignores `hasleader`, because some clients do not
+   * send it with renewals, and would wait here until their lease has expired.
+   * @throws StatusError
+   */
   #admitRenewal(): void {
-    if (this.#isLeaderless(renewalLeaderlessMs)) throw new StatusError(etcdErrors.noLeader);
+    if (this.#pollLeaderless(renewalLeaderlessMs)) throw new StatusError(etcdErrors.noLeader);
   }
 
   #hasLeader(): boolean {
     return this.#options.cluster.status()?.leader !== undefined;
   }
 
-  #isLeaderless(forMs: Millis): boolean {
+  /** Updates `#leaderSeenAt`, and returns whether no leader has been seen for at least `forMs`. */
+  #pollLeaderless(forMs: Millis): boolean {
     const now = this.#options.clock.now();
-    if (this.#hasLeader()) this.#ledAt = now;
-    return now - this.#ledAt >= forMs;
+    if (this.#hasLeader()) this.#leaderSeenAt = now;
+    return now - this.#leaderSeenAt >= forMs;
   }
 
-  #check(): void {
+  /** Ends the streams that have been without a leader for too long, and schedules itself again. */
+  #endLeaderlessStreams(): void {
     const { clock } = this.#options;
-    this.#isLeaderless(0); // notes the time
-    for (const [call, [forMs, status]] of this.#needLeader) {
-      if (this.#isLeaderless(forMs)) call.end(status);
-      if (call.isOver) this.#needLeader.delete(call);
+    this.#pollLeaderless(0); // Keeps `#leaderSeenAt` current even if there are no streams.
+    for (const [call, [forMs, status]] of this.#streamsNeedingLeader) {
+      if (this.#pollLeaderless(forMs)) call.end(status);
+      if (call.isOver) this.#streamsNeedingLeader.delete(call);
     }
-    this.#cancelCheck = clock.wakeAt(clock.now() + leaderCheckMs, () => this.#check());
+    this.#cancelCheck = clock.wakeAt(clock.now() + leaderCheckMs, () => this.#endLeaderlessStreams());
   }
 
+  /** Converts an error to a status. An unexpected error is logged, because the client is not told its details. */
   #errorOf(cause: unknown, method: string): GrpcStatus {
     if (!(cause instanceof GrpError)) {
       const message = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);

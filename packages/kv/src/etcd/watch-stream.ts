@@ -1,3 +1,21 @@
+// Serves one stream of etcd's `Watch` method, on which a client can run many watches. server.ts creates a `WatchStream`
+// for each gRPC stream and for each watch of the JSON gateway.
+//
+//   client                      server
+//   createRequest          ->
+//                          <-   { watchId, created }
+//                          <-   { watchId, events }, for as long as the range changes
+//   progressRequest        ->
+//                          <-   { watchId: -1 }
+//   cancelRequest          ->
+//                          <-   { watchId, canceled }
+//
+// A response without events or flags is a "progress report". It tells the client that it has all events up to the
+// revision in the header, so that it can resume from there after a reconnect.
+//
+// Events are not queued for a slow client. Each watch has a `Watcher` (../watchers.ts), which is a cursor into the
+// store's history, and the stream stops reading from it under backpressure. If the history is compacted past the
+// cursor, the watch is cancelled with `compactRevision`.
 import { setImmediate } from 'node:timers/promises';
 import { GrpError, type Cancel, type Clock, type Millis } from '@grp/core';
 import { create, encodeShape, type ValueOf } from '@grp/core/wire';
@@ -17,69 +35,79 @@ export interface WatchStreamOptions {
   readonly clock: Clock;
   readonly codec: EventCodec;
   readonly watchesMax: number;
-  /** False: the client has not read the last responses yet; `resume` is called when it has. */
+  /**
+   * Sends a response, which consists of a header with `revision`, the encoded fields in `head`, and the encoded events.
+   * Returns false to signal backpressure. The owner must then call `resume` once the client has caught up.
+   */
   readonly write: (revision: number, head: Uint8Array, events: readonly Uint8Array[]) => boolean;
+  /** Ends the whole stream with an error. */
   readonly fail: (cause: unknown) => void;
 }
 
 interface Watch {
   readonly id: bigint;
-  /** A response that names only the watch, encoded. */
+  /** The encoded `watchId` field, which precedes the events in this watch's responses. */
   readonly head: Uint8Array;
   readonly watcher: Watcher;
   readonly fromRevision: number;
   readonly prevKv: boolean;
+  /** Whether the client can reassemble a revision that is split over several responses. */
   readonly fragment: boolean;
   /** Types of events that the client does not want. */
   readonly unwanted: ReadonlySet<number>;
-  /** The client wants the present revision from time to time. */
+  /** Whether the client has asked for periodic progress reports. */
   readonly reports: boolean;
 }
 
+/** The fields of a response other than its header and events. */
 type Control = Partial<ValueOf<typeof WatchResponse>>;
 
-/** A watch that none is, and all watches of the stream. */
+/** The watch id in the response to a refused create request, and in a progress report for the whole stream. */
 const noId = -1n;
-/** How often etcd reports the revision to a watch that had no events. */
-const reportMs: Millis = 600_000;
-/** Clients take 4 MiB unless they say otherwise. */
+/** The interval of periodic progress reports, as in etcd. */
+const reportIntervalMs: Millis = 600_000;
+/** Events are split into responses of about this size, well below the 4 MiB that clients accept by default. */
 const responseBytesMax = 1_500_000;
-/** What the client has asked for and this server has not responded to. */
+/** The stream fails if more than this many requests are waiting to be handled. */
 const requestsMax = 10_000;
-/** Requests that are handled in one go, before other clients have their turn. */
-const turnRequests = 200;
-/** A watch without a start waits so long for what was acknowledged before it; then this server's replica counts. */
+/** How many requests are handled before yielding to the event loop, so that other clients are not starved. */
+const requestsPerTurn = 200;
+/** How long a watch without a start revision waits for this server's replica to catch up. See `#handleRequests`. */
 const barrierMs: Millis = 1_000;
 
-/** All watches of one stream. What a slow client has not read stays in the store's history, not in a queue. */
 export class WatchStream {
   readonly #options: WatchStreamOptions;
   readonly #watches = new Map<bigint, Watch>();
+  /** The watches that may have unsent changes, in the order in which they get their turn. */
   readonly #ready = new Set<Watch>();
   readonly #requests: Uint8Array[] = [];
-  #isTaking = false;
+  #isHandlingRequests = false;
+  /** True from the time `write` signals backpressure until `resume` is called. */
   #isBlocked = false;
+  /** Whether a microtask that calls `#pump` is pending. */
   #isScheduled = false;
   #isClosed = false;
-  #wantsReport = false;
-  #lastId = 0n;
+  /** Whether the client has sent a progress request that `#pump` has not handled yet. */
+  #isReportRequested = false;
+  #nextId = 0n;
   #cancelReport: Cancel;
 
   constructor(options: WatchStreamOptions) {
     this.#options = options;
-    this.#cancelReport = this.#armReport();
+    this.#cancelReport = this.#scheduleReports();
   }
 
+  /** Accepts an encoded `WatchRequest` from the client. */
   take(request: Uint8Array): void {
     if (this.#requests.length >= requestsMax) {
       this.#options.fail(kvError('KV_WATCHERS_FULL', { context: { max: requestsMax } }));
     } else this.#requests.push(request);
-    if (this.#isTaking) return;
-    this.#isTaking = true;
-    this.#takeAll().catch(this.#options.fail);
+    if (this.#isHandlingRequests) return;
+    this.#isHandlingRequests = true;
+    this.#handleRequests().catch(this.#options.fail);
   }
 
-  /** The client has read what was written. */
+  /** Continues sending after backpressure. */
   resume(): void {
     this.#isBlocked = false;
     this.#pump();
@@ -92,25 +120,29 @@ export class WatchStream {
     this.#watches.clear();
   }
 
-  /** One after another: clients match the responses with their requests by the order. */
-  async #takeAll(): Promise<void> {
+  /** Handles the queued requests in order, because clients match responses to requests by their order. */
+  async #handleRequests(): Promise<void> {
     while (this.#requests.length > 0 && !this.#isClosed) {
-      const requests = this.#requests.splice(0, turnRequests).map((bytes) => decode(WatchRequest, bytes).requestUnion);
+      const requests = this.#requests
+        .splice(0, requestsPerTurn)
+        .map((bytes) => decode(WatchRequest, bytes).requestUnion);
       const needsBarrier = requests.some(
         ({ case: kind, value }) => kind === 'createRequest' && value.startRevision === 0n,
       );
-      // Without a leader, a watch is better than none.
+      // A watch without a start revision begins after this replica's revision. Let the replica catch up first, so that
+      // the watch does not report writes that were acknowledged before it. If that fails, for example without a leader,
+      // start anyway, because a watch that begins too early is better than none.
       if (needsBarrier) await this.#options.service.barrier({ timeoutMs: barrierMs }).catch(() => {});
       if (this.#isClosed) return;
       for (const { case: kind, value } of requests) {
         if (kind === 'createRequest') this.#create(value);
         else if (kind === 'cancelRequest') this.#cancel(value.watchId);
-        else if (kind === 'progressRequest') this.#wantsReport = true;
+        else if (kind === 'progressRequest') this.#isReportRequested = true;
       }
       this.#pump();
       if (this.#requests.length > 0) await setImmediate();
     }
-    this.#isTaking = false;
+    this.#isHandlingRequests = false;
   }
 
   #create(request: WatchCreateRequest): void {
@@ -125,7 +157,7 @@ export class WatchStream {
     try {
       const range = { key: key.length === 0 ? new Uint8Array(1) : key, rangeEnd, fromRevision };
       const watcher = service.openWatcher(range);
-      const head = encoded({ watchId: id });
+      const head = encodeControl({ watchId: id });
       const watch = { id, head, watcher, fromRevision, prevKv, fragment, unwanted: new Set(filters), reports };
       watcher.onReady = () => this.#schedule(watch);
       this.#watches.set(id, watch);
@@ -137,10 +169,11 @@ export class WatchStream {
   }
 
   #newId(): bigint {
-    while (this.#watches.has(this.#lastId)) this.#lastId++;
-    return this.#lastId++;
+    while (this.#watches.has(this.#nextId)) this.#nextId++;
+    return this.#nextId++;
   }
 
+  /** Refuses a create request. As in etcd, the response says that the watch was both created and cancelled. */
   #refuse(cancelReason: string): void {
     this.#sendControl({ watchId: noId, created: true, canceled: true, cancelReason });
   }
@@ -157,7 +190,7 @@ export class WatchStream {
     return this.#watches.delete(id);
   }
 
-  /** After all changes that are applied in one go. */
+  /** Marks a watch as ready. Sending waits for a microtask, so that changes applied together are sent together. */
   #schedule(watch: Watch): void {
     this.#ready.add(watch);
     if (this.#isScheduled) return;
@@ -168,27 +201,32 @@ export class WatchStream {
     });
   }
 
-  /** Writes what the watches have to tell, until the client is behind. */
+  /** Sends the changes of all ready watches until there is backpressure, and then answers a progress request. */
   #pump(): void {
     for (const watch of this.#ready) {
       if (this.#isBlocked || this.#isClosed) return;
-      // Each in its turn, so that one that reads much history does not hold up the others.
+      // Round robin: a watch with more to send goes to the back of the set, where this loop reaches it again. A watch
+      // that replays a long history thus does not hold up the others.
       this.#ready.delete(watch);
-      if (this.#read(watch)) this.#ready.add(watch);
+      if (this.#sendNextBatch(watch)) this.#ready.add(watch);
     }
-    if (!this.#wantsReport || this.#isBlocked || this.#isClosed) return;
-    this.#wantsReport = false;
-    for (const watch of this.#watches.values()) if (!this.#hasReached(watch)) return;
+    if (!this.#isReportRequested || this.#isBlocked || this.#isClosed) return;
+    // Every watch has now sent all its changes. Drop the request if a report is not yet safe for one of them.
+    this.#isReportRequested = false;
+    for (const watch of this.#watches.values()) if (!this.#mayReport(watch)) return;
     this.#sendControl({ watchId: noId });
   }
 
-  /** A client continues after the reported revision. If it has come up to 9 elsewhere, a report of 7 would repeat 8 and 9. */
-  #hasReached({ fromRevision }: Watch): boolean {
+  /**
+   * Whether a progress report is safe for this watch. Clients resume after the reported revision, so it must not move
+   * them backwards. If a client got up to revision 9 from another server, a report of 7 would make it repeat 8 and 9.
+   */
+  #mayReport({ fromRevision }: Watch): boolean {
     return this.#options.service.revision >= fromRevision - 1;
   }
 
-  /** False: the watch has nothing more to tell now. */
-  #read(watch: Watch): boolean {
+  /** Sends the watch's next batch of changes, and returns whether it may have more. */
+  #sendNextBatch(watch: Watch): boolean {
     const { id, watcher, unwanted } = watch;
     let batch: ChangeBatch | undefined;
     try {
@@ -205,12 +243,15 @@ export class WatchStream {
     }
     if (batch === undefined) return false;
     const { changes, revision } = batch;
-    const wanted = unwanted.size === 0 ? changes : changes.filter((change) => !unwanted.has(unwantedTypeOf(change)));
+    const wanted = unwanted.size === 0 ? changes : changes.filter((change) => !unwanted.has(filterTypeOf(change)));
     if (wanted.length > 0) this.#writeEvents(watch, wanted, revision);
     return !watcher.isIdle;
   }
 
-  /** Cuts between revisions, and inside of one only for clients that put such parts together. */
+  /**
+   * Sends changes, split into several responses if they exceed `responseBytesMax`. A single revision is split only if
+   * the client has asked for fragments, and otherwise its response may exceed the limit.
+   */
   #writeEvents({ id, head, prevKv, fragment }: Watch, changes: readonly Version[], revision: number): void {
     let events: Uint8Array[] = [];
     let bytes = 0;
@@ -219,7 +260,7 @@ export class WatchStream {
       const before = changes[at - 1]?.revision;
       const isSameRevision = before === change.revision;
       if (events.length > 0 && bytes + event.length > responseBytesMax && (fragment || !isSameRevision)) {
-        const part = isSameRevision ? encoded({ watchId: id, fragment: true }) : head;
+        const part = isSameRevision ? encodeControl({ watchId: id, fragment: true }) : head;
         this.#write(part, before ?? revision, events);
         events = [];
         bytes = 0;
@@ -231,23 +272,23 @@ export class WatchStream {
   }
 
   #sendControl(control: Control): void {
-    this.#write(encoded(control), this.#options.service.revision, []);
+    this.#write(encodeControl(control), this.#options.service.revision, []);
   }
 
   #write(head: Uint8Array, revision: number, events: readonly Uint8Array[]): void {
     if (!this.#options.write(revision, head, events)) this.#isBlocked = true;
   }
 
-  /** With the revision, a client can continue at another server. */
-  #armReport(): Cancel {
+  /** Schedules the periodic progress reports, for the watches that have asked for them and have no unsent changes. */
+  #scheduleReports(): Cancel {
     const { clock } = this.#options;
-    return clock.wakeAt(clock.now() + reportMs, () => {
+    return clock.wakeAt(clock.now() + reportIntervalMs, () => {
       for (const watch of this.#watches.values()) {
-        if (watch.reports && this.#hasReached(watch) && !this.#ready.has(watch) && !this.#isBlocked) {
+        if (watch.reports && this.#mayReport(watch) && !this.#ready.has(watch) && !this.#isBlocked) {
           this.#sendControl({ watchId: watch.id });
         }
       }
-      this.#cancelReport = this.#armReport();
+      this.#cancelReport = this.#scheduleReports();
     });
   }
 }
@@ -258,11 +299,11 @@ function isEmptyRange({ key, rangeEnd }: WatchCreateRequest): boolean {
   return hasEnd && compareBytes(key, rangeEnd) >= 0;
 }
 
-function encoded(control: Control): Uint8Array {
+function encodeControl(control: Control): Uint8Array {
   return encodeShape(WatchResponse, create(WatchResponse, control));
 }
 
-/** As `filters` of a request has it: 0 for puts, 1 for deletions. */
-function unwantedTypeOf({ version }: Version): number {
+/** Returns the value in a request's `filters` that excludes this change: 0 for a put, and 1 for a deletion. */
+function filterTypeOf({ version }: Version): number {
   return version === 0 ? eventTypes.delete : eventTypes.put;
 }
