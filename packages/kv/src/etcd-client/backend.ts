@@ -1,3 +1,11 @@
+// The backend of `connectEtcd`, which lets the `Kv` API run on a real etcd cluster.
+//
+// Our messages have the same field numbers as etcd's v3 API, so most methods only encode the request and pass it to
+// `Endpoints` (endpoints.ts), which picks a server and handles failover. Two things need more work:
+// - etcd has no request ids, so a write that is sent twice takes effect twice. Each call therefore states whether it is
+//   "repeatable", which means safe to send again after an unknown outcome.
+// - A watch must survive broken connections. `watch` reconnects in a loop and resumes where it left off. The streams
+//   themselves are in watches.ts.
 import {
   failoverDefaults,
   GrpError,
@@ -34,6 +42,7 @@ import type { Position } from './watches.ts';
 
 type Method = readonly [name: string, request: Shape<object>, response: Shape<object>];
 
+/** The etcd method for each kind of command. */
 const commands: Readonly<Partial<Record<string, Method>>> = {
   put: ['KV/Put', kv.PutRequest, kv.PutResponse],
   deleteRange: ['KV/DeleteRange', kv.DeleteRangeRequest, kv.DeleteRangeResponse],
@@ -45,14 +54,15 @@ const commands: Readonly<Partial<Record<string, Method>>> = {
 };
 const noBytes = new Uint8Array(0);
 const memberListCall = { method: 'Cluster/MemberList', request: noBytes, isRepeatable: true, needsLeader: false };
-/** A server that has not reported its status by then counts as down. */
+/** `members` treats a server as down if it does not report its status within this time. */
 const statusMs: Millis = 2_000;
 
+/** A `KvBackend` that sends its requests to an etcd cluster over gRPC. */
 export class EtcdBackend implements KvBackend {
   readonly #endpoints: Endpoints;
   readonly #clock: Clock;
   readonly #random: Random;
-  /** The greatest revision in any response. */
+  /** The greatest revision that `#ask` has received. Watches use it to detect a restored store. */
   #newest = 0;
 
   constructor(options: EtcdClientOptions) {
@@ -95,7 +105,7 @@ export class EtcdBackend implements KvBackend {
     return (await this.#ask(call, etcd.LeaseLeasesResponse, options)).value.leases.map(({ ID }) => ID);
   }
 
-  /** Only a server that responds at one of the given endpoints counts as alive. */
+  /** Lists the cluster's members. A member is reported as alive only if it responds at a configured endpoint. */
   async members(options?: ReadOptions): Promise<readonly KvMember[]> {
     const { value } = await this.#ask(memberListCall, etcd.MemberListResponse, options);
     const states = await detached(() => {
@@ -109,18 +119,23 @@ export class EtcdBackend implements KvBackend {
   }
 
   /**
-   * Invariant: the reader has all changes up to `position.reported`, and each connection continues after it. `position.seen`
-   * is never greater, and the store has had it. So a store below `seen` was restored or replaced.
+   * Yields the changes in `range`, and reconnects whenever the watch's stream ends, at most once per second.
+   *
+   * All changes up to `position.reported` have been delivered, and each new connection resumes after that revision.
+   * `position.seen` is a revision that the store is known to have reached, and is never greater than `reported`. If a
+   * new connection finds the store below `seen`, or finds a different cluster id, the store was restored or replaced,
+   * and the watch fails with KV_COMPACTED.
    */
   async *watch(range: WatchedRange, { signal }: WatchOptions = {}): AsyncGenerator<WatchedEvents, void, void> {
     const over = signal === undefined ? this.closed : anySignal([signal, this.closed]);
-    const from = range.fromRevision === 0 ? 1 : range.fromRevision; // for etcd, 0 means now
+    const from = range.fromRevision === 0 ? 1 : range.fromRevision; // etcd would read 0 as "from now on"
     const known = this.#newest;
     let position: Position | undefined;
     let cluster: bigint | undefined;
     let hasBegun = false;
     while (!over.aborted) {
       const startedAt = this.#clock.now();
+      // Read this before connecting, because only an earlier connection can vouch for compacted revisions.
       const presumed = position?.presumed ?? 0;
       try {
         const [watches, { revision, clusterId }] = await this.#endpoints.watches(range.key, over);
@@ -140,10 +155,11 @@ export class EtcdBackend implements KvBackend {
         }
       } catch (cause) {
         if (over.aborted) return;
+        // A GrpError ends the watch, unless it is a compaction that can be skipped. Other errors cause a reconnect.
         if (cause instanceof GrpError) {
-          const quietUntil = endOfQuietPart(cause, presumed);
-          if (position === undefined || quietUntil === undefined) throw cause;
-          position.reported = quietUntil;
+          const skipThrough = lastSkippableRevision(cause, presumed);
+          if (position === undefined || skipThrough === undefined) throw cause;
+          position.reported = skipThrough;
         }
       }
       await sleep(this.#clock, Math.max(0, startedAt + failoverDefaults.backoffMaxMs - this.#clock.now()), over);
@@ -158,7 +174,10 @@ export class EtcdBackend implements KvBackend {
     this.#endpoints.close();
   }
 
-  /** The id of the server at an endpoint, and that of its leader if the user may know it. Undefined: it does not respond. */
+  /**
+   * Returns the member id of the server at an endpoint, and the id of its leader if the user may read the server's
+   * status. Returns undefined if the server does not respond.
+   */
   async #fetchState(server: string, signal: AbortSignal): Promise<{ id: bigint; leader?: bigint } | undefined> {
     try {
       const received = await this.#endpoints.askOne(
@@ -170,12 +189,19 @@ export class EtcdBackend implements KvBackend {
       return { id: decodeHeader(received).memberId, leader: decodeResponse(etcd.StatusResponse, received).leader };
     } catch (cause) {
       if (!isDenial(cause)) throw cause;
+      // The user may not read the status, but the header of a member list also has the server's id.
       const list = await this.#endpoints.askOne(server, memberListCall, signal);
       return Buffer.isBuffer(list) ? { id: decodeHeader(list).memberId } : undefined;
     }
   }
 
-  /** With an id that this client has chosen, the request can be sent again. A put chooses another id if its own exists. */
+  /**
+   * Grants a lease. If the caller gives no id, this client chooses a random one instead of leaving that to etcd. This
+   * makes the request repeatable: KV_LEASE_EXISTS then means that an earlier attempt succeeded.
+   *
+   * The lease of a put with a time to live (`isKeyLease`) is repeatable too, because `Kv.put` retries with a new id if
+   * its id already exists.
+   */
   async #grant(
     { ID: given, TTL }: kv.LeaseGrantRequest,
     options: ReadOptions,
@@ -205,8 +231,10 @@ export class EtcdBackend implements KvBackend {
 }
 
 /**
- * A watch may begin in the future. From revision 100, in a client that has only `known` revision 7, it has seen 7 and not 99.
- * @param from undefined: after the revision `now`
+ * Returns the position at which a watch starts. The start may lie in the future, so it does not prove that the store
+ * has reached the revision before it. For example, if a watch starts at revision 100 and the client has only received
+ * revision 7, `reported` is 99 but `seen` is 7.
+ * @param from the first revision to report. If undefined, the watch starts after `now`, the store's current revision.
  */
 function firstPosition(from: number | undefined, { now, known }: { now: number; known: number }): Position {
   if (from === undefined) return { reported: now, seen: now, presumed: 0 };
@@ -214,11 +242,14 @@ function firstPosition(from: number | undefined, { now, known }: { now: number; 
 }
 
 /**
- * Where etcd sends a quiet watch no progress notifications, the history after its last event may be compacted when it
- * connects again. It continues if an earlier connection has outlasted all those revisions without an event.
- * @returns the last revision to skip. Undefined: the watch may have missed a change, or has failed for another reason.
+ * Decides whether a watch can skip compacted revisions instead of failing with KV_COMPACTED.
+ *
+ * Without progress notifications, the position of a quiet watch stays at its last event, and that revision may have
+ * been compacted by the time the watch reconnects. The watch may skip ahead if an earlier connection stayed open past
+ * all the compacted revisions without receiving an event (see `Position.presumed`).
+ * @returns the last revision to skip, or undefined if the watch may have missed a change or failed for another reason
  */
-function endOfQuietPart({ code, context }: GrpError, presumed: number): number | undefined {
+function lastSkippableRevision({ code, context }: GrpError, presumed: number): number | undefined {
   const { revision, oldest, wentBack } = context;
   if (code !== 'KV_COMPACTED' || typeof oldest !== 'number' || wentBack === true) return undefined;
   const lastCompacted = oldest - 1;

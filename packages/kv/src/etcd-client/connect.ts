@@ -7,11 +7,12 @@ import type { EtcdClientOptions } from './endpoints.ts';
 
 const pem = is.either(is.string, is.bytes);
 
+/** Maps option names that users often try to the real ones, so that the check can suggest those. Also see `meant`. */
 const tlsMeant = { caFile: 'ca', rootCertificate: 'ca', certFile: 'cert', certChain: 'cert', privateKey: 'key' };
 
 const checks: OptionChecks<EtcdClientOptions> = {
   ...openChecks,
-  // `Endpoints` refuses what is no list.
+  // A value that is not an array passes this check, because `Endpoints` rejects it with its own message.
   endpoints: is.either(
     is.listOf(is.string),
     is.such('an array', (value) => !Array.isArray(value)),
@@ -28,8 +29,12 @@ const checks: OptionChecks<EtcdClientOptions> = {
 const meant = { servers: 'endpoints', hosts: 'endpoints', username: 'user', credentials: 'tls', auth: 'password' };
 
 /**
- * Gives the same `Kv` as `openKv` and `connectKv` on a cluster of etcd 3.4 or later. Needs the package `@grpc/grpc-js`.
- * @throws GrpError KV_OPTION_INVALID; at the first request KV_UNAVAILABLE or KV_DENIED
+ * Creates a client for a cluster of etcd 3.4 or later, with the same `Kv` API as `openKv` and `connectKv`. Requires the
+ * package `@grpc/grpc-js`.
+ *
+ * The client connects at its first request. That request fails with KV_UNAVAILABLE if no server can be reached, or with
+ * KV_DENIED if etcd rejects the login.
+ * @throws GrpError KV_OPTION_INVALID
  * @example
  * await using kv = connectEtcd({ endpoints: ['https://etcd1:2379'], tls: { ca }, user: 'app', password });
  */
@@ -37,8 +42,9 @@ export function connectEtcd(given: EtcdClientOptions): Kv {
   const options = checkOptions('connectEtcd', given, checks, { meant });
   const { endpoints, tls, user, password, clock, signal, logger, onError } = options;
   signal?.throwIfAborted();
+  // Tells the worker thread that renews leases, while the event loop is blocked, how to create its own client.
   const leaseRoute = async (): Promise<LeaseRoute | undefined> => {
-    if (clock !== undefined) return undefined; // it cannot be passed to another thread
+    if (clock !== undefined) return undefined; // a custom clock cannot be passed to another thread
     const { route } = await import('./lease-etcd.ts');
     return { module: route.module, target: () => ({ endpoints, tls, user, password }) };
   };

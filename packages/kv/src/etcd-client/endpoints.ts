@@ -1,4 +1,13 @@
-// Connections to the servers of an etcd cluster: TLS, login, and which request may be sent again to which server.
+// Manages the gRPC connections of `EtcdBackend` to the servers ("endpoints") of an etcd cluster, including TLS, login
+// and failover.
+//
+// `ask` runs a request through `callServers` from @grp/core, which chooses the servers to try. Each attempt waits for a
+// connection, logs in if a user is configured, and only then sends the request. The order matters because etcd cannot
+// deduplicate writes: a write may be retried only if it is known not to have been executed. A "repeatable" request,
+// such as a read, is also retried after an unknown outcome, and is sent to a second server if the first is slow.
+//
+// A frozen server keeps its TCP connections open. So a server is pinged when a request is slow, and periodically while
+// it has watches. If the ping times out, the connection is replaced.
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import {
@@ -31,26 +40,27 @@ import { Renewals } from './renewals.ts';
 import { decodeResponse, decodeHeader, isDenial, classifyFailure, tokenOutdated, type Stream } from './responses.ts';
 import { Watches } from './watches.ts';
 
-/** Certificates and the private key, in PEM. */
+/** The certificates and the private key for TLS. Each is the content of a PEM file, not its path. */
 export interface EtcdClientTls {
   /** The CA that has signed the servers' certificates (default: those that Node.js trusts). */
   readonly ca?: string | Uint8Array | undefined;
-  /** The certificate of this client, for mTLS. It needs `key`. */
+  /** This client's certificate, for mutual TLS. Requires `key`. */
   readonly cert?: string | Uint8Array | undefined;
+  /** The private key of `cert`. */
   readonly key?: string | Uint8Array | undefined;
 }
 
-/** Which servers of etcd to ask, and how. */
+/** The options of `connectEtcd`. */
 export interface EtcdClientOptions extends OpenOptions {
-  /** Their addresses for clients, as `host:port` or URL. Only these are asked. */
+  /** The servers' client addresses, each as `host:port` or a URL. The client does not discover other servers. */
   readonly endpoints: readonly string[];
-  /** True for TLS, or the certificates for it (default: true if a URL begins with `https`). */
+  /** True to use TLS, or the certificates to use for it (default: true if an endpoint begins with `https://`). */
   readonly tls?: boolean | EtcdClientTls | undefined;
-  /** The user to log in as. It needs `password`. */
+  /** The user to log in as. Requires `password`. */
   readonly user?: string | undefined;
   /** The password of `user`. */
   readonly password?: string | undefined;
-  /** For all attempts of one request (default 10 s). */
+  /** The timeout of a request, including all its retries (default 10 s). */
   readonly timeoutMs?: number | undefined;
   readonly clock?: Clock;
   readonly random?: Random;
@@ -58,43 +68,49 @@ export interface EtcdClientOptions extends OpenOptions {
 
 /** One request of etcd's API. */
 export interface EtcdCall {
-  /** Such as `KV/Put`. */
+  /** The gRPC service and method, such as `KV/Put`. */
   readonly method: string;
   readonly request: Uint8Array;
-  /** Whether it may take effect twice. etcd has no request ids, so a write is sent again only if no server has got it. */
+  /** Whether it is safe to execute the request twice. If not, it is retried only if no server can have executed it. */
   readonly isRepeatable: boolean;
-  /** False: a server without a leader responds, too. */
+  /** Whether a server without a leader should refuse the request (default true). */
   readonly needsLeader?: boolean;
-  /** Called while its response arrives. */
+  /** Called repeatedly while a long response is arriving. */
   readonly onProgress?: (() => void) | undefined;
 }
 
+/** One server, and this client's connection to it. */
 interface Endpoint {
   readonly address: string;
-  /** Makes a client with a connection of its own. */
+  /** Creates a gRPC client with a new connection. */
   readonly connect: () => Client;
   client: Client;
+  /** Observes the socket, to report progress while a response is arriving. */
   readonly reads: GrpcReads;
   readonly clock: Clock;
+  /** The current or pending login. It resolves with undefined if etcd has authentication turned off. */
   token: Promise<string | undefined> | undefined;
-  /** The open calls that can be made again, and so end when the server is silent. */
+  /** The open streams and repeatable calls. They are cancelled when the connection is closed or replaced. */
   readonly repeatable: Set<{ cancel(): void }>;
   readonly renewals: Renewals;
-  /** A stream keeps the token with which it was opened. */
+  /** The watch stream, and the token with which it was opened. A stream cannot change its token. */
   watches: { readonly stream: Watches; readonly token: string | undefined } | undefined;
-  /** Defined while the server is asked whether it works. */
+  /** The `#checkConnection` in progress, if any. */
   check: Promise<void> | undefined;
 }
 
 const timeoutMsDefault: Millis = 10_000;
-/** A read or a write takes some milliseconds, a change of leaders about a second. */
+/**
+ * A server that has not responded after this long is suspected of being down. A read or write normally takes a few
+ * milliseconds, and a leader election about a second.
+ */
 const hedgeMs: Millis = 1_000;
 const connectMs: Millis = 2_000;
-/** A server with watches is asked this often whether it works. If it does not respond for as long, its connection is replaced. */
+/** The pause between pings to a server that has watches, and also the timeout of a ping in `#checkConnection`. */
 const probeMs: Millis = 2_500;
 const channelOptions = {
   'grpc.max_receive_message_length': -1,
-  // The defaults wait up to two minutes for a server that has returned.
+  // With the default backoff, it could take two minutes to reconnect to a server that has come back.
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1_000,
   'grpc.use_local_subchannel_pool': 1,
@@ -104,10 +120,10 @@ const channelOptions = {
   'grpc.keepalive_timeout_ms': 10_000,
   'grpc.keepalive_permit_without_calls': 0,
 };
-/** The method for which all leases share a stream. */
+/** The method that renews leases. It is a streaming method, so its calls go through `Renewals`. */
 export const keepAliveMethod = 'Lease/LeaseKeepAlive';
 
-const same = <Bytes>(bytes: Bytes): Bytes => bytes;
+const identity = <Bytes>(bytes: Bytes): Bytes => bytes;
 
 /** The servers of one etcd cluster. */
 export class Endpoints {
@@ -124,9 +140,10 @@ export class Endpoints {
     this.#options = options;
     this.#failovers = new FailoverLog(logger, clock, 'kv');
     this.#stalls = new Stalls(clock, logger, 'kv.stalled');
-    if (!Array.isArray(endpoints) || endpoints.length === 0) throw wrong('endpoints', 'it must be a list of addresses');
+    if (!Array.isArray(endpoints) || endpoints.length === 0)
+      throw invalidOption('endpoints', 'it must be a list of addresses');
     if ((user === undefined) !== (password === undefined)) {
-      throw wrong('user', 'give a user and a password, or neither');
+      throw invalidOption('user', 'give a user and a password, or neither');
     }
     const addresses = [...new Set(options.endpoints.map(parseEndpoint))];
     for (const address of addresses) {
@@ -157,7 +174,10 @@ export class Endpoints {
     return this.#over.signal;
   }
 
-  /** Returns the response of the first server that has one. @throws GrpError KV_UNAVAILABLE, and as etcd refuses it */
+  /**
+   * Sends a request, with failover, and returns the first response.
+   * @throws GrpError KV_UNAVAILABLE, or the error with which etcd refuses the request
+   */
   ask(call: EtcdCall, options: ReadOptions = {}): Promise<Buffer> {
     return this.#failOver(
       (server, signal, onProgress) => this.askOne(server, { ...call, onProgress }, signal),
@@ -166,14 +186,18 @@ export class Endpoints {
     );
   }
 
-  /** @throws GrpError as etcd refuses it */
+  /**
+   * Makes one attempt at one server. Returns the response, or a `Setback` if the server has failed.
+   * @throws GrpError if etcd refuses the request
+   */
   async askOne(server: string, call: EtcdCall, signal: AbortSignal): Promise<Buffer | Setback> {
     const endpoint = this.#endpoints.get(server) as Endpoint;
     const { clock } = this.#options;
     const cancel = clock.wakeAt(clock.now() + hedgeMs, () => {
-      // A write waits at a frozen server until its time is over. The next one must go elsewhere.
+      // A write cannot be retried elsewhere, so it waits at a frozen server until it times out. Mark the server as
+      // failed now, so that the next request starts at a different one.
       this.#servers.failed(server);
-      void this.#check(endpoint);
+      void this.#checkConnection(endpoint);
     });
     try {
       return await this.#send(endpoint, call, signal);
@@ -183,9 +207,9 @@ export class Endpoints {
   }
 
   /**
-   * Finds a server that has a leader, and waits as long as it takes.
-   * @param key one that the user may read
-   * @returns the stream for the watches at that server, and the header of a linearizable read
+   * Finds a server for a watch by making a linearizable read. Retries without a timeout until a server responds.
+   * @param key the key to read, which the user must have permission for
+   * @returns that server's watch stream, and the response header of the read
    */
   async watches(key: Uint8Array, signal: AbortSignal): Promise<readonly [Watches, ReturnType<typeof decodeHeader>]> {
     const attempt = async (server: string, over: AbortSignal) => {
@@ -196,7 +220,8 @@ export class Endpoints {
     const endpoint = this.#endpoints.get(server) as Endpoint;
     const token = await detached(() => this.#login(endpoint));
     signal.throwIfAborted();
-    // etcd checks the stream's token for each new watch. The watches of an older stream move to the new one.
+    // etcd checks the stream's token for each new watch, so a stream with an outdated token has to be replaced. Its
+    // watches then reconnect to the new stream.
     if (endpoint.watches?.token !== token) endpoint.watches?.stream.end();
     if (endpoint.watches === undefined || endpoint.watches.stream.ended.aborted) {
       endpoint.watches = { token, stream: detached(() => this.#openWatches(endpoint, token)) };
@@ -209,6 +234,7 @@ export class Endpoints {
     for (const endpoint of this.#endpoints.values()) disconnect(endpoint);
   }
 
+  /** Connects, logs in and sends the request. If etcd rejects the token, logs in again and retries once. */
   async #send(endpoint: Endpoint, call: EtcdCall, signal: AbortSignal): Promise<Buffer | Setback> {
     for (let turn = 0; ; turn++) {
       let isSent = false;
@@ -223,18 +249,19 @@ export class Endpoints {
         return await send(endpoint, call, metadata, signal);
       } catch (cause) {
         const { details = '' } = (cause ?? {}) as Partial<ServiceError>;
-        if (token === undefined || !isSent || turn > 0 || !tokenOutdated.test(details)) {
-          return classifyFailure(endpoint.address, cause, isSent);
-        }
+        const needsNewLogin = token !== undefined && isSent && turn === 0 && tokenOutdated.test(details);
+        if (!needsNewLogin) return classifyFailure(endpoint.address, cause, isSent);
+        // A concurrent request may already have started a new login.
         if (endpoint.token === token) endpoint.token = undefined;
       }
     }
   }
 
+  /** Opens a watch stream, and pings its server for as long as the stream lasts. */
   #openWatches(endpoint: Endpoint, token: string | undefined): Watches {
     const { clock } = this.#options;
     const ask = async (call: EtcdCall, signal: AbortSignal): Promise<Buffer | undefined> => {
-      // A refusal only leaves the watches without news of the store's progress.
+      // Ignore a refusal. It only means that the watches do not learn of the store's progress.
       const response = await this.#send(endpoint, call, signal).catch(() => undefined);
       return Buffer.isBuffer(response) ? response : undefined;
     };
@@ -248,28 +275,27 @@ export class Endpoints {
         const local = { request: new Uint8Array(0), isRepeatable: true };
         const isExact = await this.#send(endpoint, { ...local, method: 'Maintenance/Status' }, signal).then(
           (response) => Buffer.isBuffer(response) && hasExactProgress(decodeResponse(StatusResponse, response).version),
-          isDenial, // only versions with exact progress refuse this
+          isDenial, // a version that denies status requests is new enough to have exact progress
         );
         if (!isExact) return false;
-        // etcd's proxy does not know the request. It lists itself as a member without an id.
+        // etcd's proxy does not support progress requests. It is recognized by listing itself as a member with id 0.
         const list = await ask({ ...local, method: 'Cluster/MemberList' }, signal);
         return list !== undefined && decodeResponse(MemberListResponse, list).members.some(({ ID }) => ID !== 0n);
       },
     });
-    // A frozen server keeps its connections open, and a watch cannot tell that from a time without changes.
+    // To a watch, a frozen server looks the same as a store without changes, so ping the server regularly.
     const probe = async (): Promise<void> => {
-      for (
+      await sleep(clock, probeMs, watches.ended);
+      while (!watches.ended.aborted) {
+        await this.#checkConnection(endpoint);
         await sleep(clock, probeMs, watches.ended);
-        !watches.ended.aborted;
-        await sleep(clock, probeMs, watches.ended)
-      ) {
-        await this.#check(endpoint);
       }
     };
     void probe();
     return watches;
   }
 
+  /** Runs `attempt` through `callServers`, logs failovers, and warns if the call stalls. */
   async #failOver<Result>(
     attempt: FailoverAttempt<Result>,
     isRepeatable: boolean,
@@ -278,7 +304,7 @@ export class Endpoints {
     const { clock, random } = this.#options;
     let failed: Setback | undefined;
     const logged: FailoverAttempt<Result> = async (server, over, onProgress) => {
-      // The connection, its login and its streams outlive the call that opens them.
+      // The connection, login and streams outlive this call, so they must not inherit the caller's async context.
       const outcome = await detached(() => attempt(server, over, onProgress));
       if (over.aborted) return outcome;
       if (isSetback(outcome)) {
@@ -305,20 +331,27 @@ export class Endpoints {
     }));
   }
 
-  /** Waits for a connection, so that a failure is known to come before the request was sent. @throws Error why there is none */
+  /**
+   * Waits until the endpoint is connected. A failure here is known to precede the request, so even a write can be
+   * retried.
+   * @throws Error with the reason why there is no connection
+   */
   async #connect({ client, address }: Endpoint): Promise<void> {
     if (client.getChannel().getConnectivityState(true) === connectivityState.READY) return;
-    // Unlike `waitForReady`, a request fails at once, and with the reason. Any response of a server will do.
+    // Unlike `waitForReady`, a ping fails as soon as connecting fails, and gives the reason. Any response from the
+    // server proves that it is connected, even an error.
     const { code, details } = await ping(client, connectMs);
     if (code !== status.UNAVAILABLE && code !== status.DEADLINE_EXCEEDED) return;
     const target = client.getChannel().getTarget();
     if (target.endsWith(address)) throw new Error(details);
+    // The channel leads to a different address, so grpc-js is using a web proxy.
     const proxy = target.replace(/^dns:\/*/, '');
     throw new Error(
       `the web proxy ${proxy} of https_proxy or http_proxy gives no connection; add the host to no_proxy`,
     );
   }
 
+  /** Returns the auth token, or undefined if none is needed. Requests share a login, and a failed one is not cached. */
   #login(endpoint: Endpoint): Promise<string | undefined> {
     const { user: name, password = '' } = this.#options;
     if (name === undefined) return Promise.resolve(undefined);
@@ -327,7 +360,7 @@ export class Endpoints {
     endpoint.token ??= send(endpoint, call, metadataOf(undefined), AbortSignal.timeout(timeoutMsDefault)).then(
       (response) => decodeResponse(AuthenticateResponse, response).token,
       (cause: ServiceError) => {
-        // Programs get their login before an operator turns authentication on.
+        // Applications are often given their credentials before the operator turns authentication on.
         if (causeText(cause).includes('authentication is not enabled')) return undefined;
         endpoint.token = undefined;
         throw cause;
@@ -336,8 +369,11 @@ export class Endpoints {
     return endpoint.token;
   }
 
-  /** Replaces the connection if it is silent. The server may be frozen, or a load balancer may have lost the connection. */
-  #check(endpoint: Endpoint): Promise<void> {
+  /**
+   * Pings the server, and replaces the connection if the ping times out. The server may be frozen, or a load balancer
+   * may have dropped the connection. Concurrent callers share one ping.
+   */
+  #checkConnection(endpoint: Endpoint): Promise<void> {
     const check = async (): Promise<void> => {
       const { code } = await ping(endpoint.client, probeMs);
       endpoint.check = undefined;
@@ -350,19 +386,28 @@ export class Endpoints {
   }
 }
 
-/** Writes that were sent stay open, because a frozen server may still respond to them. */
+/**
+ * Closes the connection, and cancels its streams and repeatable calls so that they can be retried. Writes in flight
+ * stay open, because they cannot be retried and a frozen server may still respond to them.
+ */
 function disconnect({ client, repeatable }: Endpoint): void {
   for (const call of repeatable) call.cancel();
   client.close();
 }
 
-/** A read that finds out whether a server works, renews the login, and tells the newest revision of the cluster. */
+/**
+ * A cheap linearizable read. It shows that the server works, causes a new login if the token has expired, and returns
+ * the cluster's current revision.
+ */
 function revisionCall(key: Uint8Array): EtcdCall {
   const request = encodeShape(RangeRequest, create(RangeRequest, { key, countOnly: true }));
   return { method: 'KV/Range', request, isRepeatable: true };
 }
 
-/** Earlier versions may respond to a request for progress before they have sent all events up to it. */
+/**
+ * Whether this etcd version answers a progress request only after it has sent all events up to the revision in its
+ * answer. That holds from 3.4.31, 3.5.13 and 3.6 on. Trusting an earlier version could make a watch skip events.
+ */
 function hasExactProgress(version: string): boolean {
   const [major = 0, minor = 0, patch = 0] = version.split('.').map((part) => Number.parseInt(part, 10));
   return major > 3 || minor > 5 || patch >= (minor === 5 ? 13 : minor === 4 ? 31 : Infinity);
@@ -372,7 +417,7 @@ function openStream({ client, repeatable }: Endpoint, method: string, metadata: 
   const stream: Stream = client.makeBidiStreamRequest(
     `/etcdserverpb.${method}`,
     (bytes) => Buffer.from(bytes),
-    same,
+    identity,
     metadata,
   );
   stream.on('status', () => repeatable.delete(stream));
@@ -380,16 +425,17 @@ function openStream({ client, repeatable }: Endpoint, method: string, metadata: 
   return stream;
 }
 
-/** A request that needs neither a login nor a leader. */
+/** Sends a gRPC health check, which needs neither a login nor a leader, and resolves with its status. */
 function ping(client: Client, timeoutMs: Millis): Promise<{ readonly code: status; readonly details: string }> {
   return new Promise((resolve) => {
     const options = { deadline: Date.now() + timeoutMs };
-    client.makeUnaryRequest('/grpc.health.v1.Health/Check', same, same, Buffer.alloc(0), options, (error) =>
+    client.makeUnaryRequest('/grpc.health.v1.Health/Check', identity, identity, Buffer.alloc(0), options, (error) =>
       resolve(error ?? { code: status.OK, details: '' }),
     );
   });
 }
 
+/** Makes one unary gRPC call. Aborting `signal` cancels it. */
 function send(
   { client, repeatable, reads, clock }: Endpoint,
   { method, request, isRepeatable, onProgress }: EtcdCall,
@@ -401,8 +447,8 @@ function send(
     const path = `/etcdserverpb.${method}`;
     const sent = client.makeUnaryRequest<Buffer, Buffer>(
       path,
-      same,
-      same,
+      identity,
+      identity,
       Buffer.from(request),
       metadata,
       (error, response) => {
@@ -425,15 +471,21 @@ function metadataOf(token: string | undefined, needsLeader = true): Metadata {
   return metadata;
 }
 
-/** @throws GrpError KV_OPTION_INVALID */
+/**
+ * Returns the `host:port` of an endpoint.
+ * @throws GrpError KV_OPTION_INVALID
+ */
 function parseEndpoint(endpoint: string): string {
   const address = endpoint.trim().replace(/^https?:\/\/|\/$/g, '');
   if (tryParseAddress(address) !== undefined) return address;
-  // The text is not repeated, because a URL may contain a password.
-  throw wrong('endpoints', 'each must be host:port, http://host:port or https://host:port');
+  // The error does not quote the endpoint, because a URL may contain a password.
+  throw invalidOption('endpoints', 'each must be host:port, http://host:port or https://host:port');
 }
 
-/** @throws GrpError KV_OPTION_INVALID */
+/**
+ * Validates the TLS options, and returns a function that creates a gRPC client for `address`.
+ * @throws GrpError KV_OPTION_INVALID
+ */
 function createClientFactory(
   address: string,
   { endpoints, tls: given }: EtcdClientOptions,
@@ -441,25 +493,27 @@ function createClientFactory(
 ): () => Client {
   const has = (scheme: string): boolean => endpoints.some((endpoint) => endpoint.trim().startsWith(scheme));
   const tls = given ?? has('https://');
-  if (has(tls === false ? 'https://' : 'http://')) throw wrong('tls', 'all endpoints must use TLS, or none');
+  if (has(tls === false ? 'https://' : 'http://')) throw invalidOption('tls', 'all endpoints must use TLS, or none');
   const { host } = parseAddress(address);
   const options = { ...channelOptions, 'grpc.enable_http_proxy': bypassesProxy(host) ? 0 : 1 };
   if (tls === false) return () => new Client(`dns:${address}`, reads.through(credentials.createInsecure()), options);
   const { ca, cert, key } = tls === true ? {} : tls;
-  if ((cert === undefined) !== (key === undefined)) throw wrong('tls', 'give cert and key, or neither');
+  if ((cert === undefined) !== (key === undefined)) throw invalidOption('tls', 'give cert and key, or neither');
   const pem = (name: string, content: string | Uint8Array | undefined): Buffer | null => {
     const bytes = content === undefined ? null : Buffer.from(content);
-    if (bytes?.includes('-----BEGIN') === false) throw wrong('tls', `${name} must be the content of a PEM file`);
+    if (bytes?.includes('-----BEGIN') === false)
+      throw invalidOption('tls', `${name} must be the content of a PEM file`);
     return bytes;
   };
   const secured = credentials.createSsl(pem('ca', ca), pem('key', key), pem('cert', cert), {
     checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
   });
-  // grpc-js would send an IP address as the server's name, which TLS forbids. The certificate must still have it.
+  // grpc-js would send an IP address as the server name (SNI), which TLS forbids, so send a placeholder instead.
+  // `checkServerIdentity`, above, still checks the certificate against the real address.
   const unnamed = isIP(host) !== 0 && { 'grpc.ssl_target_name_override': 'unnamed.invalid' };
   return () => new Client(`dns:${address}`, reads.through(secured), { ...options, ...unnamed });
 }
 
-function wrong(option: string, problem: string): GrpError {
+function invalidOption(option: string, problem: string): GrpError {
   return kvError('KV_OPTION_INVALID', { context: { option, problem } });
 }

@@ -3,7 +3,10 @@ import type { KvBackend } from '../backend.ts';
 import { EtcdBackend } from './backend.ts';
 import type { EtcdClientOptions } from './endpoints.ts';
 
-/** How the thread that renews a lease reaches the servers of `connectEtcd`. The thread loads this file by `module`. */
+/**
+ * Lets the worker thread that renews leases create its own client for the servers of `connectEtcd`. The thread imports
+ * this file by the URL in `module`, and then calls `connect`.
+ */
 export const route = {
   module: import.meta.url,
   connect: (target: EtcdClientOptions): KvBackend => new EtcdBackend({ ...target, logger: silentLogger }),

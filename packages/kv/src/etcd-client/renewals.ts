@@ -1,3 +1,5 @@
+// Sends lease renewals to one etcd server. etcd accepts them only on a bidirectional stream (`LeaseKeepAlive`), so this
+// file turns that stream into calls with one request and one response, which `Endpoints` can retry like any other.
 import type { Cancel, Clock, Millis } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { decodeShape } from '@grp/core/wire';
@@ -6,26 +8,32 @@ import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../messages.ts';
 import type { Stream } from './responses.ts';
 
 /**
- * A follower passes a renewal to its leader, and waits 7 s for a frozen one even when there is a new leader. So a stream
- * that brings no response for this time is given up. For slow servers, the time doubles.
+ * A stream is abandoned if it delivers no response for this long. A follower forwards renewals to its leader, and waits
+ * 7 s for a frozen leader even if a new one has been elected, which can be too late for the lease. In case the server
+ * is merely slow, the timeout doubles each time it expires, up to `silentMsMax`.
  */
 const silentMs: Millis = 1_000;
 const silentMsMax: Millis = 8_000;
-/** A silence that is longer ago does not count as a sign of a slow server. */
+/** The timeout returns to `silentMs` once it has not expired for this long. */
 const rememberMs: Millis = 10_000;
 
 /**
- * The renewals of leases at one server. They share a stream, which stays open until the last one has its response:
- * etcd's proxy drops the response if the client ends its side before.
+ * The renewals in flight at one server. They share a stream, which stays open until no caller is waiting any more. The
+ * client must not close its side earlier, because etcd's proxy would then drop the response.
  */
 export class Renewals {
   readonly #clock: Clock;
   readonly #open: (metadata: Metadata) => Stream;
   #stream: Stream | undefined;
-  /** By lease, the oldest first. One whose caller has left keeps its place, so that no later one gets its response. */
+  /**
+   * The unanswered renewals by lease id, oldest first. A renewal whose caller has given up keeps its place, so that its
+   * response is not mistaken for the response to a later renewal.
+   */
   readonly #sent = new Map<bigint | undefined, Resolvers<Buffer>[]>();
+  /** The renewals whose callers are still waiting. */
   readonly #awaited = new Set<Resolvers<Buffer>>();
   #cancelTimer: Cancel = () => {};
+  /** When the timeout last expired, and how long it was. */
   #silence = { at: -Infinity, ms: 0 };
 
   constructor(clock: Clock, open: (metadata: Metadata) => Stream) {
@@ -33,9 +41,12 @@ export class Renewals {
     this.#open = open;
   }
 
-  /** Returns the response. @throws the error of the stream */
+  /**
+   * Sends an encoded renewal, and returns the encoded response. Rejects if the stream fails, ends or stays silent, or
+   * if `signal` aborts.
+   */
   async renew(request: Uint8Array, metadata: Metadata, signal: AbortSignal): Promise<Buffer> {
-    const stream = this.#stream ?? this.#begin(metadata);
+    const stream = this.#stream ?? this.#openStream(metadata);
     const response = withResolvers<Buffer>();
     const id = decodeShape(LeaseKeepAliveRequest, request)?.ID;
     const leave = (): void => response.reject(new Error('the renewal was given up'));
@@ -52,7 +63,7 @@ export class Renewals {
     }
   }
 
-  #begin(metadata: Metadata): Stream {
+  #openStream(metadata: Metadata): Stream {
     const stream = this.#open(metadata);
     this.#stream = stream;
     stream.on('data', (response: Buffer) => {
@@ -61,15 +72,15 @@ export class Renewals {
       const sent = this.#sent.get(id);
       sent?.shift()?.resolve(response);
       if (sent?.length === 0) this.#sent.delete(id);
-      this.#expect(stream);
+      this.#restartSilenceTimer(stream);
     });
     stream.on('error', (cause) => this.#end(stream, cause));
     stream.on('end', () => this.#end(stream, new Error('the server has ended the stream of renewals')));
-    this.#expect(stream);
+    this.#restartSilenceTimer(stream);
     return stream;
   }
 
-  #expect(stream: Stream): void {
+  #restartSilenceTimer(stream: Stream): void {
     const now = this.#clock.now();
     const ms = now - this.#silence.at < rememberMs ? Math.min(2 * this.#silence.ms, silentMsMax) : silentMs;
     this.#cancelTimer();
@@ -79,6 +90,7 @@ export class Renewals {
     });
   }
 
+  /** Cancels the stream and rejects all waiting renewals, unless the stream has already ended. */
   #end(stream: Stream, cause: Error | undefined): void {
     if (stream !== this.#stream) return;
     this.#stream = undefined;

@@ -1,3 +1,16 @@
+// Multiplexes all of a client's watches at one etcd server onto a single gRPC stream, because servers and proxies limit
+// the number of streams per connection.
+//
+//   client -> server   createRequest (range, start revision)
+//   server -> client   created, with a watch id
+//   server -> client   events for that id, repeatedly
+//   client -> server   cancelRequest (watch id)
+//
+// Events are queued for each watch until its "reader", the consumer of the generator, takes them. When a watch is
+// dropped from the stream without an error, `EtcdBackend.watch` reconnects it from its `Position`.
+//
+// A "check" runs every 2.5 s. It reads the store's revision, to detect a store that was restored, and to let quiet
+// watches advance. A watch that stayed at its last event could not resume once that revision has been compacted.
 import { sleep, type Clock, type Millis } from '@grp/core';
 import { create, encodeShape, list, message, type ValueOf } from '@grp/core/wire';
 import type { WatchedEvents, WatchedRange } from '../backend.ts';
@@ -6,61 +19,76 @@ import { WatchCreateRequest, WatchRequest, WatchResponse } from '../etcd/message
 import { Event } from '../messages.ts';
 import { decodeResponse, decodeHeader, refusalOf, type Stream } from './responses.ts';
 
-/** How far a watch has come. It lasts over all its connections. */
+/** How far a watch has advanced. The same object is used for all connections of the watch. */
 export interface Position {
   /** All changes up to this revision have arrived. */
   reported: number;
-  /** The store is known to have had this revision. */
+  /** A revision that the store is known to have reached. A store below it was restored or replaced. */
   seen: number;
-  /** The store had this revision, and the watch then got no event for two checks. */
+  /**
+   * A revision up to which the watch has presumably missed nothing: a check saw the store at this revision, and no
+   * event arrived during the next two checks. Unlike `reported`, etcd has not confirmed it.
+   */
   presumed: number;
 }
 
 /** What a stream needs to know of its server. */
 interface WatchServer {
   readonly clock: Clock;
-  /** The revision of a linearizable read of this key. Undefined: the read has failed. */
+  /** Returns the store's revision from a linearizable read of `key`, or undefined if the read fails. */
   revision(key: Uint8Array, signal: AbortSignal): Promise<number | undefined>;
-  /** Whether the response to a request for progress can be trusted. */
+  /** Whether the server's response to a progress request guarantees that all earlier events have been sent. */
   supportsProgress(signal: AbortSignal): Promise<boolean>;
 }
 
 interface Watch {
   readonly range: WatchedRange;
   readonly position: Position;
-  /** Given by the server. */
+  /** Assigned by the server. Undefined until the server has created the watch. */
   id: bigint | undefined;
-  /** What the reader has not taken yet. */
+  /** The batches that the reader has not taken yet. */
   queue: WatchedEvents[];
   queuedBytes: number;
-  /** The store's revisions at the last checks, since the last event. */
+  /** The store's revision at each of the last two checks, oldest first. An event clears the list. */
   passed: number[];
-  /** The number of checks since it was created. */
+  /** The number of successful checks since the server created the watch. */
   checks: number;
+  /** Set when the watch is dropped from the stream. If `error` is undefined, the watch should reconnect. */
   end: { readonly error: unknown } | undefined;
+  /** Wakes the reader if it is waiting. */
   wake: () => void;
 }
 
+/** The events of a watch response, which `WatchResponse` does not include. */
 const WatchedResponse = message({ events: list(11, Event) });
-/** How often the watches learn how far the store has come. */
 const checkIntervalMs: Millis = 2_500;
-/** A watch that is not created after so many checks holds up all later ones, so the stream is replaced. */
+/**
+ * The stream is replaced if the server has not created a watch after this many checks, because that watch blocks the
+ * creation of all later ones.
+ */
 const creationChecksMax = 4;
-/** A watch whose reader is further behind is taken off the stream, and continues from etcd's history. */
+/**
+ * A watch with more unread bytes than this is dropped from the stream. Once its reader has emptied the queue, it
+ * reconnects and catches up from etcd's history.
+ */
 const queuedBytesMax = 8_388_608;
-/** The memory of a response besides its bytes. */
-const responseBytes = 500;
-/** The id in the response to a request for progress. */
+/** The estimated memory that a queued response needs in addition to its encoded size. */
+const responseOverheadBytes = 500;
+/** The watch id in the response to a progress request, which applies to the whole stream. */
 const allWatches = -1n;
 
-/** All watches at one server share a stream, because servers and proxies limit the streams of a connection. */
+/** One watch stream to an etcd server, and the watches on it. */
 export class Watches {
   readonly #stream: Stream;
   readonly #server: WatchServer;
   readonly #over = new AbortController();
+  /** All watches that have not been dropped, including those that the server has not created yet. */
   readonly #open = new Set<Watch>();
   readonly #byId = new Map<bigint, Watch>();
-  /** Only the first has been sent, because etcd's proxy does not respond to them in order. */
+  /**
+   * The watches that wait to be created. Only the first has had its request sent. Responses are matched to requests by
+   * their order, and etcd's proxy would reorder the responses to concurrent requests.
+   */
   readonly #uncreated: Watch[] = [];
 
   constructor(stream: Stream, server: WatchServer) {
@@ -68,24 +96,25 @@ export class Watches {
     this.#server = server;
     stream.on('data', (response: Buffer) => {
       try {
-        this.#take(response);
+        this.#handleResponse(response);
       } catch (cause) {
         this.end(cause);
       }
     });
-    // The watches connect again, and then learn of a lasting problem.
+    // The error can be ignored. The watches reconnect, and will run into the problem again if it persists.
     stream.on('error', () => this.end());
     stream.on('end', () => this.end());
-    this.#follow().catch((cause: unknown) => this.end(cause));
+    this.#runChecks().catch((cause: unknown) => this.end(cause));
   }
 
-  /** Aborts when the stream has ended. It does so with its last watch. */
+  /** Aborts when the stream has ended, at the latest when its last watch is dropped. */
   get ended(): AbortSignal {
     return this.#over.signal;
   }
 
   /**
-   * Returns the changes after `position.reported`, and moves it. Ends if the watch must connect again.
+   * Yields the changes after `position.reported`, and advances `position` as they arrive. Returns when `signal` aborts
+   * or the watch has to reconnect.
    * @throws GrpError KV_COMPACTED, KV_DENIED
    */
   async *watch(
@@ -126,7 +155,7 @@ export class Watches {
     }
   }
 
-  /** Ends all watches. Without an error, they connect again. */
+  /** Ends the stream and all its watches. They fail with `error` if it is given, and reconnect otherwise. */
   end(error?: unknown): void {
     if (this.ended.aborted) return;
     this.#over.abort();
@@ -138,6 +167,7 @@ export class Watches {
     if (this.#open.size === 0) this.end();
   }
 
+  /** Removes a watch from the stream. Its reader still gets the queued batches, and then `error`, if any. */
   #drop(watch: Watch, error?: unknown): void {
     if (!this.#open.delete(watch)) return;
     watch.end = { error };
@@ -163,10 +193,11 @@ export class Watches {
     this.#write({ case: 'createRequest', value: create(WatchCreateRequest, wanted) });
   }
 
-  #take(response: Buffer): void {
+  #handleResponse(response: Buffer): void {
     const { watchId, created, canceled, compactRevision, cancelReason } = decodeResponse(WatchResponse, response);
     if (watchId === allWatches && !created && !canceled) {
-      // The response may be to a request from before the last one, and then says nothing of newer watches.
+      // Each check sends a progress request, and this response may belong to the previous one. It says nothing about
+      // watches that were created after that request, so apply it only to those that have seen two checks.
       for (const watch of this.#byId.values()) {
         if (watch.checks >= 2) this.#deliver(watch, decodeHeader(response).revision);
       }
@@ -176,6 +207,7 @@ export class Watches {
     if (created) this.#createNext();
     if (watch === undefined) return;
     if (created && !canceled) {
+      // The watch was dropped while its create request was in flight.
       if (watch.end !== undefined) return this.#cancel(watchId);
       watch.id = watchId;
       this.#byId.set(watchId, watch);
@@ -184,33 +216,39 @@ export class Watches {
       const context = { revision: watch.position.reported + 1, oldest: Number(compactRevision) };
       return this.#drop(watch, kvError('KV_COMPACTED', { context }));
     }
-    // With a token that has ended, the watch logs in again.
+    // If the server gives no reason, or the auth token has expired, the watch reconnects, logging in again if needed.
     if (canceled) return this.#drop(watch, /^$|auth/.test(cancelReason) ? undefined : refusalOf(cancelReason));
     const { events } = decodeResponse(WatchedResponse, response);
     if (events.length > 0) watch.passed = [];
-    // While a watch catches up, the header has the newest revision of the store, not that of the events.
+    // While a watch catches up, the header has the store's newest revision, which is ahead of the events sent so far.
+    // So the header shows progress only in a notification, which has no events and is not a creation response.
     const reached = events.at(-1)?.kv?.modRevision ?? (created ? 0n : decodeHeader(response).revision);
     return this.#deliver(watch, reached, events, response.length);
   }
 
+  /** Queues events for the reader, and advances the position to `reached`. Drops a watch whose queue is full. */
   #deliver(watch: Watch, reached: bigint, events: readonly Event[] = [], bytes = 0): void {
     const { position } = watch;
     if (watch.queuedBytes > queuedBytesMax) return this.#drop(watch);
     position.reported = Math.max(position.reported, Number(reached));
     position.seen = Math.max(position.seen, Number(reached));
     watch.queue.push({ revision: position.reported, events });
-    watch.queuedBytes += bytes + responseBytes;
+    watch.queuedBytes += bytes + responseOverheadBytes;
     return watch.wake();
   }
 
-  /** Lets quiet watches learn how far the store has come, and all of them that it has gone back behind a proxy. */
-  async #follow(): Promise<void> {
+  /**
+   * Runs the periodic checks until the stream ends. Comparing revisions here is necessary because a proxy can keep the
+   * stream open while the cluster behind it is restored to an earlier revision.
+   */
+  async #runChecks(): Promise<void> {
     const { ended } = this;
     let supportsProgress: boolean | undefined;
     for (let waitedFor: Watch | undefined, checks = 0; ; waitedFor = this.#uncreated[0]) {
       await sleep(this.#server.clock, checkIntervalMs, ended);
       checks = waitedFor !== undefined && waitedFor === this.#uncreated[0] ? checks + 1 : 0;
       if (checks === creationChecksMax) this.end();
+      // Capture `seen` before the read. Events that arrive during the read can raise it above the revision returned.
       const watches = Array.from(this.#byId.values(), (watch) => [watch, watch.position.seen] as const);
       if (ended.aborted) return;
       const key = watches[0]?.[0].range.key;

@@ -1,3 +1,20 @@
+// The backend of `connectKv`: a client of the HTTP API (`/v1/kv/...`) that makes the servers of a store look like a
+// single server. Any server accepts any request. PROTOCOL.md describes the API.
+//
+// A request passes through these steps:
+// - `execute` combines concurrent writes into batches where it can.
+// - `#ask` limits the number of concurrent requests. It has a separate queue for each "lane", or class of request.
+// - `#call` chooses a server, retries at other servers, and "hedges": if a server is slow, it asks a second one too.
+// - `#exchange` makes one attempt through the `KvTransport`.
+//
+// A write can therefore reach several servers. It still takes effect only once, because all its attempts carry the same
+// request id, and a log position that lets the leader tell whether it could have forgotten that id (positions.ts).
+//
+// Watches share a few long-lived responses. `WatchStreams` manages those, and calls `#openWatchStream` for a new one.
+//
+// In the background, the client reads the status of the servers it uses, to learn the addresses of the other servers
+// and the id of the store. It sends that id with its requests, so that a server of a different store refuses them. See
+// docs/adr/0037-a-client-knows-its-store.md.
 import {
   callServers,
   causeText,
@@ -55,13 +72,13 @@ import { RequestQueue } from './request-queue.ts';
 import { jsonFrom, type KvTransport, type TransportOptions } from './transport.ts';
 import { refusesLists, WatchStreams, type OpenedStream } from './watch-streams.ts';
 
-/** The servers of a client, also those that it has learnt. */
+/** The servers that a client knows, including those it has discovered. The lease thread starts its client from this. */
 export interface KnownServers {
-  /** As `host:port`. */
+  /** The addresses, each as `host:port`. */
   readonly servers: readonly string[];
-  /** The one to ask first (default: a random one). */
+  /** The server to ask first (default: a random one). */
   readonly first?: string | undefined;
-  /** Default: the program has given all of `servers`. */
+  /** The store's id, and which addresses the application supplied (default: no id yet, and all of `servers`). */
   readonly store?: KnownStore | undefined;
 }
 
@@ -71,11 +88,11 @@ interface KvHttpOptions extends KnownServers {
   readonly timeoutMs?: number | undefined;
   readonly clock?: Clock | undefined;
   readonly random?: Random | undefined;
-  /** Gets a function that returns the servers that this client knows. */
+  /** Creates the route by which a worker thread renews leases. `known` returns the servers known at that time. */
   readonly leaseRoute?: ((known: () => KnownServers) => Promise<LeaseRoute>) | undefined;
 }
 
-/** Part of the response to `/v1/kv/status`. Earlier versions do not send all of it. */
+/** The fields of `/v1/kv/status` that the client uses. Older servers omit some of them. */
 interface StatusDocument extends Positioned {
   readonly storeId?: string;
   readonly servers?: readonly ({
@@ -86,52 +103,75 @@ interface StatusDocument extends Positioned {
 }
 
 const timeoutMsDefault = 10_000;
-/** If a watch has not begun after this time, another server is asked, too. */
-const beginMs = 5_000;
-/** More watches than this, each on its own connection, could fill the port of a server of 0.3.0. */
-const aloneWatchesMax = 100;
-/** So their list is offered to each server, and so many times more, because a load balancer may have newer ones. */
-const listOffers = 4;
+/** Replaces `hedgeMs` for calls without a timeout, such as opening a watch stream. */
+const watchHedgeMs = 5_000;
+/**
+ * Servers up to 0.3.0 refuse a list of watches, so each watch needs its own connection there. With more watches than
+ * this, that could use up all the connections that such a server accepts.
+ */
+const manyWatches = 100;
+/**
+ * With more than `manyWatches`, the client offers a refused list to every server, and then this many more times,
+ * because one address may be a load balancer with newer servers behind it.
+ */
+const extraListOffers = 4;
+/** The minimum time between warnings that the servers have no room for more watches. */
 const fullWarningMs = 60_000;
 /**
- * Concurrent requests. Reads that need no majority do not wait behind the others, nor do writes whose lease is running
- * out meanwhile. Further renewals do not wait at all, but are sent together.
+ * The maximum number of concurrent requests in each lane. Separate lanes keep urgent requests from queueing behind
+ * others.
+ * - `usual`: everything that is not listed below.
+ * - `local`: serializable reads, which a server can answer without a majority.
+ * - `leased`: puts with a lease, which could expire while they wait, and lease revocations.
+ * - `renewal`: lease renewals. When this lane is full, further renewals are batched instead of queued.
  */
 const runningMax = { usual: 64, local: 32, leased: 64, renewal: 8 } as const;
 type Lane = keyof typeof runningMax;
 
 interface RequestKind {
   readonly lane: Lane;
-  /** It names a position, so that it takes effect once. */
+  /** Whether the request must not take effect twice, and therefore carries a log position. */
   readonly isWrite?: boolean;
 }
 
-/** A renewal or the start of a watch is sent again after so long, because its connection may be dead. It doubles each time. */
+/**
+ * An attempt to renew a lease or open a watch stream is abandoned after this long, because its connection may be dead.
+ * The limit doubles with each timeout at the same server, up to `silentMsMax`.
+ */
 const silentMs = failoverDefaults.silentMs;
 const silentMsMax = 16_000;
+/** How often the client rereads the status of a server that it is using. */
 const learnEveryMs = 10_000;
-/** The distance of a node's HTTP API from its base port. */
+/** The offset of a node's HTTP port from its base port. */
 const httpOffset = 7;
-/** A store that has no final id yet is asked again after this time. */
+/** Replaces `learnEveryMs` while the store is still being founded and has only a provisional id. */
 const foundingMs = 500;
-/** A read or a write takes some milliseconds, a change of leaders some hundred. */
+/**
+ * If a server has not responded after this long, a second server is asked too. A read or write normally takes a few
+ * milliseconds, and a leader election a few hundred.
+ */
 const hedgeMs = 1_000;
 
-/** Most bytes of the commands that are sent together. In base64, they stay below nginx's default limit of 1 MiB. */
+/** The maximum size of a batch. Encoded in base64, it stays below nginx's default body limit of 1 MiB. */
 const batchBytesMax = 780_000;
-/** Most bytes of the commands that wait. */
+/** The maximum total size of the commands that wait for a batch. Further commands fail with KV_OVERLOADED. */
 const waitingBytesMax = 268_435_456;
-/** How servers of earlier versions refuse several commands together, and how long each one is then sent alone. */
+/** The error code with which a server refuses a batch if it is too old to support batches. */
 const unknownRoute = 'NODE_ROUTE_UNKNOWN';
-const aloneMs = 60_000;
+/** After that error, commands are sent individually for this long. */
+const unbatchedMs = 60_000;
 
-/** Whether a command can be sent together with others. Reads need no entry in the log, and the rest is rare. */
-function isShared(request: CommandRequest): boolean {
-  if (request.case !== 'txn') return sharedKinds.includes(request.case ?? '');
-  // A server does not look into a batch, so it would count the whole range of a read with a limit.
+/**
+ * Whether a command may be sent in a batch. A batch becomes a log entry, which a read-only transaction does not need.
+ * The kinds of command that are missing from `batchableKinds` are too rare to be worth batching.
+ */
+function canBatch(request: CommandRequest): boolean {
+  if (request.case !== 'txn') return batchableKinds.includes(request.case ?? '');
+  // A server does not inspect the commands in a batch. For a read with a limit, it would therefore count the whole
+  // range against the maximum response size, instead of only the keys returned.
   return !isReadOnly(request.value) && !readsPartly(request.value);
 }
-const sharedKinds: readonly string[] = ['put', 'deleteRange', 'leaseKeepAlive'];
+const batchableKinds: readonly string[] = ['put', 'deleteRange', 'leaseKeepAlive'];
 
 /** Whether a command must not take effect twice. */
 function isWrite(request: CommandRequest): boolean {
@@ -143,16 +183,18 @@ function laneOf(request: CommandRequest): Lane {
   return request.case === 'leaseRevoke' || (request.case === 'put' && request.value.lease !== 0n) ? 'leased' : 'usual';
 }
 
-/** A read for the head of its response. */
+/** A minimal linearizable read, for callers that need only the revision or position in its response. */
 function cheapestRead(): RangeRequest {
   return create(RangeRequest, { key: new Uint8Array(1), countOnly: true });
 }
 
-const unreached = 'Check the addresses of the servers, and that they run. An unanswered write may still take effect.';
+const unreachedHint =
+  'Check the addresses of the servers, and that they run. An unanswered write may still take effect.';
 
-/** Speaks to the servers of a store as if they were one. */
+/** A `KvBackend` that sends its requests to the HTTP API of remote servers. */
 export class KvHttpClient implements KvBackend {
   readonly #servers: FailoverServers;
+  /** Tracks which store the client belongs to, and notices when that store is replaced. */
   readonly #store: ClientStore;
   readonly #failovers: FailoverLog;
   readonly #stalls: Stalls;
@@ -163,22 +205,26 @@ export class KvHttpClient implements KvBackend {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #timeoutMs: number;
+  /** Aborts when the client is closed. */
   readonly #over = sharedAbortController();
   readonly #batcher: Batcher;
+  /** Batches the renewals that do not fit into their lane. */
   readonly #renewals: Batcher;
   readonly #queues: Readonly<Record<Lane, RequestQueue>>;
   readonly #watches: WatchStreams;
   readonly #options: KvHttpOptions;
-  /** Empty once a server has responded. */
+  /** Advice for errors, in case the user gave the wrong port. It is cleared once a server has responded. */
   #portHint: string;
+  /** When the current round of status requests began. See `#refreshServers`. */
   #learntAt = -Infinity;
-  /** The servers that have been asked since `#learntAt`. */
+  /** The servers whose status has been requested in the current round. */
   readonly #learntFrom = new Set<string>();
+  /** When the client last warned that the servers have no room for more watches. */
   #warnedAt = -Infinity;
-  /** The greatest revision in any response. */
+  /** The greatest revision returned by a command or range read. Watches use it to detect a restored store. */
   #newest = 0;
-  /** Until then, each command is sent alone. */
-  #aloneUntil = -Infinity;
+  /** Batching is off until this time, because a server did not support it. */
+  #unbatchedUntil = -Infinity;
 
   constructor(options: KvHttpOptions) {
     const { servers, clock = systemClock(), random = systemRandom(), timeoutMs = timeoutMsDefault } = options;
@@ -188,7 +234,8 @@ export class KvHttpClient implements KvBackend {
     if (options.first !== undefined) this.#servers.worked(options.first);
     this.#store = new ClientStore(options.store ?? { given: servers }, {
       clock,
-      logger: options.store === undefined ? options.logger : silentLogger, // the client of the main thread warns
+      // Only the lease thread passes `store`. It stays silent, because the main thread's client gives the warnings.
+      logger: options.store === undefined ? options.logger : silentLogger,
       prefix: 'kv',
       servers: () => this.#servers.all,
       nameAt: async (server, signal) => {
@@ -216,7 +263,7 @@ export class KvHttpClient implements KvBackend {
     this.#watches = new WatchStreams({
       clock,
       closed: this.#over.signal,
-      open: (watches, signal) => this.#open(watches, signal),
+      open: (watches, signal) => this.#openWatchStream(watches, signal),
       revision: async (signal) => (await this.range(cheapestRead(), { signal, timeoutMs: Infinity })).revision,
       onFull: (error) => {
         if (clock.now() - this.#warnedAt < fullWarningMs) return;
@@ -246,41 +293,44 @@ export class KvHttpClient implements KvBackend {
     request: Request,
     { requestId, signal, timeoutMs }: ExecuteOptions = {},
   ): Promise<Carried<Request>> {
-    const isAlone = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
+    // The commands of a batch share one request id and timeout, and cannot be aborted individually.
+    const hasOwnOptions = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
     const lane = laneOf(request);
-    // Each lock has a lease. A program with thousands of them could not renew them one by one.
-    const isCrowded = lane === 'renewal' && requestId === undefined && this.#queues.renewal.isBusy;
-    if ((isCrowded || (!isAlone && isShared(request))) && this.#clock.now() >= this.#aloneUntil) {
+    // Each lock has a lease, and an application with thousands of locks could not renew them one request at a time. So
+    // excess renewals are batched even if they have a signal or timeout, which then only ends the wait.
+    const isExcessRenewal = lane === 'renewal' && requestId === undefined && this.#queues.renewal.isBusy;
+    const wantsBatch = isExcessRenewal || (!hasOwnOptions && canBatch(request));
+    if (wantsBatch && this.#clock.now() >= this.#unbatchedUntil) {
       try {
         const command = encodeCommand(request);
-        const response = isCrowded
+        const response = isExcessRenewal
           ? within({ signal, timeoutMs }, { clock: this.#clock, timedOut: lateError }, () =>
               this.#renewals.add(command),
             )
           : this.#batcher.add(command, hasLongResult(request));
-        return this.#noted(unwrapResult<Request>(await response));
+        return this.#noteRevision(unwrapResult<Request>(await response));
       } catch (cause) {
         if (!(cause instanceof GrpError && cause.code === unknownRoute)) throw cause;
-        this.#aloneUntil = this.#clock.now() + aloneMs;
+        this.#unbatchedUntil = this.#clock.now() + unbatchedMs;
       }
     }
     const [name, body] = commandDocument(request, requestId ?? this.#newId());
     const kind = { lane, isWrite: isWrite(request) };
-    return this.#noted(parseResult(request, await this.#ask(name, body, { signal, timeoutMs }, kind)));
+    return this.#noteRevision(parseResult(request, await this.#ask(name, body, { signal, timeoutMs }, kind)));
   }
 
   async range(request: RangeRequest, options?: ReadOptions) {
     const lane = request.serializable ? 'local' : 'usual';
     const document = await this.#ask('range', jsonOf(RangeRequest, request), options, { lane });
-    return this.#noted({
+    return this.#noteRevision({
       revision: revisionOf(document),
-      value: parseMessage(RangeResponse, withoutHead(document), true),
+      value: parseMessage(RangeResponse, withoutHead(document), /* ignoresUnknown */ true),
     });
   }
 
   async timeToLive(request: LeaseTimeToLiveRequest, options?: ReadOptions) {
     const document = await this.#ask('lease-time-to-live', jsonOf(LeaseTimeToLiveRequest, request), options);
-    const value = parseMessage(LeaseTimeToLiveResponse, withoutHead(document), true);
+    const value = parseMessage(LeaseTimeToLiveResponse, withoutHead(document), /* ignoresUnknown */ true);
     return { revision: revisionOf(document), value };
   }
 
@@ -289,7 +339,7 @@ export class KvHttpClient implements KvBackend {
     return leases.map(BigInt);
   }
 
-  /** Servers of earlier versions do not say who is down. */
+  /** Older servers do not report which members are down, so all members then appear to be alive. */
   async members({ signal, timeoutMs = this.#timeoutMs }: ReadOptions = {}): Promise<readonly KvMember[]> {
     const { servers = [] } = await this.#call(signal, timeoutMs, (server, over) =>
       this.#status(server, { signal: over, timeoutMs }),
@@ -321,12 +371,15 @@ export class KvHttpClient implements KvBackend {
     this.#store.close();
   }
 
-  #noted<Result extends { readonly revision: number }>(response: Result): Result {
+  #noteRevision<Result extends { readonly revision: number }>(response: Result): Result {
     this.#newest = Math.max(this.#newest, response.revision);
     return response;
   }
 
-  /** The response of the first server that has one: a request may reach several, and takes effect once. */
+  /**
+   * Waits for a free slot in the request's lane, posts the request to `/v1/kv/<name>` with failover, and returns the
+   * first response.
+   */
   #ask(name: string, body: object, options: ReadOptions = {}, kind: RequestKind = { lane: 'usual' }): Promise<object> {
     const { signal, timeoutMs = this.#timeoutMs } = options;
     const { lane } = kind;
@@ -336,7 +389,7 @@ export class KvHttpClient implements KvBackend {
         const post = async (position?: number): Promise<Positioned> => {
           const how = { signal: over, timeoutMs: leftMs, onProgress, position };
           const response = await this.#exchange(server, name, body, how);
-          // A server without a leader responds to a local read, too, and its position can be far behind.
+          // Even a server without a leader answers a local read, so the position in that response may be stale.
           if (lane !== 'local') this.#positions.note(response);
           return response;
         };
@@ -347,20 +400,26 @@ export class KvHttpClient implements KvBackend {
         return write === undefined ? post() : write({ server, signal: over, status, read, probe, send: post });
       };
       const response = await this.#call(signal, leftMs, lane === 'renewal' ? this.#withAttemptTimeout(ask) : ask);
+      // An earlier attempt may have taken effect, but the leader may have forgotten its id. The outcome is unknown.
       if (response.isTooOld === true) throw forgottenError();
       return response;
     };
 
-    // A batcher paces itself. In a queue, its batches would be many and small, and each would wait for a round trip.
+    // Batches bypass the queue, because a batcher limits its own rate. Queueing would leave many small batches that
+    // each wait for a round trip. Renewals never wait either, because their leases could expire.
     const queue = this.#queues[lane];
     if (name === 'batch' || (lane === 'renewal' && queue.isBusy)) return send(timeoutMs);
 
-    // A late revocation still frees a lock. Any other request is dropped when its caller has given up.
+    // If the caller set a timeout, the request is dropped when that timeout expires in the queue. A revocation is
+    // exempt, because even a late one still frees a lock.
     const isStrict = options.timeoutMs !== undefined && name !== 'lease-revoke';
     return queue.run({ signal, timeoutMs, isStrict }, send);
   }
 
-  /** Revokes the lease 0, which never exists. */
+  /**
+   * Obtains the leader's position with a harmless write: it revokes lease 0, which never exists, at position 0. The
+   * leader's `isTooOld` refusal contains its position. Returns undefined if the leader accepts position 0.
+   */
   async #probe(server: string, options: TransportOptions): Promise<Positioned | undefined> {
     const [name, body] = commandDocument({ case: 'leaseRevoke', value: { ID: 0n } }, this.#newId());
     return this.#exchange(server, name, body, { ...options, position: 0 }).catch((cause: unknown) => {
@@ -369,36 +428,40 @@ export class KvHttpClient implements KvBackend {
     });
   }
 
+  /** Posts one request to one server, and parses the response. */
   async #exchange(server: string, name: string, body: object, options: TransportOptions): Promise<Positioned> {
     const response: Positioned = await jsonFrom(await this.#post(server, name, body, options));
-    this.#learn(server);
+    this.#refreshServers(server);
     this.#store.used();
     return response;
   }
 
   /**
-   * Opens a stream at the first server that accepts it. A single watch is sent in the form that all releases know.
-   * @throws GrpError if the servers are full or take no lists
+   * Opens a watch stream at the first server that accepts it, and waits for its first line. A single watch is sent
+   * without a list, which servers of all releases understand.
+   * @throws GrpError if the servers have no room for the watches, do not support lists, or refuse the request
    */
-  async #open(watches: readonly JsonObject[], signal: AbortSignal): Promise<OpenedStream> {
+  async #openWatchStream(watches: readonly JsonObject[], signal: AbortSignal): Promise<OpenedStream> {
     const isList = watches.length > 1;
     const body = isList ? { watches } : (watches[0] as JsonObject);
     const unavailable = new Set<string>();
     const begin = this.#withAttemptTimeout(async (server, over) => {
-      // nginx gives a server that has failed one request in 10 seconds, until one has ended well. A stream does not end.
+      // Once a server has failed, nginx sends it only one request every 10 s until a request to it completes
+      // successfully. A stream does not complete, so send a short request before retrying.
       if (unavailable.delete(server)) await this.#status(server, { signal: over }).catch(() => {});
       const response = await this.#post(server, 'watch', body, { signal: over });
       const lines = response[Symbol.asyncIterator]();
-      // Servers of 0.3.0 and earlier send heartbeats while they wait for a majority. The watch has not begun then.
+      // Skip the heartbeats that servers up to 0.3.0 send while they wait for a majority, before the watch begins.
       for (;;) {
         const first = JSON.parse((await lines.next()).value ?? '') as WatchLine;
         if (first.events !== undefined) return { lines, first };
       }
     });
 
+    // Hedging can open several connections. All except the winner are aborted at the end.
     const unused = new Set<AbortController>();
-    const hasMany = this.#watches.count > aloneWatchesMax;
-    let offersLeft = this.#servers.all.length + (hasMany ? listOffers : 0);
+    const hasMany = this.#watches.count > manyWatches;
+    let offersLeft = this.#servers.all.length + (hasMany ? extraListOffers : 0);
     const attempt = async (server: string) => {
       const connection = new AbortController();
       unused.add(connection);
@@ -411,7 +474,7 @@ export class KvHttpClient implements KvBackend {
         if (codeOf(cause) === 'KV_UNAVAILABLE') unavailable.add(server);
         const isFull = codeOf(cause) === 'KV_WATCHERS_FULL';
         if (!isFull && !(isList && refusesLists(cause))) throw cause;
-        // After an error without a code, the next server is asked at once.
+        // A plain Error makes `#call` try the next server. Returning the refusal as a result ends the call instead.
         if (offersLeft > 0 && (isFull || hasMany)) throw new Error(causeText(cause), { cause });
         return cause as GrpError;
       }
@@ -435,7 +498,10 @@ export class KvHttpClient implements KvBackend {
     }
   }
 
-  /** Gives up an attempt that gets no response, so that even a client with one server tries a new connection. */
+  /**
+   * Wraps `ask` so that an attempt without a response is aborted after `silentMs`. Hedging only asks other servers, so
+   * without this, a client with one server would keep waiting on a dead connection.
+   */
   #withAttemptTimeout<Result>(ask: (server: string, signal: AbortSignal) => Promise<Result>): typeof ask {
     const limits = new Map<string, Millis>();
     return async (server, signal) => {
@@ -455,6 +521,10 @@ export class KvHttpClient implements KvBackend {
     };
   }
 
+  /**
+   * Calls `ask` at one server after another, with hedging, until an attempt succeeds or `timeoutMs` expires.
+   * @throws GrpError KV_UNAVAILABLE, KV_CLOSED, or an error that retrying would not fix
+   */
   #call<Result extends object>(
     signal: AbortSignal | undefined,
     timeoutMs: number,
@@ -465,7 +535,9 @@ export class KvHttpClient implements KvBackend {
     let asked = 0;
     /** The last attempt that has failed. */
     let failed: Setback | undefined;
-    /** It says more than the failures of other servers. */
+    /**
+     * Set if a server belongs to a different store. The final error includes this even if another problem came later.
+     */
     let otherStore: string | undefined;
     const attempt = async (server: string, over: AbortSignal, onProgress?: () => void): Promise<Result | Setback> => {
       asked++;
@@ -477,7 +549,8 @@ export class KvHttpClient implements KvBackend {
       } catch (cause) {
         const code = cause instanceof GrpError ? cause.code : undefined;
         hint = code === 'NODE_ROLE_ABSENT' || code === 'KV_UNAVAILABLE' ? (cause as GrpError).hint : undefined;
-        // Another server may have executed it.
+        // This error would make `execute` resend the commands of a batch individually, with new request ids. That is
+        // safe only on the first attempt. After that, another server may have executed the batch, so keep retrying.
         if (code === unknownRoute && asked > 1) {
           return { type: 'setback', outcome: 'refused', problem: `${server} has an earlier version` };
         }
@@ -498,7 +571,7 @@ export class KvHttpClient implements KvBackend {
     });
     const call = callServers<Result>(attempt, {
       ...failoverDefaults,
-      hedgeMs: timeoutMs === Infinity ? beginMs : hedgeMs,
+      hedgeMs: timeoutMs === Infinity ? watchHedgeMs : hedgeMs,
       servers: this.#servers,
       random: this.#random,
       clock: this.#clock,
@@ -509,7 +582,7 @@ export class KvHttpClient implements KvBackend {
       errorOf: ({ problem, reason }) =>
         kvError('KV_UNAVAILABLE', {
           context: { problem: (otherStore ?? problem) === problem ? problem : `${problem}, and ${otherStore}` },
-          hint: hint ?? (reason === 'no-quorum' ? undefined : unreached + this.#portHint),
+          hint: hint ?? (reason === 'no-quorum' ? undefined : unreachedHint + this.#portHint),
         }),
     });
     return this.#stalls.during(call, stall);
@@ -519,8 +592,11 @@ export class KvHttpClient implements KvBackend {
     return signal === undefined ? this.#over.signal : anySignal([signal, this.#over.signal]);
   }
 
-  /** Asks each server in use now and then where the servers are. After a failover, it may have another store. */
-  #learn(server: string): void {
+  /**
+   * Reads the status of a server that has just responded, in the background and once per round of `learnEveryMs`. Each
+   * server is asked separately, because the server reached after a failover may belong to a different store.
+   */
+  #refreshServers(server: string): void {
     const now = this.#clock.now();
     if (now - this.#learntAt >= learnEveryMs) {
       this.#learntAt = now;
@@ -532,13 +608,14 @@ export class KvHttpClient implements KvBackend {
     void detached(() => this.#readStatus(server));
   }
 
-  /** Learns the store and the addresses of its servers. Never rejects. */
+  /** Records the server's store id and, if it is the expected store, the addresses of its members. Never rejects. */
   async #readStatus(server: string): Promise<void> {
     const store = this.#store;
     try {
       const { servers = [], storeId } = await this.#status(server, { signal: this.#over.signal, timeoutMs: hedgeMs });
       store.record(server, storeId);
       if (storeId !== undefined && !isFinalName(storeId)) {
+        // Backdate the round, so that the next one is due in `foundingMs`.
         this.#learntAt = this.#clock.now() - learnEveryMs + foundingMs;
       }
 
@@ -546,13 +623,16 @@ export class KvHttpClient implements KvBackend {
         this.#servers.learn(servers.flatMap(({ http }) => http ?? []));
       }
     } catch {
-      // The next request asks again.
+      // The status is requested again in the next round.
     }
   }
 
   /**
-   * Open watches must not stay at the servers of the former store. `#newest` stays, so that a watch that continues from a
-   * revision of that store fails, and does not wait for this revision in silence.
+   * Called when the client has switched to a different store. Closes the watch streams, which are still connected to
+   * the old store's servers.
+   *
+   * `#newest` is deliberately kept. A watch that resumes from a revision of the old store then fails, instead of
+   * silently waiting for the new store to reach that revision.
    */
   #leaveFormerStore(): void {
     this.#learntFrom.clear();
@@ -563,6 +643,7 @@ export class KvHttpClient implements KvBackend {
     return this.#transport.post(server, `/v1/kv/${name}`, body, this.#withStore(server, options));
   }
 
+  /** Adds the store id that the server must have, if the client expects one at this address. */
   #withStore(server: string, options: TransportOptions): TransportOptions {
     const storeId = this.#store.expectedAt(server);
     return storeId === undefined ? options : { ...options, storeId };
@@ -572,12 +653,16 @@ export class KvHttpClient implements KvBackend {
     return jsonFrom(await this.#transport.get(server, '/v1/kv/status', this.#withStore(server, options)));
   }
 
+  /** Returns a request id of 16 random bytes. */
   #newId(): Uint8Array<ArrayBuffer> {
     return new Uint8Array(Uint32Array.from({ length: 4 }, () => this.#random.nextU32()).buffer);
   }
 }
 
-/** @throws what no other server would do better */
+/**
+ * Converts a failed attempt to a `Setback`, which makes `callServers` retry.
+ * @throws `cause`, if trying another server would not help
+ */
 function classifyFailure(server: string, cause: unknown): Setback {
   if (!(cause instanceof GrpError)) {
     return { type: 'setback', outcome: 'unknown', problem: `${server} cannot be reached (${causeText(cause)})` };
@@ -586,7 +671,7 @@ function classifyFailure(server: string, cause: unknown): Setback {
     return { type: 'setback', outcome: 'unreached', problem: otherStoreProblem(server) };
   }
   const isLasting = cause.code === 'NODE_ROLE_ABSENT';
-  // The store has its own codes for wrong requests, so each error of the log concerns only that server.
+  // The store reports invalid requests with its own codes, so a RAFT_ error is a problem of this server alone.
   const isLocal = isLasting || cause.code.startsWith('RAFT_');
   if (!isLocal && !mayRetry(cause, { isRepeatable: true, canFailOver: true })) throw cause;
 
@@ -595,6 +680,7 @@ function classifyFailure(server: string, cause: unknown): Setback {
   return { type: 'setback', outcome: 'refused', problem, noQuorum, isLasting };
 }
 
+/** Removes the fields `schema` and `revision`, which the server adds to the response message. */
 function withoutHead(document: object): JsonObject {
   const { schema: _schema, revision: _revision, ...rest } = document as JsonObject;
   return rest;

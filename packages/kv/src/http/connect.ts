@@ -1,3 +1,5 @@
+// `connectKv`, the entry point for applications that use a remote store through its HTTP API. This file validates the
+// options, normalizes the server addresses, and wraps a `KvHttpClient` (client.ts) in the public `Kv` API.
 import { pick, silentLogger, systemRandom, type Clock, type OpenOptions, type Random } from '@grp/core';
 import { checkOptions, is, openChecks, required, warn, warnThrough, type OptionChecks } from '@grp/core/edge';
 import { isBareHost } from '@grp/core/internal';
@@ -8,22 +10,23 @@ import { kvError } from '../errors.ts';
 import { KvHttpClient, type KnownServers } from './client.ts';
 import { httpTransport, transportChecks, type HttpTransportOptions, type KvTransport } from './transport.ts';
 
-/** Which nodes to ask, and how. */
+/** The options of `connectKv`. */
 export interface KvClientOptions extends OpenOptions {
   /**
-   * The HTTP API of nodes with the role kv, as `host:port` or URL. One that runs is enough: it tells where the others
-   * are. A host without a port is asked at port 80 or 443, and then at 7953.
+   * The HTTP addresses of nodes with the role kv, each as `host:port` or a URL. One running node is enough, because the
+   * client learns the other addresses from it. A host without a port is tried at port 80 (443 with TLS), and then at
+   * 7953.
    */
   readonly servers: readonly string[];
   /** The bearer token of the HTTP API. */
   readonly token?: string | undefined;
-  /** Instead of `token`: a file whose first token is used. It is read again when a node refuses the token. */
+  /** A file whose first token is used instead of `token`. The file is read again when a node rejects the token. */
   readonly tokenFile?: string | undefined;
-  /** True for https, or the certificates for it (default: true if a URL begins with `https`). */
+  /** True to use HTTPS, or the certificates to use for it (default: true if a URL begins with `https`). */
   readonly tls?: HttpTransportOptions['tls'];
-  /** For all attempts of one request (default 10 s). */
+  /** The timeout of a request, including all its retries (default 10 s). */
   readonly timeoutMs?: number | undefined;
-  /** Sends the requests in place of `httpTransport`, which takes `token`, `tokenFile` and `tls`. */
+  /** A custom transport to use instead of `httpTransport`. With it, `token`, `tokenFile` and `tls` have no effect. */
   readonly transport?: KvTransport | undefined;
   readonly clock?: Clock;
   readonly random?: Random;
@@ -32,8 +35,8 @@ export interface KvClientOptions extends OpenOptions {
 const defaultPort = 7953;
 
 const isUrl = (server: string): boolean => /^https?:\/\//.test(server);
-/** A list that was split at commas may have spaces and empty items. */
-const listed = (servers: readonly string[]): string[] => servers.map((one) => one.trim()).filter((one) => one !== '');
+/** Removes the spaces and empty items that are left when a list is split at commas. */
+const trimList = (servers: readonly string[]): string[] => servers.map((one) => one.trim()).filter((one) => one !== '');
 
 const checks: OptionChecks<KvClientOptions> = {
   ...openChecks,
@@ -41,7 +44,8 @@ const checks: OptionChecks<KvClientOptions> = {
     is.listOf(
       is.such(
         'host:port or a URL',
-        (one) => typeof one === 'string' && listed([one]).every((to) => URL.canParse(isUrl(to) ? to : `http://${to}`)),
+        (one) =>
+          typeof one === 'string' && trimList([one]).every((to) => URL.canParse(isUrl(to) ? to : `http://${to}`)),
       ),
     ),
   ),
@@ -54,39 +58,49 @@ const checks: OptionChecks<KvClientOptions> = {
   random: randomCheck,
 };
 
-/** Speaks to the servers of a store as if they were one. @throws GrpError KV_UNAVAILABLE, at the first request */
+/**
+ * Creates a client for a key-value store that runs on other nodes. The client fails over between them automatically.
+ *
+ * It connects at its first request, which fails with KV_UNAVAILABLE if no server can be reached.
+ */
 export function connectKv(given: KvClientOptions): Kv {
   const options = checkOptions('connectKv', given, checks, { meant: { endpoints: 'servers', hosts: 'servers' } });
   const { token, tokenFile, timeoutMs, transport, clock, random, signal, logger, onError } = options;
-  const places = listed(options.servers);
-  const { tls = places.some((server) => server.startsWith('https:')) } = options;
+  const entries = trimList(options.servers);
+  const { tls = entries.some((server) => server.startsWith('https:')) } = options;
   signal?.throwIfAborted();
   for (const option of ['token', 'tokenFile', 'tls'] as const) {
     if (transport !== undefined && options[option] !== undefined) {
       warn(kvError('KV_OPTION_INVALID', { context: { option, problem: 'with a transport, it has no effect' } }));
     }
   }
-  for (const place of places) warnOfPath(place, logger);
+  for (const entry of entries) warnOfPath(entry, logger);
 
+  // Tells the worker thread that renews leases, while the event loop is blocked, how to create its own client.
   const leaseRoute = async (known: () => KnownServers): Promise<LeaseRoute> => {
     const { route } = await import('./lease-route.ts');
     return { module: route.module, target: () => ({ ...known(), token: token?.toString(), tokenFile, tls }) };
   };
   const backend = new KvHttpClient({
-    ...(transport === undefined ? withDefaultPort(places.map(placeOf), random) : { servers: places.map(placeOf) }),
+    ...(transport === undefined
+      ? withDefaultPort(entries.map(addressOf), random)
+      : { servers: entries.map(addressOf) }),
     transport: transport ?? httpTransport({ token, tokenFile, tls }),
     timeoutMs,
     clock,
     random,
-    // A transport of the program sees each failure itself, so the process gets no warning.
+    // A custom transport sees every failure itself, so the client emits no process warnings by default.
     logger: logger ?? (transport === undefined ? undefined : silentLogger),
-    // A transport or a clock of the program cannot be passed to another thread.
+    // A custom transport or clock cannot be passed to another thread.
     leaseRoute: transport === undefined && clock === undefined ? leaseRoute : undefined,
   });
   return new Kv(backend, { clock, logger, onError });
 }
 
-/** A host without a port can be a proxy at port 80 or 443, which is asked first, or a node at its default port. */
+/**
+ * Adds `host:7953` for each host without a port. Such a host may be a proxy at port 80 or 443, or a node at its default
+ * port. The client starts with one of the addresses as they were given.
+ */
 export function withDefaultPort(
   given: readonly string[],
   random: Random = systemRandom(),
@@ -100,14 +114,14 @@ function warnOfPath(server: string, logger: OpenOptions['logger']): void {
   const { pathname = '/' } = isUrl(server) ? new URL(server) : {};
   if (pathname === '/') return;
 
-  const problem = `the path ${pathname} has no effect, so requests go to ${placeOf(server)}/v1/kv`;
+  const problem = `the path ${pathname} has no effect, so requests go to ${addressOf(server)}/v1/kv`;
   const hint = 'Remove the path. For a proxy that needs it, pass a transport that adds it.';
   const warning = kvError('KV_OPTION_INVALID', { context: { option: 'servers', problem }, hint });
   warnThrough(logger, 'kv.path-ignored', warning);
 }
 
-/** `host:port` of a URL. */
-function placeOf(server: string): string {
+/** Returns the `host:port` of a URL. Any other address is returned unchanged. */
+function addressOf(server: string): string {
   if (!isUrl(server)) return server;
   const { protocol, hostname, port } = new URL(server);
   return `${hostname}:${port || (protocol === 'https:' ? 443 : 80)}`;

@@ -1,3 +1,10 @@
+// The JSON documents of the HTTP API (`POST /v1/kv/<name>`), for both its servers and its clients. See PROTOCOL.md.
+//
+// A server passes each request to `answerKvRequest`. A client builds a command with `commandDocument`, and reads the
+// response with `parseResult`. `WatchLine` describes the lines of a watch response.
+//
+// The documents are the messages of kv.proto in the JSON form of Protocol Buffers: bytes are base64, 64-bit integers
+// are strings, and fields with default values are omitted. `jsonOf` and `messageOfJson` convert to and from that form.
 import type { GrpErrorInit, Millis } from '@grp/core';
 import { type Shape, create, type Field } from '@grp/core/wire';
 import type { Carried, ExecuteOptions, KvBackend } from '../backend.ts';
@@ -6,11 +13,9 @@ import { kvError } from '../errors.ts';
 import * as kv from '../messages.ts';
 import { isTooOld } from '../positioned-log.ts';
 
-// Requests and responses as JSON: that of Protocol Buffers, with bytes in base64 and 64-bit numbers as texts.
-
 type Case = Exclude<CommandRequest['case'], undefined | 'leaseExpiry'>;
 
-/** The requests that change something: the last part of their route, and the messages. */
+/** For each kind of command: the last segment of its route, and its request and response messages. */
 const commands: Readonly<Record<Case, readonly [name: string, request: Shape<object>, response: Shape<object>]>> = {
   put: ['put', kv.PutRequest, kv.PutResponse],
   deleteRange: ['delete', kv.DeleteRangeRequest, kv.DeleteRangeResponse],
@@ -20,24 +25,27 @@ const commands: Readonly<Record<Case, readonly [name: string, request: Shape<obj
   leaseRevoke: ['lease-revoke', kv.LeaseRevokeRequest, kv.LeaseRevokeResponse],
   leaseKeepAlive: ['lease-keep-alive', kv.LeaseKeepAliveRequest, kv.LeaseKeepAliveResponse],
 };
-const others = ['batch', 'range', 'lease-time-to-live', 'leases'] as const;
+const otherRoutes = ['batch', 'range', 'lease-time-to-live', 'leases'] as const;
 const requestIdBytes = 16;
-/** How often a watch says that its server works. Clients that hear nothing for several times this long ask another one. */
+/** The interval between heartbeats on a watch stream. A client that misses several moves to another server. */
 export const signOfLifeMs = 1_500;
-/** For servers of earlier versions, which do not say it. */
+/** The heartbeat interval of older servers, whose heartbeats do not state their interval. */
 export const signOfLifeMsBefore = 5_000;
-/** Most watches in one request. */
+/** The maximum number of watches in one request. */
 export const streamWatchesMax = 20_000;
-/** Calls that rely on a leader end when there was none for so long, so that their clients ask another server. */
+/** A server that has had no leader for this long ends the calls that need one, so that their clients fail over. */
 export const leaderlessMs = 3_000;
 
-/** The last parts of the routes that `answerKvRequest` serves. */
-export const kvRequestNames: readonly string[] = [...Object.values(commands).map(([name]) => name), ...others];
+/** The request names that `answerKvRequest` serves. Each is the last segment of a route `/v1/kv/<name>`. */
+export const kvRequestNames: readonly string[] = [...Object.values(commands).map(([name]) => name), ...otherRoutes];
 
 /**
- * Executes a request that came as JSON, and gives the response as JSON, with the backend's `position`. If the `position` in
- * the options is too old, the response has only a newer one, and `isTooOld`.
- * @throws GrpError KV_REQUEST_INVALID, and as the store refuses it
+ * Executes a request of the HTTP API on `backend`, and returns the JSON response.
+ *
+ * The response includes the backend's `position`, a committed log index, if it has one. A client sends that position
+ * with later writes, and the server passes it in `options.position`. If the store may have forgotten request ids since
+ * then, it refuses the write, and the response contains only `isTooOld: true` and a newer `position`.
+ * @throws GrpError KV_REQUEST_INVALID, or the error with which the store refuses the request
  */
 export async function answerKvRequest(
   backend: KvBackend,
@@ -59,6 +67,7 @@ async function responseTo(
 ): Promise<object> {
   const { requestId, ...rest } = body;
   if (name === 'batch' && backend.batch !== undefined) {
+    // Parsing the text as the key of a range request validates and decodes its base64.
     const { key: commands } = parseMessage(kv.RangeRequest, { key: rest['commands'] });
     return { answers: Buffer.from(await backend.batch(commands, options)).toString('base64') };
   }
@@ -79,45 +88,50 @@ async function responseTo(
   return { revision, ...jsonOf(response, value as object) };
 }
 
-/** The JSON of a command, and its route. */
+/** Returns the route name and the JSON body with which a client sends a command. */
 export function commandDocument(request: CommandRequest, requestId: Uint8Array): readonly [name: string, body: object] {
   const [name, shape] = commands[request.case as Case];
   return [name, { ...jsonOf(shape, request.value as object), requestId: Buffer.from(requestId).toString('base64') }];
 }
 
-/** The response to a command, from its JSON. */
+/** Parses the JSON response to a command. */
 export function parseResult<Request extends CommandRequest>(request: Request, document: object): Carried<Request> {
   const [, , response] = commands[request.case as Case];
   const { schema: _, revision, ...rest } = document as JsonObject;
-  return { revision: Number(revision), value: parseMessage(response, rest, true) } as unknown as Carried<Request>;
+  const value = parseMessage(response, rest, /* ignoresUnknown */ true);
+  return { revision: Number(revision), value } as unknown as Carried<Request>;
 }
 
-/** A line of the response to `/v1/kv/watch`. Watches are named by their position in the request. */
+/** A line of the response to `/v1/kv/watch`. Watches are identified by their index in the request. */
 export interface WatchLine {
-  /** All changes up to this revision were reported. */
+  /** All changes up to this revision have been reported. */
   readonly revision?: number | undefined;
   readonly events?: readonly object[];
   /** In the first line: the revision of the server's replica. Earlier versions do not send it. */
   readonly newest?: number | undefined;
-  /** In the first line: the watches that have not begun. */
+  /** In the first line: the watches that the server could not start. */
   readonly refused?: readonly WatchRefusal[];
-  /** The watches that have these events, or that have `ended`. */
+  /** The watches that `events` or `ended` applies to. */
   readonly watches?: number[];
-  /** The history no longer has their next changes. */
+  /** True if `watches` have ended because their next changes have been compacted. */
   readonly ended?: boolean;
-  /** In a line without events: the watches for which `revision` does not hold. */
+  /** In a line without events: the watches that have not caught up with `revision` yet. */
   readonly behind?: readonly number[];
-  /** The server works, and says so again after this time. */
+  /** Marks a heartbeat, and gives the time until the next one. */
   readonly signOfLifeMs?: Millis;
 }
 
-/** Watches that cannot begin for the same reason. */
+/** A group of watches that could not be started, all with the same error. */
 export interface WatchRefusal {
   readonly watches: number[];
   readonly error: GrpErrorInit;
 }
 
-/** @throws GrpError KV_REQUEST_INVALID */
+/**
+ * Converts JSON to a message.
+ * @param ignoresUnknown whether to skip unknown fields. Clients do, because a newer server may send more fields.
+ * @throws GrpError KV_REQUEST_INVALID
+ */
 export function parseMessage<Value extends object>(shape: Shape<Value>, json: object, ignoresUnknown = false): Value {
   try {
     return messageOfJson(shape, json as JsonObject, ignoresUnknown);
@@ -130,6 +144,7 @@ export function revisionOf(document: object): number {
   return Number((document as { readonly revision?: unknown }).revision ?? 0);
 }
 
+/** Decodes a request id. As for a batch, `RangeRequest.key` serves only as a base64 parser. */
 function parseId(text: unknown): Uint8Array<ArrayBuffer> | undefined {
   if (text === undefined) return undefined;
   const { key } = parseMessage(kv.RangeRequest, { key: text });
@@ -141,14 +156,14 @@ export function invalid(problem: string) {
   return kvError('KV_REQUEST_INVALID', { context: { problem } });
 }
 
-// Messages as the JSON of Protocol Buffers: bytes in base64, 64-bit numbers as texts, and nothing for empty values.
-/** What `JSON.parse` gives for text in braces. */
+/** A parsed JSON object. */
 export interface JsonObject {
   [name: string]: unknown;
 }
 
 type Fields = NonNullable<Shape<unknown>['fields']>;
 
+/** Converts a message to JSON. A `oneof` (a field with `cases`) appears under the name of the case that is set. */
 export function jsonOf<Value extends object>({ fields = {} }: Shape<Value>, message: Value): JsonObject {
   const json: JsonObject = {};
   for (const [name, field] of Object.entries(fields)) {
@@ -171,7 +186,7 @@ function jsonOfContent({ shape }: Field<unknown>, content: unknown): unknown {
   return typeof content === 'bigint' ? String(content) : content;
 }
 
-/** @throws Error what is wrong with the JSON, for people */
+/** Like `parseMessage`, but throws a plain Error whose message tells the user what is wrong with the JSON. */
 export function messageOfJson<Value extends object>(
   shape: Shape<Value>,
   json: JsonObject,
@@ -180,7 +195,7 @@ export function messageOfJson<Value extends object>(
   const { fields = {} } = shape;
   const values: JsonObject = {};
   for (const [written, content] of Object.entries(json)) {
-    const [name, field, kind] = placeOf(fields, written) ?? [];
+    const [name, field, kind] = findField(fields, written) ?? [];
     if (name === undefined || field === undefined) {
       if (ignoresUnknown) continue;
       throw new Error(`there is no field ${written}`);
@@ -194,8 +209,11 @@ export function messageOfJson<Value extends object>(
   return create(shape, values as Partial<Value>);
 }
 
-/** A field by its name, which may also be written as the schema has it: `range_end`. */
-function placeOf(fields: Fields, written: string): readonly [string, Field<unknown>, kind?: string] | undefined {
+/**
+ * Finds a field by its name in camel case (`rangeEnd`) or as in the .proto file (`range_end`). Returns the name of the
+ * property in the message, the field and, for a member of a `oneof`, its case.
+ */
+function findField(fields: Fields, written: string): readonly [string, Field<unknown>, kind?: string] | undefined {
   const name = written.replaceAll(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
   for (const [own, field] of Object.entries(fields)) {
     const { cases } = field;
@@ -205,6 +223,7 @@ function placeOf(fields: Fields, written: string): readonly [string, Field<unkno
   return undefined;
 }
 
+/** Converts one JSON value. The type of a scalar field is inferred from its default value, `field.empty`. */
 function contentOfJson(field: Field<unknown>, name: string, json: unknown, ignoresUnknown: boolean): unknown {
   const { shape, empty } = field;
   if (shape !== undefined) {

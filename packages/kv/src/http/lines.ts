@@ -9,10 +9,13 @@ interface Progress {
   readonly onBytes?: ((count: number) => void) | undefined;
 }
 
-/** For each result of `linesOf`. A transport passes on only lines, and one line can take long on a slow link. */
+/**
+ * The number of bytes received by each line generator. A transport exposes only complete lines, and one line can take a
+ * long time on a slow link. This count lets a watch tell such a link from a dead server.
+ */
 const progresses = new WeakMap<object, Progress>();
 
-/** The lines of a stream, with their ends; the last one may have none. */
+/** Splits a UTF-8 stream into lines. Each line includes its line break, except possibly the last. */
 export function linesOf(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): AsyncGenerator<string, void, void> {
   return countedLines(chunks, { bytes: 0 });
 }
@@ -23,7 +26,10 @@ function countedLines(chunks: Chunks, progress: Progress): AsyncGenerator<string
   return lines;
 }
 
-/** As `linesOf`. Its `return` closes the connection without an error, whereas an abort counts as a failed request. */
+/**
+ * Like `linesOf`, for an HTTP response. Calling `return` on the result closes the connection without an error, whereas
+ * aborting the request would be recorded as a failure.
+ */
 export function responseLines(
   response: IncomingMessage,
   onBytes?: Progress['onBytes'],
@@ -31,7 +37,10 @@ export function responseLines(
   return stoppable(countedLines(response, { bytes: 0, onBytes }), () => void response.destroy());
 }
 
-/** The bytes that have arrived, with those of an incomplete line. Always 0 if the lines do not come from `linesOf`. */
+/**
+ * Returns how many bytes have arrived, including those of an incomplete line. Returns 0 unless `lines` comes from
+ * `linesOf` or `responseLines`.
+ */
 export function receivedBytes(lines: AsyncIterator<string>): number {
   return progresses.get(lines)?.bytes ?? 0;
 }

@@ -1,4 +1,9 @@
-// How requests reach the HTTP API of a node.
+// The lowest layer of the HTTP client: sends one request to one node, and returns the response as lines. Failover and
+// retries are in client.ts. `KvTransport` is the interface, which applications can implement themselves, and
+// `httpTransport` is the default implementation on `node:http` and `node:https`.
+//
+// `httpTransport` also reports progress while a large request or response is being transferred, so that the client does
+// not mistake a slow link for a dead server. See docs/adr/0038-progress-is-not-silence.md.
 import type { ClientRequest } from 'node:http';
 import type { SecureContextOptions } from 'node:tls';
 import { GrpError, httpStatuses, problemOf, sleep, systemClock, type ErrorKind } from '@grp/core';
@@ -17,23 +22,29 @@ import { Arrival, isStoreName } from '@grp/core/internal';
 import { isKvErrorCode, kvError } from '../errors.ts';
 import { linesOf, responseLines } from './lines.ts';
 
-/** How long one request may take, and what ends it. */
+/** The options of one request through a `KvTransport`. */
 export interface TransportOptions {
   readonly signal: AbortSignal;
+  /**
+   * How long the caller will wait. `httpTransport` only passes this on to the server, and relies on `signal` to abort.
+   */
   readonly timeoutMs?: number | undefined;
-  /** `httpTransport` calls it when the request has a connection. Until then, the server has received nothing. */
+  /** `httpTransport` calls this once the request has a connection. Until then, the server has received nothing. */
   readonly onConnect?: (() => void) | undefined;
-  /** Call it while a long request or response advances. The client then sends no copy to another server. */
+  /** Call this while a long request or response is making progress, so that the client does not ask another server. */
   readonly onProgress?: (() => void) | undefined;
-  /** For the header `grp-store`, with which a server of another store refuses the request. */
+  /** Send this as the header `grp-store`. A server that belongs to a different store then refuses the request. */
   readonly storeId?: string | undefined;
-  /** For the header `grp-position`. Without it, a late copy of a write can take effect a second time. */
+  /** Send this as the header `grp-position`. Without it, a late retry of a write can take effect a second time. */
   readonly position?: number | undefined;
 }
 
 /**
- * Sends requests to the HTTP API of nodes, for programs that have their own way to do so. The response is given line by line, as it
- * comes. What a node refuses is thrown as a GrpError with its code; any other error means that there was no connection.
+ * Sends requests to the HTTP API of nodes. Implement this to use your own HTTP client with `connectKv`.
+ *
+ * Both methods resolve with the lines of the response body, which are yielded as they arrive. If the node refuses the
+ * request, they must reject with a GrpError that has the node's error code. Any other error is treated as a connection
+ * failure.
  */
 export interface KvTransport {
   post(server: string, path: string, body: object, options: TransportOptions): Promise<AsyncIterable<string>>;
@@ -44,16 +55,16 @@ export interface KvTransport {
 export interface HttpTransportOptions {
   /** The bearer token of the HTTP API. */
   readonly token?: string | undefined;
-  /** Instead of `token`: a file whose first token is used. It is read again when a node refuses the token. */
+  /** A file whose first token is used instead of `token`. The file is read again when a node rejects the token. */
   readonly tokenFile?: string | undefined;
-  /** True for https, or the certificates for it. */
+  /** True to use HTTPS, or the certificates to use for it (default false). */
   readonly tls?: boolean | Pick<SecureContextOptions, 'ca' | 'cert' | 'key'> | undefined;
-  /** Makes the error of a response that refuses a request from its status and its JSON. */
+  /** Creates the error for a response with a status other than 200. `body` is its JSON, or undefined if it has none. */
   readonly errorOf?: (status: number, body: unknown, url: string) => Error;
 }
 
 export const transportChecks: OptionChecks<HttpTransportOptions> = {
-  // The content of a file and a number also work, as their text.
+  // A Buffer, as read from a file, and a number are accepted too, and are converted to strings.
   token: secret(
     is.such('a string', (token) => typeof token === 'string' || Number.isFinite(token) || Buffer.isBuffer(token)),
   ),
@@ -64,33 +75,40 @@ export const transportChecks: OptionChecks<HttpTransportOptions> = {
 
 const serverCheck = is.such('host:port', (server) => typeof server === 'string' && server.length <= 2_048);
 const bodyCheck = is.recordOf(is.anything);
-/** A time that is over counts as 1 ms. */
 const requestChecks = {
   signal: is.signal,
+  // A timeout that has already expired is allowed, and is sent as 1 ms.
   timeoutMs: is.number({ min: -Infinity, max: Infinity }),
   onConnect: is.function,
   onProgress: is.function,
   storeId: is.such('a store id', (id) => typeof id === 'string' && isStoreName(id)),
   position: is.whole(),
 };
-/** For a shorter request, a copy costs hardly more than asking how far it has come. */
+/**
+ * Progress is polled for request bodies of at least this length. For a shorter body, sending a copy to another server
+ * costs hardly more than polling.
+ */
 const longBodyLength = 16_384;
 const pollMs = 300;
-/** What Node.js accepts in a header. */
+/** The characters that Node.js accepts in a header value. */
 const headerValue = /^[\t\x20-\x7e\x80-\xff]*$/;
 
-/** Speaks to the HTTP API of nodes over connections that stay open. */
+/**
+ * Creates the default transport of `connectKv`, which uses keep-alive connections.
+ * @throws GrpError KV_OPTION_INVALID if `tokenFile` cannot be read, or is combined with `token`
+ */
 export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
   const { tls = false, errorOf = refusalOf, ...login } = checkOptions('httpTransport', given, transportChecks);
   const file = openTokenFile(login);
-  // The content of a file often ends with a line break.
+  // A token that was read from a file often ends with a line break.
   const givenToken = login.token?.toString().trimEnd();
+  // `polledAttempt` is set only for a progress poll, and is the id of the long request that the poll asks about.
   const send = (
     server: string,
     path: string,
     wait: TransportOptions,
     body?: object,
-    about?: string,
+    polledAttempt?: string,
   ): Promise<AsyncIterable<string>> =>
     new Promise<AsyncIterable<string>>((resolve, reject) => {
       checkValue('httpTransport', 'the server', server, serverCheck);
@@ -109,17 +127,18 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       if (token !== undefined && !headerValue.test(token)) throw invalidToken();
 
       const text = body === undefined ? undefined : JSON.stringify(body);
-      const advanced = onProgress && guarded(warn, 'onProgress', onProgress);
-      const isLong = advanced !== undefined && (text?.length ?? 0) >= longBodyLength;
-      const attempt = isLong ? crypto.randomUUID() : about;
+      const reportProgress = onProgress && guarded(warn, 'onProgress', onProgress);
+      const isLong = reportProgress !== undefined && (text?.length ?? 0) >= longBodyLength;
+      const attempt = isLong ? crypto.randomUUID() : polledAttempt;
       const headers = headersOf({ attempt, hasBody: body !== undefined, token, storeId, position, timeoutMs });
       const options = { method: body === undefined ? 'GET' : 'POST', headers, signal, ...(tls !== true && tls) };
       const sent = httpModule(url).request(url, options, (response) => {
         const { statusCode = 0 } = response;
-        if (statusCode === 200) resolve(responseLines(response, advanced && reportBytes(advanced)));
+        if (statusCode === 200) resolve(responseLines(response, reportProgress && reportBytes(reportProgress)));
         else if (statusCode === 401 && file?.renew(token) === true) {
+          // The file now has a different token, so retry with that.
           response.resume();
-          resolve(send(server, path, wait, body, about));
+          resolve(send(server, path, wait, body, polledAttempt));
         } else {
           jsonFrom(linesOf(response))
             .catch(() => undefined)
@@ -134,7 +153,7 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       }
       if (isLong) {
         const askStatus = (over: AbortSignal) => send(server, '/v1/kv/status', { signal: over }, undefined, attempt);
-        void pollProgress(sent, askStatus, advanced);
+        void pollProgress(sent, askStatus, reportProgress);
       }
       sent.end(text);
     });
@@ -144,7 +163,7 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
   };
 }
 
-interface RequestFacts {
+interface HeaderValues {
   /** The id with which the client asks about the progress of a long request. */
   readonly attempt: string | undefined;
   readonly hasBody: boolean;
@@ -154,7 +173,7 @@ interface RequestFacts {
   readonly timeoutMs: number;
 }
 
-function headersOf({ attempt, hasBody, token, storeId, position, timeoutMs }: RequestFacts): Record<string, string> {
+function headersOf({ attempt, hasBody, token, storeId, position, timeoutMs }: HeaderValues): Record<string, string> {
   return {
     ...(attempt !== undefined && { 'grp-attempt': attempt }),
     ...(hasBody && { 'content-type': 'application/json' }),
@@ -165,15 +184,18 @@ function headersOf({ attempt, hasBody, token, storeId, position, timeoutMs }: Re
   };
 }
 
+/** Returns a listener for received bytes, which calls `onProgress` whenever `Arrival` considers a report due. */
 function reportBytes(onProgress: () => void): (count: number) => void {
   const arrival = new Arrival();
   return (count) => void (arrival.advances(count, performance.now()) && onProgress());
 }
 
 /**
- * Asks the server whether a long request advances, until its response begins. The client cannot see that itself, because
- * the kernel takes the bytes long before they leave. Interim responses would be simpler, but some proxies take them for
- * final ones. Servers up to 0.5.0 do not tell.
+ * Polls the server's status to learn whether a long request is making progress, until its response begins. The client
+ * cannot see this itself, because the kernel accepts the bytes long before it sends them.
+ *
+ * Interim (1xx) responses would be simpler, but some proxies mistake them for final responses. Polling stops if the
+ * status does not report progress at all, as with servers up to 0.5.0.
  */
 async function pollProgress(
   sent: ClientRequest,
@@ -187,7 +209,7 @@ async function pollProgress(
   for (;;) {
     await sleep(clock, pollMs, over.signal);
     if (over.signal.aborted) return;
-    // The request itself reports what is wrong with the server.
+    // A failed poll just ends the polling. The long request itself will report any problem with the server.
     const status = await askStatus(over.signal)
       .then(jsonFrom)
       .catch(() => undefined);
@@ -216,11 +238,13 @@ function openTokenFile({ token, tokenFile }: HttpTransportOptions): TokenFile | 
   }
 }
 
+/** The default `errorOf`. It rebuilds the node's GrpError from an error response. */
 function refusalOf(status: number, body: unknown): GrpError {
   const { error } = (body ?? {}) as { readonly error?: Partial<Record<string, string>> };
   const kinds = Object.keys(httpStatuses) as ErrorKind[];
   const kind = kinds.find((one) => httpStatuses[one] === status) ?? (status === 401 ? 'denied' : 'failure');
-  // A proxy names no code. It would refuse a body that is too large at every attempt.
+  // An error from a proxy has no code. Treat it as a temporary outage, except for a body that is too large, which the
+  // proxy would refuse on every retry.
   const proxyCode = status === 413 ? 'NODE_BODY_TOO_LARGE' : 'KV_UNAVAILABLE';
   const { code = proxyCode, message = `The server responded with status ${status}.`, hint } = error ?? {};
   const traits = isKvErrorCode(code) ? kvError(code).traits : undefined;

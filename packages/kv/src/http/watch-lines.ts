@@ -1,4 +1,16 @@
-// The server's side of `POST /v1/kv/watch`: the changes of one watch or of many, as lines of JSON. See PROTOCOL.md.
+// The server's side of `POST /v1/kv/watch`, which streams changes as lines of JSON. The client's side is in
+// watch-streams.ts, and PROTOCOL.md describes the lines.
+//
+// A request has either a single watch or a list of watches. The response, called a "stream", consists of:
+// - a first line, which says at which revision the watches start, and which of them were refused
+// - lines with events, as the store changes
+// - heartbeats, which show that the server is alive and tell quiet watches the store's current revision
+//
+// Each watch reads its changes from a `Feed`. On a server with a replica (`KvService`), the feed reads the store's
+// history on demand, so nothing is buffered for a slow client. For other backends, `createFeed` adapts their `watch`.
+//
+// A "check" runs every 500 ms. It sends the heartbeats that are due, and ends the stream if the server has had no
+// leader for 3 s, so that the client moves to another server.
 import { setImmediate } from 'node:timers/promises';
 import { GrpError, type Cancel, type Clock, type Millis } from '@grp/core';
 import { anySignal, shareSignal } from '@grp/core/compat';
@@ -21,39 +33,45 @@ import {
 
 interface WatchLinesOptions extends WatchOptions {
   readonly clock: Clock;
+  /** Returns whether this server currently knows a leader (default: always true). */
   readonly hasLeader?: () => boolean;
-  /** Returns a long line in several texts, so that a large revision is never in memory as a whole (default false). */
+  /**
+   * Whether to yield a long line in pieces, so that its JSON is never in memory all at the same time (default false).
+   */
   readonly inPieces?: boolean;
 }
 
-/** Whole revisions, in their order. */
+/** The changes of one or more complete revisions, in order, up to `revision`. */
 interface Batch {
   readonly revision: number;
   readonly changes: readonly (Version | Event)[];
 }
 
-/** The changes of one watch, as a `Watcher` gives them. */
+/** The source of changes for one watch. `Watcher` (../watchers.ts) implements this interface. */
 interface Feed {
+  /** Returns the next changes, or undefined if there are none yet. `onReady` is then called when more may be read. */
   read(): Batch | undefined;
+  /** True if the feed has returned all changes so far, so that there is no need to read again before `onReady`. */
   readonly isIdle?: boolean;
   onReady: () => void;
   close(): void;
 }
 
 interface Watch {
-  /** Its position in the request. */
+  /** The watch's index in the request. */
   readonly id: number;
   readonly feed: Feed;
   readonly prevKv: boolean;
 }
 
 /**
- * Invariant: a watch that is not in `ready` has reported all changes up to the store's revision. Nothing is queued:
- * changes that a slow client has not read stay in the store's history.
+ * The watches of one response. `ready` holds those that may have unsent changes. With a `KvService`, every other watch
+ * has reported all changes up to the store's current revision.
  */
 interface Stream {
   readonly watches: Watch[];
   readonly ready: Set<Watch>;
+  /** Wakes the loop in `unencodedLines` if it is waiting. */
   wake: () => void;
 }
 
@@ -65,16 +83,20 @@ interface Line {
 }
 
 const leaderCheckMs: Millis = 500;
-/** Watches that are opened in one turn of the event loop. */
-const turnWatches = 250;
-/** Changes that are read in one go. The store cannot free them until they are written. */
-const turnChanges = 1_000;
+/** The number of watches to open before yielding to the event loop. */
+const watchesPerTurn = 250;
+/** `readReady` stops after this many changes, because they cannot be freed until they have been written. */
+const changesPerTurn = 1_000;
+/** A piece of a long line ends with the event that takes it to this many characters. */
 const pieceLength = 65_536;
 
 /**
- * Changes as lines of JSON, and now and then lines that show that the server works and how far the store has come. Ends
- * if `hasLeader` returns false for 3 seconds. Only a `KvService` takes a body with a list of `watches`.
- * @throws GrpError KV_UNAVAILABLE if there is no leader at the start, and as `KvService.watch`
+ * Serves a request to `/v1/kv/watch`. Yields the changes as lines of JSON, along with periodic heartbeats that report
+ * the store's revision. Ends when `signal` aborts, the backend closes, or `hasLeader` has returned false for 3 seconds.
+ *
+ * `body` may contain a list of `watches` only if the backend is a `KvService`.
+ * @throws GrpError KV_REQUEST_INVALID, KV_UNAVAILABLE if there is no leader at the start, and the errors of
+ * `KvService.watch`
  */
 export async function* watchLines(
   backend: KvBackend,
@@ -117,14 +139,14 @@ async function* unencodedLines(
     yield first;
 
     const progress = progressAfter(first, isList);
-    let ledAt = clock.now();
+    let leaderSeenAt = clock.now();
     scheduleCheck();
     while (!ends.some(({ aborted }) => aborted)) {
       if (isCheckDue) {
         const now = clock.now();
         scheduleCheck();
-        if (hasLeader()) ledAt = now;
-        if (now - ledAt >= leaderlessMs) return;
+        if (hasLeader()) leaderSeenAt = now;
+        if (now - leaderSeenAt >= leaderlessMs) return;
         yield* heartbeatLines(stream, progress, backend, now);
       } else if (stream.ready.size > 0) {
         for (const line of readReady(stream, isList)) {
@@ -132,7 +154,8 @@ async function* unencodedLines(
           yield line;
         }
       } else if (isList && progress.reported < 0) {
-        // The client merges only streams that have caught up, so it learns of this at once.
+        // All watches have caught up for the first time. Say so now rather than at the next heartbeat, because the
+        // client waits for this before it merges the stream with others.
         progress.reported = backend.revision;
         yield { head: { revision: progress.reported, behind: [] }, changes: [] };
       } else {
@@ -151,10 +174,13 @@ async function* unencodedLines(
 /** What a stream has told its client about the store's revision. */
 interface Progress {
   readonly isList: boolean;
-  /** The last revision that was sent. -1: a list of watches has not caught up yet. */
+  /** The last revision that was sent. For a list, this is -1 until all watches have first caught up. */
   reported: number;
   heartbeatAt: Millis;
-  /** The store's revision at the last check. The changes of other backends take some time to reach their feed. */
+  /**
+   * The backend's revision at the previous check, or undefined if changes have been sent since. A backend other than
+   * `KvService` can be ahead of its feed, so heartbeats report this older revision instead of the current one.
+   */
   passed: number | undefined;
 }
 
@@ -162,14 +188,18 @@ function progressAfter({ head: { revision = 0 } }: Line, isList: boolean): Progr
   return { isList, reported: isList ? -1 : revision, heartbeatAt: -Infinity, passed: undefined };
 }
 
-/** In a list, the changes of one watch say nothing about the others. */
+/** Records that a line of changes was sent. Does nothing for a list, where a line says nothing about other watches. */
 function noteChanges(progress: Progress, { head }: Line): void {
   if (progress.isList) return;
   progress.reported = head.revision ?? progress.reported;
   progress.passed = undefined;
 }
 
-/** The lines that are due at a check. A revision counts only for watches that have no unsent changes. */
+/**
+ * Returns the heartbeat lines that are due at a check. A heartbeat's revision must not apply to a watch with unsent
+ * changes, or the client would skip them. So a list names such watches in `behind`, and a single watch gets no
+ * heartbeat until it has caught up.
+ */
 function heartbeatLines({ ready }: Stream, progress: Progress, backend: KvBackend, now: Millis): readonly Line[] {
   const revision = backend instanceof KvService ? backend.revision : progress.passed;
   progress.passed = backend.revision;
@@ -189,6 +219,7 @@ function parseRange({ fromRevision, ...rest }: JsonObject): WatchedRange {
   if (fromRevision !== undefined && !(Number.isSafeInteger(fromRevision) && Number(fromRevision) >= 0)) {
     throw invalid('fromRevision must be a whole number');
   }
+  // `DeleteRangeRequest` is used only because it has the same three fields as a watch.
   const { key, rangeEnd, prevKv } = parseMessage(DeleteRangeRequest, rest);
   return { key, rangeEnd, prevKv, ...(fromRevision !== undefined && { fromRevision: Number(fromRevision) }) };
 }
@@ -204,7 +235,7 @@ function parseWatchList({ watches, ...rest }: JsonObject): JsonObject[] {
   return watches as JsonObject[];
 }
 
-function add(stream: Stream, id: number, feed: Feed, prevKv = false): void {
+function addWatch(stream: Stream, id: number, feed: Feed, prevKv = false): void {
   const watch = { id, feed, prevKv };
   feed.onReady = () => {
     if (stream.ready.add(watch).size === 1) stream.wake();
@@ -213,37 +244,41 @@ function add(stream: Stream, id: number, feed: Feed, prevKv = false): void {
   stream.ready.add(watch);
 }
 
-/** Returns the first line. */
+/** Starts a single watch, and returns the first line of the response. */
 async function openOne(stream: Stream, backend: KvBackend, range: WatchedRange, signal?: AbortSignal): Promise<Line> {
   if (backend instanceof KvService) {
+    // A watch that starts "now" must not report earlier writes, so wait until this replica has caught up.
     if (range.fromRevision === undefined) await backend.barrier({ signal });
     const { fromRevision = backend.revision + 1 } = range;
-    add(stream, 0, backend.beginWatcher({ ...range, fromRevision }), range.prevKv);
+    addWatch(stream, 0, backend.beginWatcher({ ...range, fromRevision }), range.prevKv);
     return { head: { revision: fromRevision - 1, newest: backend.revision }, changes: [] };
   }
 
   const over = new AbortController();
   const watch = backend.watch(range, { signal: signal === undefined ? over.signal : anySignal([signal, over.signal]) });
   const batches = watch[Symbol.asyncIterator]();
-  add(stream, 0, createFeed(batches, over));
+  addWatch(stream, 0, createFeed(batches, over));
   const { revision, changes } = unwrapBatch(await batches.next());
   return { head: { revision, newest: backend.revision }, changes };
 }
 
-/** Returns the first line. A watch that cannot begin does not keep the others from it. */
+/**
+ * Starts a list of watches, and returns the first line of the response. A watch that cannot start is listed in
+ * `refused`, and does not affect the others.
+ */
 async function openList(stream: Stream, service: KvService, list: JsonObject[], signal?: AbortSignal): Promise<Line> {
   if (list.some(({ fromRevision }) => fromRevision === undefined)) await service.barrier({ signal });
   const { revision } = service;
 
   const refusals = new Map<string, WatchRefusal>();
   for (const [id, json] of list.entries()) {
-    if (id > 0 && id % turnWatches === 0) await setImmediate(undefined, { signal });
+    if (id > 0 && id % watchesPerTurn === 0) await setImmediate(undefined, { signal });
     try {
       const range = { fromRevision: revision + 1, ...parseRange(json) };
-      add(stream, id, service.beginWatcher(range), range.prevKv);
+      addWatch(stream, id, service.beginWatcher(range), range.prevKv);
     } catch (cause) {
       if (!(cause instanceof GrpError) || cause.code === 'KV_UNAVAILABLE') throw cause;
-      // The client then asks another server.
+      // If not even the first watch fits, fail the whole request, so that the client tries another server.
       if (cause.code === 'KV_WATCHERS_FULL' && id === 0) throw cause;
       const refusal = refusals.get(cause.message) ?? { watches: [], error: { ...cause.toJSON(), kind: cause.kind } };
       refusal.watches.push(id);
@@ -254,15 +289,17 @@ async function openList(stream: Stream, service: KvService, list: JsonObject[], 
 }
 
 /**
- * Reads the watches in turn, so that one with much history does not hold up the others. Watches with the same changes
- * share a line: a put with 1,000 watches of its key is encoded and sent once.
+ * Reads one batch from each ready watch, round-robin, so that a watch with a long backlog does not starve the others.
+ * Consecutive watches with the same changes share a line, so a put to a key with 1,000 watches is encoded and sent only
+ * once.
  */
 function readReady({ ready }: Stream, isList: boolean): Line[] {
   const lines: Line[] = [];
   let count = 0;
+  // A watch with more changes is added to the end of the set again, and the loop must not visit it twice.
   let left = ready.size;
   for (const watch of ready) {
-    if (left-- === 0 || count >= turnChanges) break;
+    if (left-- === 0 || count >= changesPerTurn) break;
     const { id, feed, prevKv } = watch;
     ready.delete(watch);
 
@@ -279,7 +316,7 @@ function readReady({ ready }: Stream, isList: boolean): Line[] {
 
     const { revision, changes } = batch;
     const last = lines.at(-1);
-    if (last?.head.revision === revision && last.prevKv === prevKv && isSame(last.changes, changes)) {
+    if (last?.head.revision === revision && last.prevKv === prevKv && hasSameChanges(last.changes, changes)) {
       last.head.watches?.push(id);
       continue;
     }
@@ -289,10 +326,11 @@ function readReady({ ready }: Stream, isList: boolean): Line[] {
   return lines;
 }
 
-function isSame(one: Batch['changes'] | undefined, other: Batch['changes']): boolean {
+function hasSameChanges(one: Batch['changes'] | undefined, other: Batch['changes']): boolean {
   return one?.length === other.length && one.every((change, at) => change === other[at]);
 }
 
+/** Encodes a line as JSON, in pieces of about `pieceLength` characters. */
 function* piecesOf({ head, changes, prevKv }: Line): Generator<string, void, void> {
   if (changes === undefined) return yield `${JSON.stringify(head)}\n`;
 
@@ -306,11 +344,12 @@ function* piecesOf({ head, changes, prevKv }: Line): Generator<string, void, voi
     const event = 'key' in change ? eventOf(change, prevKv) : change;
     text += `${at === 0 ? '' : ','}${JSON.stringify(jsonOf(Event, event))}`;
   }
+  // Append the remaining fields of the head, without their opening brace.
   const tail = JSON.stringify(rest).slice(1);
   return yield `${text}]${tail === '}' ? '' : ','}${tail}\n`;
 }
 
-/** Thrown when the watch of another backend has ended without an error. */
+/** Thrown by `unwrapBatch` when a backend has ended its watch without an error. It ends the stream normally. */
 const feedEnded = new Error('the watch has ended');
 
 function unwrapBatch(result: IteratorResult<WatchedEvents>): Batch {
@@ -318,7 +357,10 @@ function unwrapBatch(result: IteratorResult<WatchedEvents>): Batch {
   return { revision: result.value.revision, changes: result.value.events };
 }
 
-/** The watch of a backend that has no replica in this thread. */
+/**
+ * Adapts the watch of a backend other than `KvService` to a `Feed`. A `read` that finds no result requests the next
+ * batch, and `onReady` is called when it has arrived. Closing the feed aborts `over`.
+ */
 function createFeed(batches: AsyncIterator<WatchedEvents>, over: AbortController): Feed {
   let outcome: PromiseSettledResult<IteratorResult<WatchedEvents>> | undefined;
   const fetch = async (): Promise<void> => {
