@@ -78,7 +78,7 @@ export function newEvents(report: Report): Events<KvEvent> {
   return new Events((cause) => report(callbackError('A listener for "lost"', cause)), ['lost']);
 }
 
-/** The TTL of a lock, election or barrier, in seconds. */
+/** The default TTL of a lock, election or barrier, in seconds. */
 export const defaultTtl = 10;
 /** The holder gives up this fraction of the TTL early, because its clock may run more slowly than the servers'. */
 const marginPart = 0.1;
@@ -98,7 +98,7 @@ export async function grantLease(
   options?: ReadOptions,
   ID = 0n,
 ): Promise<{ readonly id: bigint; readonly ttl: number }> {
-  // JavaScript callers may pass a string or null, which `Math.ceil` converts. It would throw for a bigint.
+  // JavaScript callers may pass other types. `Math.ceil` converts a string or null, but would throw for a bigint.
   const isNumeric = typeof ttl === 'number' || typeof ttl === 'string' || ttl === null;
   const request = create(LeaseGrantRequest, { ID, TTL: whole('the time to live', isNumeric ? Math.ceil(ttl) : ttl) });
   const { value } = await backend.execute({ case: 'leaseGrant', value: request }, options);
@@ -166,8 +166,8 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     let askedAt = clock.now();
     const granted = await grantLease(backend, ttl, options);
 
-    // The request may have been queued behind thousands of others. That delay is part of the lease's time, so the lease
-    // could be lost as soon as it is returned. Renew it first to restart the time.
+    // The request may have been queued behind thousands of others. That delay uses up the TTL, so the lease could be
+    // lost as soon as it is returned. Renew it first.
     const grantedAt = clock.now();
     if (grantedAt - askedAt > granted.ttl * 1_000 * latePart) {
       const value = create(LeaseKeepAliveRequest, { ID: granted.id });
@@ -200,7 +200,7 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     return this.#events.iterate(options);
   }
 
-  /** Aborts when the lease is closed or lost, which includes the case that it may have expired. */
+  /** Aborts when the lease is closed or lost. A lease is treated as lost shortly before it could expire. */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }

@@ -9,7 +9,7 @@
 // A holder releases the lock by revoking its lease, which deletes its key. If it crashes, the lease expires instead. A
 // holder also watches its own key, in case somebody else deletes it.
 //
-// The etcd server's lock and election services (etcd/calls.ts) use the same functions to read the queue.
+// The lock and election services of `EtcdServer` (etcd/calls.ts) use the same functions to read the queue.
 import { sleep, type Closable, type GrpError, type IterateOptions, type Listenable } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { checkOptions, detached, traced, waitChecks } from '@grp/core/edge';
@@ -70,7 +70,8 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
   }
 
   /**
-   * Aborts when the lock is released or lost. If its lease runs out, this happens before another process can take it.
+   * Aborts when the lock is released or lost. If the lease cannot be renewed, the signal aborts before another process
+   * can take the lock.
    */
   get signal(): AbortSignal {
     return this.#lease.signal;
@@ -167,7 +168,7 @@ export async function acquire(
       const timeoutMs = until - clock.now();
       if (timeoutMs <= 0) throw taken();
       await timed(clock, { signal, timeoutMs }, taken, (over = signal) =>
-        queues === undefined ? waitForKeyAhead(backend, before, over) : queues.nextChance({ name, permits }, own, over),
+        queues === undefined ? oneDeleted(backend, before, over) : queues.nextChance({ name, permits }, own, over),
       );
     }
   };
@@ -284,11 +285,7 @@ export async function readLeader(backend: KvBackend, name: string, options?: Rea
  * Waits until the key directly ahead of a waiter is deleted. Also returns if the watch may have missed the deletion, so
  * the caller must read the queue again.
  */
-export async function waitForKeyAhead(
-  backend: KvBackend,
-  { keys, range }: KeysBefore,
-  signal: AbortSignal,
-): Promise<void> {
+export async function oneDeleted(backend: KvBackend, { keys, range }: KeysBefore, signal: AbortSignal): Promise<void> {
   const watched = { ...range, key: (keys[0] as KeyValue).key, rangeEnd: new Uint8Array(0) };
   if (await nextChange(backend, watched, { signal }, isDeletion)) return;
   signal.throwIfAborted();

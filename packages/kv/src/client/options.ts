@@ -44,7 +44,7 @@ export interface KvPutOptions extends ReadOptions {
 export interface KvWatchOptions extends WatchOptions {
   /** The first revision to report (default: the store's next revision). */
   readonly fromRevision?: number | undefined;
-  /** Includes with each change the entry as it was before. */
+  /** Includes the key's previous entry with each change. */
   readonly previous?: boolean | undefined;
 }
 
@@ -82,7 +82,7 @@ export const randomCheck: Check = is.objectWith('nextU32');
 /** Whether a flag is on. JavaScript callers may pass 0 or 1 instead of a boolean. */
 export const isSet = (value: unknown): boolean => value === true || value === 1;
 const ttlMs = is.such('a number of milliseconds above 0', (value) => Number.isFinite(value) && Number(value) > 0);
-/** Checks the deprecated option `wait`. Existing programs pass `null` or `false` to mean 0. */
+/** Checks the deprecated option `wait`. For compatibility, `null` and `false` are accepted, and mean 0. */
 const seconds = is.such(
   'a number of seconds',
   (value) => value === null || (['number', 'string', 'boolean'].includes(typeof value) && !Number.isNaN(Number(value))),

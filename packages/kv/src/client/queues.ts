@@ -74,7 +74,7 @@ export class Queues {
 
     signal.addEventListener('abort', abort);
     queue.waiters.set(key, { resolve, reject });
-    // The copy is recent enough to contain the key, so a missing key has been deleted.
+    // If the copy has reached the revision that created the key but does not contain it, the key has been deleted.
     if (queue.revision >= own.token && !queue.keys.has(key)) resolve();
     wakeFirst(queue);
     try {

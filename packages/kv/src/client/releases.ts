@@ -1,8 +1,8 @@
 // Revokes the leases that this process has closed, and retries in the background if that fails. Otherwise, a lock that
 // is released during an outage would stay held until its lease expires.
 //
-// Retries continue until the `Kv` is closed, even beyond the lease's time to live, because a new leader restarts the
-// time of every lease. The backlog needs no limit of its own, since the store limits the number of leases.
+// Retries continue until the `Kv` is closed, even beyond the lease's time to live, because a new leader gives every
+// lease its full time again. The backlog needs no limit of its own, since the store limits the number of leases.
 import { causeText, FailoverBackoff, sleep, type Clock, type Millis, type OpenOptions } from '@grp/core';
 import { detached, warnThrough } from '@grp/core/edge';
 import { create } from '@grp/core/wire';

@@ -2,8 +2,8 @@
 //
 // Each `…Calls` function returns the handlers of a gRPC service, by method name. A handler takes the encoded request
 // and returns the encoded response without its header, which responses.ts adds. Handlers know nothing about the
-// transport, so server.ts uses the same ones for gRPC and for the JSON gateway. It also checks tokens, and converts
-// errors.
+// transport, so server.ts uses the same ones for gRPC and for the JSON gateway. Checking tokens and converting
+// errors is also left to server.ts.
 //
 // The store's own messages have the same encoding as etcd's. Puts, deletions and transactions with writes therefore go
 // into the log without being encoded again.
@@ -15,7 +15,7 @@ import type { AtRevision } from '../backend.ts';
 import { bytesOf, compareResults, compareTargets, keyOf, sortOrders, sortTargets, decodeText, utf8 } from '../bytes.ts';
 import { countPlainPuts } from '../codec.ts';
 import { grantLease } from '../client/lease.ts';
-import { keysBefore, readLeader, waitForKeyAhead } from '../client/lock.ts';
+import { keysBefore, readLeader, oneDeleted } from '../client/lock.ts';
 import { type KvOperation, buildTxnRequest } from '../client/transactions.ts';
 import { leaseText } from '../leases.ts';
 import * as kv from '../messages.ts';
@@ -116,7 +116,8 @@ function checkSort({ sortOrder, sortTarget }: kv.RangeRequest): void {
 }
 
 /**
- * Validates both branches of a transaction, as etcd does. The store checks these rules only in the branch that runs.
+ * Validates the conditions and both branches of a transaction, as etcd does. The store is more lenient. It checks an
+ * operation's fields only if its branch runs, and accepts unknown sort options and conditions with an empty key.
  */
 function checkTxn({ compare, success, failure }: kv.TxnRequest): void {
   if (compare.some(({ key }) => key.length === 0)) refuse(etcdErrors.emptyKey);
@@ -215,7 +216,7 @@ export async function renewLease({ service }: CallParts, bytes: Uint8Array): Pro
 export const apiVersion = '3.5.17';
 /** etcd's `AlarmType.NOSPACE`. */
 const spaceAlarm = 1;
-/** The smallest size to report. etcd's database has at least one page, and `etcdctl endpoint status` divides by it. */
+/** The smallest database size to report: one page, as in etcd. `etcdctl endpoint status` divides by the size. */
 const emptyBytes = 4_096;
 
 /** The service `etcdserverpb.Maintenance`, except for the stream `Snapshot`, which is `snapshotCall`. */
@@ -417,7 +418,7 @@ async function campaign(service: KvService, { name, lease: given, value }: Candi
     for (;;) {
       const before = await keysBefore(service, { name, permits: 1 }, createdRevision, { local: true, signal });
       if (before.keys.length === 0) break;
-      await waitForKeyAhead(service, before, signal);
+      await oneDeleted(service, before, signal);
     }
     signal.throwIfAborted(); // If the client has gone, delete its key below instead of letting it hold the lock.
   } catch (cause) {

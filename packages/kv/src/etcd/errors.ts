@@ -13,7 +13,7 @@ const leaseGiven = invalidArgument('etcdserver: lease is provided');
 const tooManyRequests = { code: status.RESOURCE_EXHAUSTED, details: 'etcdserver: too many requests' };
 const timedOut = { code: status.UNAVAILABLE, details: 'etcdserver: request timed out' };
 
-/** The statuses that the etcd server returns directly, without an error from the store. */
+/** The statuses that `EtcdServer` returns directly, without an error from the store. */
 export const etcdErrors = {
   tooManyRequests,
   tooLarge,

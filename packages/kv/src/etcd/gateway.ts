@@ -79,7 +79,7 @@ const enumNames: Readonly<Record<string, readonly string[]>> = {
   filters: ['NOPUT', 'NODELETE'],
 };
 
-// The shapes in messages.ts omit the header and the events of a watch, so these two shapes decode them separately.
+// The response shapes in ./messages.ts omit the header and a watch's events, so these two decode them separately.
 const withHeader = message({ header: optional(nested(1, kv.ResponseHeader)) });
 const withEvents = message({ events: list(11, kv.Event) });
 

@@ -86,7 +86,7 @@ const checks: OptionChecks<EtcdServerOptions> = {
   onError: openChecks.onError,
 };
 
-/** Enough for one of the store's commands, with some room for its framing. */
+/** The largest request that is accepted. It fits one of the store's commands, with some room for framing. */
 const requestBytesMax = 2_000_000;
 const watchesPerStreamMax = 100_000;
 /** The maximum number of lease renewals in flight on one stream. */
@@ -134,7 +134,7 @@ export class EtcdServer {
   readonly #methods = new Map<string, GrpcMethod>();
   /** The handlers that the gateway can call, by gRPC path. They do not check tokens themselves. */
   readonly #unary = new Map<string, UnaryCall>();
-  /** The streams to end if there is no leader, each with how long it tolerates that and the status to end it with. */
+  /** The streams that need a leader. Each has a time limit for being without one, and the status that then ends it. */
   readonly #streamsNeedingLeader = new Map<GrpcCall, readonly [Millis, GrpcStatus]>();
   /** When `#pollLeaderless` last saw a leader. */
   #leaderSeenAt: Millis = -Infinity;
@@ -278,8 +278,8 @@ export class EtcdServer {
 
   #watch(call: GrpcCall): CallHandlers {
     this.#admitUser(call);
-    // If there is no leader now, accept the stream anyway and let the next periodic check end it. A client that is
-    // refused immediately would retry without a pause.
+    // If the client requires a leader and there is none, accept the stream anyway and let the next periodic check end
+    // it. A client that is refused immediately would retry without a pause.
     const forMs = this.#hasLeader() ? leaderlessMs : 1;
     if (needsLeader(call)) this.#streamsNeedingLeader.set(call, [forMs, etcdErrors.noLeaderHere]);
     const stream = this.#newWatch(
@@ -380,7 +380,7 @@ export class EtcdServer {
 
   /**
    * Refuses a renewal if there has been no leader for too long. This ignores `hasleader`, because some clients do not
-   * send it with renewals, and would wait here until their lease has expired.
+   * send it with renewals, and could wait here until their lease has expired.
    * @throws StatusError
    */
   #admitRenewal(): void {
