@@ -2,8 +2,8 @@
 //
 // Our messages have the same field numbers as etcd's v3 API, so most methods only encode the request and pass it to
 // `Endpoints` (endpoints.ts), which picks a server and handles failover. Two things need more work:
-// - etcd has no request ids, so a write that is sent twice takes effect twice. Each call therefore states whether it is
-//   "repeatable", which means safe to send again after an unknown outcome.
+// - etcd has no request ids, so a write that is sent twice can take effect twice. Each call therefore states whether it
+//   is "repeatable", which means safe to send again after an unknown outcome.
 // - A watch must survive broken connections. `watch` reconnects in a loop and resumes where it left off. The streams
 //   themselves are in watches.ts.
 import {
@@ -135,7 +135,7 @@ export class EtcdBackend implements KvBackend {
     let hasBegun = false;
     while (!over.aborted) {
       const startedAt = this.#clock.now();
-      // Read this before connecting, because only an earlier connection can vouch for compacted revisions.
+      // Capture this before connecting. Only an earlier connection can show that compacted revisions had no events.
       const presumed = position?.presumed ?? 0;
       try {
         const [watches, { revision, clusterId }] = await this.#endpoints.watches(range.key, over);
@@ -235,6 +235,7 @@ export class EtcdBackend implements KvBackend {
  * has reached the revision before it. For example, if a watch starts at revision 100 and the client has only received
  * revision 7, `reported` is 99 but `seen` is 7.
  * @param from the first revision to report. If undefined, the watch starts after `now`, the store's current revision.
+ * @param known the greatest revision that the client had received when the watch was requested
  */
 function firstPosition(from: number | undefined, { now, known }: { now: number; known: number }): Position {
   if (from === undefined) return { reported: now, seen: now, presumed: 0 };

@@ -7,7 +7,7 @@ import type { EtcdClientOptions } from './endpoints.ts';
 
 const pem = is.either(is.string, is.bytes);
 
-/** Maps option names that users often try to the real ones, so that the check can suggest those. Also see `meant`. */
+/** Maps likely wrong names of TLS options to the right names, which the error message then suggests. */
 const tlsMeant = { caFile: 'ca', rootCertificate: 'ca', certFile: 'cert', certChain: 'cert', privateKey: 'key' };
 
 const checks: OptionChecks<EtcdClientOptions> = {
@@ -42,7 +42,7 @@ export function connectEtcd(given: EtcdClientOptions): Kv {
   const options = checkOptions('connectEtcd', given, checks, { meant });
   const { endpoints, tls, user, password, clock, signal, logger, onError } = options;
   signal?.throwIfAborted();
-  // Tells the worker thread that renews leases, while the event loop is blocked, how to create its own client.
+  // A worker thread renews leases while the event loop is blocked. This tells it how to create its own client.
   const leaseRoute = async (): Promise<LeaseRoute | undefined> => {
     if (clock !== undefined) return undefined; // a custom clock cannot be passed to another thread
     const { route } = await import('./lease-etcd.ts');

@@ -87,7 +87,7 @@ export class Watches {
   readonly #byId = new Map<bigint, Watch>();
   /**
    * The watches that wait to be created. Only the first has had its request sent. Responses are matched to requests by
-   * their order, and etcd's proxy would reorder the responses to concurrent requests.
+   * their order, and etcd's proxy can reorder the responses to concurrent requests.
    */
   readonly #uncreated: Watch[] = [];
 

@@ -13,8 +13,9 @@
 // Watches share a few long-lived responses. `WatchStreams` manages those, and calls `#openWatchStream` for a new one.
 //
 // In the background, the client reads the status of the servers it uses, to learn the addresses of the other servers
-// and the id of the store. It sends that id with its requests, so that a server of a different store refuses them. See
-// docs/adr/0037-a-client-knows-its-store.md.
+// and the id of the store. Requests to a discovered address carry that id, so that a server of a different store
+// refuses them. Requests to the addresses that the application supplied do not, because those define which store is
+// meant. See docs/adr/0037-a-client-knows-its-store.md.
 import {
   callServers,
   causeText,
@@ -111,8 +112,8 @@ const watchHedgeMs = 5_000;
  */
 const manyWatches = 100;
 /**
- * With more than `manyWatches`, the client offers a refused list to every server, and then this many more times,
- * because one address may be a load balancer with newer servers behind it.
+ * A client with more than `manyWatches` watches therefore retries a refused list at every server, and then this many
+ * more times, because an address may be a load balancer that also has newer servers behind it.
  */
 const extraListOffers = 4;
 /** The minimum time between warnings that the servers have no room for more watches. */
@@ -410,8 +411,8 @@ export class KvHttpClient implements KvBackend {
     const queue = this.#queues[lane];
     if (name === 'batch' || (lane === 'renewal' && queue.isBusy)) return send(timeoutMs);
 
-    // If the caller set a timeout, the request is dropped when that timeout expires in the queue. A revocation is
-    // exempt, because even a late one still frees a lock.
+    // If the caller set a timeout, the request is dropped when that timeout expires in the queue. But a revocation
+    // keeps waiting for as long as the queue moves, because even a late revocation still frees a lock.
     const isStrict = options.timeoutMs !== undefined && name !== 'lease-revoke';
     return queue.run({ signal, timeoutMs, isStrict }, send);
   }
@@ -535,9 +536,7 @@ export class KvHttpClient implements KvBackend {
     let asked = 0;
     /** The last attempt that has failed. */
     let failed: Setback | undefined;
-    /**
-     * Set if a server belongs to a different store. The final error includes this even if another problem came later.
-     */
+    /** Set if a server belongs to a different store. The final error reports this even if other problems follow. */
     let otherStore: string | undefined;
     const attempt = async (server: string, over: AbortSignal, onProgress?: () => void): Promise<Result | Setback> => {
       asked++;
@@ -628,7 +627,7 @@ export class KvHttpClient implements KvBackend {
   }
 
   /**
-   * Called when the client has switched to a different store. Closes the watch streams, which are still connected to
+   * Called when the client has switched to a different store. Closes the watch streams, which may still be connected to
    * the old store's servers.
    *
    * `#newest` is deliberately kept. A watch that resumes from a revision of the old store then fails, instead of

@@ -76,7 +76,7 @@ export function connectKv(given: KvClientOptions): Kv {
   }
   for (const entry of entries) warnOfPath(entry, logger);
 
-  // Tells the worker thread that renews leases, while the event loop is blocked, how to create its own client.
+  // A worker thread renews leases while the event loop is blocked. This tells it how to create its own client.
   const leaseRoute = async (known: () => KnownServers): Promise<LeaseRoute> => {
     const { route } = await import('./lease-route.ts');
     return { module: route.module, target: () => ({ ...known(), token: token?.toString(), tokenFile, tls }) };
@@ -89,7 +89,7 @@ export function connectKv(given: KvClientOptions): Kv {
     timeoutMs,
     clock,
     random,
-    // A custom transport sees every failure itself, so the client emits no process warnings by default.
+    // A custom transport sees every failure itself, so by default the client's log is silent.
     logger: logger ?? (transport === undefined ? undefined : silentLogger),
     // A custom transport or clock cannot be passed to another thread.
     leaseRoute: transport === undefined && clock === undefined ? leaseRoute : undefined,

@@ -117,7 +117,7 @@ export interface WatchLine {
   readonly ended?: boolean;
   /** In a line without events: the watches that have not caught up with `revision` yet. */
   readonly behind?: readonly number[];
-  /** Marks a heartbeat, and gives the time until the next one. */
+  /** In a heartbeat for a single watch: the time until the next heartbeat. */
   readonly signOfLifeMs?: Millis;
 }
 
@@ -144,7 +144,7 @@ export function revisionOf(document: object): number {
   return Number((document as { readonly revision?: unknown }).revision ?? 0);
 }
 
-/** Decodes a request id. As for a batch, `RangeRequest.key` serves only as a base64 parser. */
+/** Decodes a request id. `RangeRequest.key` is used only to parse the base64. */
 function parseId(text: unknown): Uint8Array<ArrayBuffer> | undefined {
   if (text === undefined) return undefined;
   const { key } = parseMessage(kv.RangeRequest, { key: text });

@@ -28,7 +28,7 @@ function countedLines(chunks: Chunks, progress: Progress): AsyncGenerator<string
 
 /**
  * Like `linesOf`, for an HTTP response. Calling `return` on the result closes the connection without an error, whereas
- * aborting the request would be recorded as a failure.
+ * aborting the request would show up as a failure in traces.
  */
 export function responseLines(
   response: IncomingMessage,

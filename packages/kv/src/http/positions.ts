@@ -17,7 +17,7 @@ import { kvError } from '../errors.ts';
 /** The fields that a server adds to its responses. Servers up to 0.7.0 have neither. */
 export interface Positioned {
   readonly position?: number;
-  /** True if the leader has refused the attempt because it may have forgotten request ids since its position. */
+  /** True if the leader has refused the attempt because the attempt's position is too old to rule out a duplicate. */
   readonly isTooOld?: boolean;
 }
 
@@ -63,9 +63,7 @@ export class Positions {
     this.#clock = clock;
   }
 
-  /**
-   * Records a response's position, even if it is lower than the last, because a restored store can have a shorter log.
-   */
+  /** Records a response's position, even if it has gone down, because a restored store can have a shorter log. */
   note({ position }: Positioned): void {
     this.#position = Number.isSafeInteger(position) ? position : undefined;
     this.#heardAt = this.#clock.now();

@@ -35,9 +35,7 @@ interface WatchLinesOptions extends WatchOptions {
   readonly clock: Clock;
   /** Returns whether this server currently knows a leader (default: always true). */
   readonly hasLeader?: () => boolean;
-  /**
-   * Whether to yield a long line in pieces, so that its JSON is never in memory all at the same time (default false).
-   */
+  /** Whether to yield a long line in pieces, so that its whole JSON text is never in memory (default false). */
   readonly inPieces?: boolean;
 }
 
@@ -65,8 +63,8 @@ interface Watch {
 }
 
 /**
- * The watches of one response. `ready` holds those that may have unsent changes. With a `KvService`, every other watch
- * has reported all changes up to the store's current revision.
+ * The watches of one response. `ready` holds those that may have unsent changes. With a `KvService`, a watch that is
+ * not in `ready` has reported all changes up to the store's current revision.
  */
 interface Stream {
   readonly watches: Watch[];
@@ -87,7 +85,7 @@ const leaderCheckMs: Millis = 500;
 const watchesPerTurn = 250;
 /** `readReady` stops after this many changes, because they cannot be freed until they have been written. */
 const changesPerTurn = 1_000;
-/** A piece of a long line ends with the event that takes it to this many characters. */
+/** A long line is split between events, once the current piece has at least this many characters. */
 const pieceLength = 65_536;
 
 /**
@@ -330,7 +328,7 @@ function hasSameChanges(one: Batch['changes'] | undefined, other: Batch['changes
   return one?.length === other.length && one.every((change, at) => change === other[at]);
 }
 
-/** Encodes a line as JSON, in pieces of about `pieceLength` characters. */
+/** Encodes a line as JSON, in one or more pieces. */
 function* piecesOf({ head, changes, prevKv }: Line): Generator<string, void, void> {
   if (changes === undefined) return yield `${JSON.stringify(head)}\n`;
 
