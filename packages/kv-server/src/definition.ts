@@ -1,8 +1,12 @@
+// Declares the role kv. The implementation (role.ts) is imported lazily, so a node without this role does not load it.
 import { defineRole } from '@grp/host';
 import type { Kv } from '@grp/kv';
 import { kvHelp, type KvRoleOptions } from './options.ts';
 
-/** The role kv: one of the servers of a replicated store. Its service is a `Kv`, which responds after `ready()`. */
+/**
+ * The role kv, which makes a node one of the servers of a replicated key-value store. Its service is a `Kv`, which is
+ * ready for requests once `ready()` of the host has resolved.
+ */
 export const kv = defineRole<KvRoleOptions, Kv>({
   ...kvHelp,
   settings: {
@@ -10,7 +14,7 @@ export const kv = defineRole<KvRoleOptions, Kv>({
     config: async () => (await import('@grp/kv')).kvServiceConfig,
   },
   options: {},
-  // Programs use it over the HTTP API, or as etcd clients on this port.
+  // This port is for etcd clients. `connectKv` uses the node's HTTP API instead.
   port: { offset: 8, protectedBy: 'tls', isOpenedByRole: true },
   replicated: { group: 'kv', offline: async () => (await import('./role.ts')).offlineStore() },
   open: async (context, options) => (await import('./role.ts')).openKvRole(context, options),

@@ -1,20 +1,25 @@
+// Connects the etcd-compatible gRPC server of `@grp/kv` to this node. That server handles keys, watches and leases
+// through the `KvService`. This file supplies what it needs from the Raft group: status, members and backups.
 import { formatAddress, tryParseAddress } from '@grp/core';
 import type { RoleContext } from '@grp/host';
 import { raftBackup, type HostedGroup, type ServerAddresses } from '@grp/host/raft';
 import { EtcdServer, type EtcdCluster, type KvService } from '@grp/kv';
 import { BackupEncoder } from '@grp/storage';
 
-/** `etcdctl` accepts a snapshot only if its size is a multiple of this plus 32 bytes for a SHA-256. */
+/** `etcdctl` accepts a snapshot only if its size is a multiple of 512 bytes, plus 32 bytes for a SHA-256 digest. */
 const sectorBytes = 512;
 const digestBytes = 32;
 
-/** A backup as `grp raft backup` writes it, of a size that `etcdctl snapshot save` accepts. `grp raft restore` reads it. */
+/**
+ * Streams a backup for `etcdctl snapshot save`. It has the format of `grp raft backup`, not that of etcd, so it is
+ * restored with `grp raft restore`.
+ */
 async function* etcdSnapshot(group: HostedGroup, timeoutMs: number): AsyncGenerator<Uint8Array> {
-  yield* raftBackup(group, await group.openBackup(timeoutMs), padded);
+  yield* raftBackup(group, await group.openBackup(timeoutMs), paddedEnding);
 }
 
-/** A part that only fills the size, and the end. */
-function* padded(encoder: BackupEncoder, size: number): Generator<Uint8Array, void, void> {
+/** Yields the end of a backup that has `size` bytes so far, padded to a total size that `etcdctl` accepts. */
+function* paddedEnding(encoder: BackupEncoder, size: number): Generator<Uint8Array, void, void> {
   const measure = new BackupEncoder();
   const least = size + measure.facts({ padding: '' }).length + measure.end().length;
   const missing = (((digestBytes - least) % sectorBytes) + sectorBytes) % sectorBytes;
@@ -30,8 +35,8 @@ interface EtcdServerParts {
 const snapshotTimeoutMs = 600_000;
 
 /**
- * The server for etcd's clients. It serves the same store as the HTTP API, so it listens on the same host and needs the
- * same tokens.
+ * Creates the server for etcd clients. It exposes the same store as the HTTP API, so it listens on the same host and
+ * requires the same tokens.
  */
 export function etcdServer(context: RoleContext, { group, service }: EtcdServerParts): EtcdServer {
   const { options, clock, logger } = context;
@@ -51,6 +56,7 @@ function etcdCluster(group: HostedGroup): EtcdCluster {
       return group.wireName;
     },
     status() {
+      // `isAside` means that this server is quarantined, because its replica differs from that of the majority.
       if (!group.serving || group.consistency.check.isAside) return undefined;
       const { id, term, leader, lastIndex, appliedIndex, configuration } = group.raft.status();
       return { id, term, leader, lastIndex, appliedIndex, isLearner: !configuration.voters.includes(id) };
@@ -68,8 +74,9 @@ function etcdCluster(group: HostedGroup): EtcdCluster {
 }
 
 /**
- * The address for etcd's clients: the host of the HTTP API and the port of the role. It has no scheme, because some
- * versions of `etcdctl` send the scheme as part of the host name, which HTTP/2 in Node.js refuses.
+ * Returns the address at which etcd clients reach a server: the host of its HTTP API and the port of its role kv. The
+ * address has no scheme, because some versions of `etcdctl` send the scheme as part of the host name, which the HTTP/2
+ * server of Node.js rejects.
  */
 export function etcdAddress({ client, http }: Pick<ServerAddresses, 'client' | 'http'>): string | undefined {
   const host = tryParseAddress(http ?? '')?.host;

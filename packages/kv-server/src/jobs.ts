@@ -1,3 +1,5 @@
+// The HTTP routes and metrics for scheduled jobs. `@grp/jobs` keeps the state of its jobs in the store, so any server
+// of the store can report on them, whichever process runs them.
 import type { Clock } from '@grp/core';
 import { asDocument, type Registry, type Router } from '@grp/host';
 import type { Sample } from '@grp/host/api';
@@ -5,8 +7,11 @@ import { goneSignal } from '@grp/host/internal';
 import { changeJob, listJobs, listRuns, type JobStatus, type JobStore } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
 
-/** Reads this server's replica of the store, so a page or a scrape costs the others nothing. */
-function copyOf(kv: Kv): Pick<JobStore, 'txn'> {
+/**
+ * Returns a read-only `JobStore` that reads this server's replica, so that listing jobs or scraping metrics puts no
+ * load on the other servers. The results may be stale. It executes only the `get` steps of a transaction.
+ */
+function localView(kv: Kv): Pick<JobStore, 'txn'> {
   return {
     async txn({ do: steps = [] }) {
       const keys = steps.flatMap((step) => ('get' in step ? [step.get] : []));
@@ -24,7 +29,10 @@ const actions = [
 
 type OfJob = { Params: { readonly name: string } };
 
-/** `/v1/jobs…`: the jobs that programs and nodes run with this store. A route table has no values in paths. */
+/**
+ * Adds the routes under `/v1/jobs`. They are registered directly, because a route table such as `kvApi` cannot express
+ * a parameter in a path.
+ */
 export function jobRoutes(app: Router, kv: Kv, clock: Clock): void {
   for (const [action, summary] of actions) {
     app.post<OfJob>(`/v1/jobs/:name/${action}`, { config: { summary } }, async ({ params: { name } }, reply) => {
@@ -34,14 +42,14 @@ export function jobRoutes(app: Router, kv: Kv, clock: Clock): void {
   }
   const reads = (summary: string) => ({ config: { summary, right: 'read' } }) as const;
   app.get('/v1/jobs', reads('List the scheduled jobs'), async () =>
-    asDocument('job.ls', { jobs: await listJobs(copyOf(kv)) }),
+    asDocument('job.ls', { jobs: await listJobs(localView(kv)) }),
   );
   app.get<OfJob>('/v1/jobs/:name', reads('Show the last runs of a job'), async ({ params: { name } }) =>
-    asDocument('job.runs', { name, runs: await listRuns(copyOf(kv), name) }),
+    asDocument('job.runs', { name, runs: await listRuns(localView(kv), name) }),
   );
 }
 
-/** For an alert when a job fails, or has not succeeded for too long. */
+/** Registers metrics with which an operator can raise an alert when a job fails or has not succeeded for too long. */
 export function jobMetrics(registry: Registry, kv: Kv): void {
   const each = (read: (job: JobStatus) => number | undefined) => (jobs: readonly JobStatus[]) =>
     jobs.flatMap((job): readonly Sample[] => {
@@ -49,8 +57,8 @@ export function jobMetrics(registry: Registry, kv: Kv): void {
       return value === undefined ? [] : [[{ job: job.name }, value]];
     });
   const seconds = (at: number | undefined): number | undefined => (at === undefined ? undefined : at / 1_000);
-  // The store may not be open yet.
-  registry.add(() => listJobs(copyOf(kv)).catch(() => undefined), {
+  // Ignore a failed read, because the store may not be open yet.
+  registry.add(() => listJobs(localView(kv)).catch(() => undefined), {
     grp_job_failing: [
       '1 if the last run of the job failed, its function hangs, or no host has its tags.',
       each(({ failingSince }) => (failingSince === undefined ? 0 : 1)),

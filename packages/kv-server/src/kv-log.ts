@@ -1,3 +1,8 @@
+// Implements `ReplicatedLog`, the interface through which a `KvService` uses Raft, on top of the node's Raft group.
+//
+// Any server accepts commands. The leader appends them to its log, and a follower forwards them to the leader's Raft
+// port. A follower also observes the traffic on its forwarding streams, so that it can tell a client with a slow
+// request whether to keep waiting or to try a different server (see `reachesLeader`).
 import { GrpError, type Address, type Clock, type Millis, type Random, type StreamEnd, type Streams } from '@grp/core';
 import type { Membership } from '@grp/host';
 import { Forwarding, replicatedLog, type GroupLevel, type HostedGroup } from '@grp/host/raft';
@@ -14,53 +19,62 @@ interface KvLogOptions {
   readonly level: GroupLevel;
 }
 
-/** A leader that receives a follower's bytes responds about every 600 ms, at least with a keep-alive. */
+/**
+ * A leader that has sent nothing for this long is considered unreachable. While it is receiving bytes from a follower,
+ * it sends at least a keep-alive about every 600 ms.
+ */
 const leaderSilentMs: Millis = 1_000;
 
-/** The log of the store. It accepts commands on every server; followers send them to the leader. */
+/** The replicated log of the store. Most of its methods are documented in `ReplicatedLog`. */
 export class KvLog implements ReplicatedLog {
   readonly levels: NonNullable<ReplicatedLog['levels']>;
   readonly #options: KvLogOptions;
-  readonly #own: ReturnType<typeof replicatedLog>;
+  /** Proposes and reads through this server's own Raft instance, without forwarding. */
+  readonly #local: ReturnType<typeof replicatedLog>;
   /**
-   * Whether this server led at the last event. Asking the group each time would take longer than the rest of a
-   * proposal.
+   * Whether this server is the leader, according to the latest role event. It is cached because querying the group
+   * would take longer than all the rest of a proposal.
    */
-  #leads = false;
+  #isLeader = false;
   readonly #forwarding: Forwarding;
-  /** The newest forwarded command, until it succeeds. */
+  /**
+   * The most recently forwarded command, until the leader accepts it or refuses its position. It stays set after any
+   * other failure, so that `reachesLeader` keeps demanding evidence.
+   */
   #unanswered: Promise<Uint8Array> | undefined;
-  /** The last bytes that have arrived on a stream for forwarded commands. */
+  /** When bytes last arrived on a forwarding stream, and from which server. */
   #heard: { readonly from: Address; readonly at: Millis } | undefined;
-  /** The last time that such a stream broke. */
+  /** When a forwarding stream last broke, and to which server it led. */
   #lost: { readonly to: Address; readonly at: Millis } | undefined;
 
   constructor(options: KvLogOptions) {
     const { group, clock, level } = options;
     this.levels = {
       risen: () => level.required,
-      // The store's snapshots have no level, so after a restore only the mark of the directory tells it.
+      // The store's snapshots do not record the format level. After a restore, only the marker in the data directory
+      // tells it, so rely on `level.required`, which includes that marker, and not on the level that the log has
+      // reached.
       obtain: async (wanted) =>
         level.required >= wanted ? level.follow(wanted) : (await level.obtain(wanted)) === undefined,
     };
     this.#options = options;
-    const streams = reporting(options.streams, {
+    const streams = observeStreams(options.streams, {
       onHeard: (from) => (this.#heard = { from, at: clock.now() }),
       onLost: (to) => (this.#lost = { to, at: clock.now() }),
     });
     this.#forwarding = new Forwarding({ ...options, streams });
-    this.#own = replicatedLog(group, { clock, leader: () => group.leaderClientAddress() });
+    this.#local = replicatedLog(group, { clock, leader: () => group.leaderClientAddress() });
     group.on((event) => {
-      if (event.type === 'role') this.#leads = event.role === 'leader';
+      if (event.type === 'role') this.#isLeader = event.role === 'leader';
     });
   }
 
   get leading(): boolean {
-    return this.#own.leading;
+    return this.#local.leading;
   }
 
   get serving(): boolean {
-    return this.#own.serving;
+    return this.#local.serving;
   }
 
   position(): number {
@@ -76,15 +90,19 @@ export class KvLog implements ReplicatedLog {
   }
 
   /**
-   * Whether commands get to a leader. To know one is not enough: behind a one-way cut, a follower still hears heartbeats.
-   * But on the stream for forwarded commands, the leader only responds, so its bytes prove both directions.
+   * Whether commands from this server are reaching a leader.
    *
-   * They prove nothing for a command that has waited `since` before a stream broke. If a line drops only large packets, the
-   * leader greets each new stream, and never gets the command.
+   * Knowing the leader is not enough, because a follower still receives heartbeats if only its outgoing packets are
+   * lost. On a forwarding stream, however, the leader sends only in response to the follower, so recent bytes from it
+   * prove that both directions work.
+   *
+   * The exception is a stream that has broken since the command began to wait. If a link drops only large packets, the
+   * leader completes the handshake of every new stream, but never receives the command.
+   * @param since when the command began to wait
    */
   reachesLeader(since: Millis): boolean {
     if (this.leaderTerm() === undefined) return false;
-    if (this.#leads || this.#unanswered === undefined) return true;
+    if (this.#isLeader || this.#unanswered === undefined) return true;
 
     const { group, clock } = this.#options;
     const heard = this.#heard;
@@ -123,9 +141,12 @@ export class KvLog implements ReplicatedLog {
   }
 
   async propose(command: Uint8Array, options: Parameters<ReplicatedLog['propose']>[1]): Promise<Uint8Array> {
-    const forwarded = this.#leads ? undefined : this.#forwarding.propose(command, options);
+    // `forwarded` is also undefined if this server does not know the address of any other server yet.
+    const forwarded = this.#isLeader ? undefined : this.#forwarding.propose(command, options);
     this.#unanswered = forwarded;
-    const response = await (forwarded ?? this.#own.propose(command, options)).catch((cause: unknown) => {
+    const response = await (forwarded ?? this.#local.propose(command, options)).catch((cause: unknown) => {
+      // If the leader cannot rule out that the command is a duplicate, it refuses it and reports its current position.
+      // Translate that into the error that positioned-log.ts in `@grp/kv` expects.
       const position = cause instanceof GrpError ? positionInRefusal(cause.context['reason']) : undefined;
       if (position === undefined) throw cause;
       if (this.#unanswered === forwarded) this.#unanswered = undefined;
@@ -136,7 +157,7 @@ export class KvLog implements ReplicatedLog {
   }
 
   readBarrier(options: { readonly signal?: AbortSignal }): Promise<void> {
-    return this.#own.readBarrier(options);
+    return this.#local.readBarrier(options);
   }
 
   close(): void {
@@ -144,8 +165,8 @@ export class KvLog implements ReplicatedLog {
   }
 }
 
-/** The same streams. `onHeard` is called when bytes arrive on an outgoing one, and `onLost` when one breaks. */
-function reporting(
+/** Wraps `streams` so that `onHeard` is called when bytes arrive on an outgoing stream, and `onLost` when it breaks. */
+function observeStreams(
   streams: Streams,
   { onHeard, onLost }: Record<'onHeard' | 'onLost', (peer: Address) => void>,
 ): Streams {
@@ -173,12 +194,18 @@ function reporting(
   };
 }
 
-/** Without swim, a server is asked at least this often. The learners of a large group ask each other less often. */
+/**
+ * Returns the time within which a live server is expected to have responded to a poll. It is longer for a learner in a
+ * large group, because such learners poll each other less often.
+ */
 function pollIntervalMs(isVoter: boolean, serverCount: number): number {
   return isVoter ? 10_000 : 5_000 * Math.max(2, serverCount - 6);
 }
 
-/** All servers of the store. Swim notices who is gone; without it, the time of the last response decides. */
+/**
+ * Lists the servers of the store, in the order of `group.servers()`. If the node runs SWIM, that decides which servers
+ * are alive. Otherwise, a server is alive if it has responded recently.
+ */
 function membersOf({
   group,
   membership,
@@ -189,9 +216,9 @@ function membersOf({
     const member = membership?.members().find((one) => one.name === name);
     const hasResponded =
       answeredAt !== null && clock.wallMs() - Date.parse(answeredAt) < pollIntervalMs(voter, servers.length);
-    const isThere =
+    const seemsAlive =
       membership === undefined ? hasResponded : member?.status === 'alive' || member?.status === 'suspect';
-    const alive = name === group.nodeName || isThere;
+    const alive = name === group.nodeName || seemsAlive;
     return { name, address: member?.address ?? peer, http: http ?? undefined, alive, leader };
   });
 }

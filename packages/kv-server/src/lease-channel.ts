@@ -3,14 +3,19 @@ import type { KvBackend } from '@grp/kv';
 import { ThreadBackend } from './thread-backend.ts';
 import type { Call, Reply } from './thread-messages.ts';
 
-/** How the thread that renews a lease reaches the thread of the server. It loads this file by `module`. */
+/**
+ * The `LeaseRoute` module for `openKv({ thread })`. While the program's event loop is blocked, a helper thread renews
+ * its leases. That thread imports this file by the URL in `module`, and calls `connect` to reach the server's thread
+ * over a `BroadcastChannel`.
+ */
 export const route = { module: import.meta.url, connect };
 
 function connect(name: string): Pick<KvBackend, 'execute' | 'close'> {
   const channel = new BroadcastChannel(name);
+  // Several threads may share the channel. A random first id keeps their calls apart.
   const backend = new ThreadBackend(channel, randomInt(2 ** 47));
   channel.addEventListener('message', (event) => {
-    // The channel also has the calls of the threads of other leases.
+    // The channel also delivers the calls of those other threads, which we ignore.
     const message = (event as MessageEvent).data as Call | Reply;
     if (message.type === 'value' || message.type === 'error') backend.receive(message);
   });

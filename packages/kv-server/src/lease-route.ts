@@ -1,24 +1,25 @@
+// While a program's event loop is blocked, a helper thread renews its leases. A server that runs on that event loop is
+// blocked too, so this file lets the helper thread send its commands to the other servers instead. See
+// docs/adr/0023-a-thread-keeps-the-lease.md.
 import { Keyring, silentLogger, systemClock, systemRandom } from '@grp/core';
 import { KvMachine, KvService, type KvBackend } from '@grp/kv';
 import { RaftClient } from '@grp/raft/portable';
 import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
 
-/** The other servers of the store. */
+/** What the helper thread needs to connect to the other servers of the store. */
 export interface LeaseTarget {
-  /** The addresses of their raft ports. Their HTTP API may only listen on their own hosts. */
+  /** The addresses of their Raft ports. We cannot use their HTTP APIs, which may listen only on loopback. */
   readonly servers: readonly string[];
   readonly group: string;
   readonly label?: string;
-  /** The id that these servers must have. Undefined: it is not final yet. */
+  /** The store id that these servers must have. Undefined if the store's id is not final yet. */
   readonly storeId?: string | undefined;
+  /** The cluster's encryption keys. Undefined if its traffic is not encrypted. */
   readonly keys: readonly Uint8Array[] | undefined;
   readonly oldHandshake: 'accept' | 'refuse';
 }
 
-/**
- * How the thread that renews a lease reaches the store, while the server of its own process is blocked. The thread loads
- * this file by `module`.
- */
+/** The helper thread imports this file by the URL in `module`, and calls `connect` (see `LeaseRoute`). */
 export const route = { module: import.meta.url, connect };
 
 function connect({
@@ -38,7 +39,7 @@ function connect({
     { streams, clock, random, ownStore: () => storeId },
     { servers, group, label, logger: silentLogger },
   );
-  // A server without a replica, which passes all commands on.
+  // The service only encodes the commands and forwards them to the other servers. Its state machine stays empty.
   const service = new KvService({
     machine: new KvMachine(),
     clock,

@@ -1,13 +1,18 @@
+// While a program's event loop is blocked, a helper thread renews its leases. This file connects that thread to the
+// store if the process shares a server with other processes (shared-server.ts).
 import { connectKv, type KvBackend, type KvClientOptions } from '@grp/kv';
 
-/** While another process of the host runs the server, that one. After a takeover, the route of the own server. */
+/**
+ * Where the helper thread sends its commands. While a different process runs the server, `other` holds its address and
+ * secret. After this process has taken over, `module` and `own` are the route and target from lease-route.ts.
+ */
 export type SharedTarget =
   | { readonly other: Pick<KvClientOptions, 'servers' | 'token'> }
   | { readonly module: string; readonly own: unknown };
 
 type Backend = Pick<KvBackend, 'execute' | 'close'>;
 
-/** How the thread that renews a lease reaches a shared server. The thread loads this file by `module`. */
+/** The helper thread imports this file by the URL in `module`, and calls `connect` (see `LeaseRoute`). */
 export const route = { module: import.meta.url, connect };
 
 function connect(target: SharedTarget): Backend {

@@ -4,14 +4,17 @@ import { guarded, guardedLogger, is, opening, reporterOf } from '@grp/core/edge'
 import type { Kv } from '@grp/kv';
 import { checkServerOptions, openServer, type ServerOptions } from './open-server.ts';
 
-/** The options of a server of the store: those of `createHost`, those of the role `kv`, and these. */
+/** The options of `openKv`. They include the options of `createHost` and of the role `kv`. */
 export interface OpenKvOptions extends ServerOptions {
   /**
    * Runs the server on a worker thread with its own heap, so that the program and the cluster do not slow each other
-   * (default false). In a bundle, give the URL of a file that calls `serveKvThread`.
+   * down (default false). In a bundled program, pass the URL of a file that calls `serveKvThread`.
    */
   readonly thread?: boolean | URL | undefined;
-  /** Called when the server has stopped by itself, with the error that `closed` gives. Open the store again, or exit. */
+  /**
+   * Called if the server stops because of an error, which is the error that `closed` resolves with. The handler should
+   * open the store again or exit the process.
+   */
   readonly onFault?: ((error: GrpError) => unknown) | undefined;
 }
 
@@ -21,9 +24,10 @@ const isThread = is.either(
 );
 
 /**
- * Starts one of the servers of a replicated store in this process. Resolves when the store responds. If this takes more
- * than 5 seconds, a warning of the process says which servers are missing, or a given logger does.
- * @throws GrpError as `createHost`; KV_UNAVAILABLE if the other servers did not start in time
+ * Starts one of the servers of a replicated store in this process, and resolves when the store is ready for requests.
+ * If that takes more than 5 seconds, a warning says which servers are missing. The warning goes to `logger` if there is
+ * one, and is otherwise emitted as a process warning.
+ * @throws GrpError the errors of `createHost`; KV_UNAVAILABLE if the other servers did not start in time
  * @example
  * const seeds = ['10.0.0.1:7946', '10.0.0.2:7946', '10.0.0.3:7946'];
  * await using kv = await openKv({ bind: '10.0.0.1:7946', join: seeds, expect: 3, dataDir: 'data' });

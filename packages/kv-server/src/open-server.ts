@@ -1,4 +1,9 @@
-// Opens a server of the store on the thread that calls it.
+// Opens a server of the store on the calling thread. `openKv` calls this file directly, or through serve-thread.ts if
+// it has the option `thread`.
+//
+// A server is a host of `@grp/host` with the roles swim and kv. Opening it takes two steps: `buildServer` locks the
+// data directory and opens the ports, and `start` joins the cluster and waits until the store responds. With the option
+// `share`, shared-server.ts decides which process performs these steps, and when.
 import { defineErrors, GrpError, systemClock, type Clock } from '@grp/core';
 import { guardedLogger, is, Stalls, type Stall, opening, type Check } from '@grp/core/edge';
 import { createHost, type Host, type HostOptions, type Role } from '@grp/host';
@@ -10,18 +15,22 @@ import { kv } from './definition.ts';
 import type { KvRoleOptions } from './options.ts';
 import type { OwnServer } from './shared-server.ts';
 
-/** The options of `openKv` that the server itself takes. */
+/** The options of `openKv` that configure the server, whichever thread it runs on. */
 export interface ServerOptions
   extends Omit<HostOptions, 'roles' | 'dataDir' | 'config'>, Omit<KvRoleOptions, 'config'> {
   /** Settings of `hostConfig` and `kvServiceConfig`. */
   readonly config?: (HostOptions['config'] & KvRoleOptions['config']) | undefined;
-  /** Further roles, such as `httpApi()` for the command line and `connectKv`, or `swim()` with options (default: none). */
+  /**
+   * Additional roles to run (default: none). Add `httpApi()` so that the command line and `connectKv` can reach this
+   * server, or `swim()` to pass options to it.
+   */
   readonly roles?: readonly Role[] | undefined;
-  /** The directory for this server's replica. Only one process can use it, unless they `share` it. */
+  /** The directory for this server's replica. Only one process can use it at a time, unless all set `share`. */
   readonly dataDir: string;
   /**
-   * Processes with the same `dataDir` share one server: one runs it, the others use it, and one of them takes it over when
-   * that process ends (default: true in a worker of `node:cluster`, as with the cluster mode of pm2).
+   * Lets processes with the same `dataDir` share one server. One process runs it and the others connect to it. When
+   * that process ends, one of the others takes over (default: true in a worker of `node:cluster`, as with the cluster
+   * mode of pm2).
    */
   readonly share?: boolean | undefined;
   /** How long to wait for the other servers (default 60 s). */
@@ -56,19 +65,28 @@ export const threadError = defineErrors({
   },
 });
 
-/** After this time, `openKv` says what it waits for. Usually it takes about a second. */
+/**
+ * If opening takes longer than this, `openKv` warns and says what it is waiting for. It usually takes about a second.
+ */
 const quietMs = 5_000;
 const timeoutMsDefault = 60_000;
 const defaultBind = '127.0.0.1:7946';
 
-/** The address for `join` of a node that prints the URL of its HTTP API. Other addresses stay as they are. */
+/**
+ * Converts the URL of a node's HTTP API, which the node prints, into the address that `join` needs. Returns any other
+ * address unchanged.
+ */
 function parseSeed(address: string): string {
   const url = typeof address === 'string' && /^https?:\/\//.test(address) ? URL.parse(address) : null;
   const port = Number(url?.port) - httpOffset;
   return url !== null && port > 0 ? `${url.hostname}:${port}` : address;
 }
 
-/** Checks the options of a server, and those that the caller adds. @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN */
+/**
+ * Validates the options, and splits them into those for the host and those for the role.
+ * @param more checks for additional options that the caller accepts
+ * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN
+ */
 export function checkServerOptions<Options extends ServerOptions>(
   given: Options,
   more: Readonly<Record<string, Check>> = {},
@@ -81,7 +99,10 @@ export function checkServerOptions<Options extends ServerOptions>(
   });
 }
 
-/** Starts the server on this thread. @throws GrpError as `openKv` */
+/**
+ * Starts the server on this thread, or connects to a shared server.
+ * @throws GrpError the errors of `openKv`
+ */
 export async function openServer(given: ServerOptions): Promise<Kv> {
   const { all, host, role } = await checkServerOptions(given);
   const { share, roles = [], join, signal } = all;
@@ -95,11 +116,14 @@ export async function openServer(given: ServerOptions): Promise<Kv> {
   const build = (): Promise<OwnServer> => buildServer(options, timeoutMs, clock);
   const open = (): Promise<Kv> =>
     share ? openWithOthers(all, { build, timeoutMs, clock }) : openAlone(all, build, clock);
-  // A new server of a store of release 0.1.0 learns the first limits from the log, and then reads it again.
-  const again = (cause: unknown): Promise<Kv> =>
+  // A log that release 0.1.0 began does not contain the store's initial limits, so a new server may apply it with the
+  // wrong ones. When the server finds that out, it saves the leader's limits and stops with NODE_LIMITS_DIFFER. A
+  // second start then replays the log with the right limits.
+  const retryOnce = (cause: unknown): Promise<Kv> =>
     cause instanceof GrpError && cause.code === 'NODE_LIMITS_DIFFER' ? open() : Promise.reject(cause);
-  const store = await opening(signal, () => open().catch(again));
-  options = { ...options, signal: undefined }; // a later takeover is no part of the opening
+  const store = await opening(signal, () => open().catch(retryOnce));
+  // `signal` cancels only the opening. It must not affect a later call of `build`, when this process takes over.
+  options = { ...options, signal: undefined };
   return store;
 }
 
@@ -124,32 +148,34 @@ async function openWithOthers(
   options: ServerOptions,
   parts: { readonly build: () => Promise<OwnServer>; readonly timeoutMs: number; readonly clock: Clock },
 ): Promise<Kv> {
-  // All workers wait during a takeover, so the code of the server is loaded now.
+  // Load the server's code now rather than during a takeover, when all processes would be waiting for it.
   await Promise.all([import('./role.ts'), import('@grp/host/raft'), import('@grp/swim/portable')]);
   const { openShared } = await import('./shared-server.ts');
   const { dataDir, name, bind, join, expect, limits, signal, logger, onError } = options;
   const settings = JSON.stringify({ name, bind, join, expect, limits });
-  const warn = (code: string, text: string): void => warnOf(options, { code, text, event: 'kv.shared', reason: text });
+  const warn = (code: string, text: string): void =>
+    emitWarning(options, { code, text, event: 'kv.shared', reason: text });
   return openShared({ ...parts, dataDir, address: bind ?? defaultBind, settings, warn, signal, logger, onError });
 }
 
-/** Locks the data directory, and opens the ports. */
+/** Creates a server without starting it. This locks the data directory and opens the ports. */
 async function buildServer(options: HostOptions, timeoutMs: number, clock: Clock): Promise<OwnServer> {
   const { signal } = options;
   const host = await createHost(options);
   const service = host.service(kv)?.backend as KvService;
-  const sayWhy = (): void => {
+  const warnOfWaiting = (): void => {
     const { notReady } = host.status();
     const problem = notReady.find(({ role }) => role === 'kv');
     const reason = withOptionNames(problem?.reason ?? 'no majority of the servers responds');
     const text = `The store at ${options.bind ?? defaultBind} is not open yet, because ${reason}.`;
-    warnOf(options, { code: 'KV_WAITING', text, event: 'kv.waiting', reason });
+    emitWarning(options, { code: 'KV_WAITING', text, event: 'kv.waiting', reason });
   };
+  // If the host has stopped, the error that stopped it explains more than the error of the interrupted call.
   const failure = async () => (host.status().state.startsWith('stop') ? host.closed : undefined);
   return {
     service,
     async start() {
-      const cancel = clock.wakeAt(clock.now() + quietMs, sayWhy);
+      const cancel = clock.wakeAt(clock.now() + quietMs, warnOfWaiting);
       try {
         await host.start({ signal });
         await service.barrier({ timeoutMs, signal });
@@ -167,7 +193,10 @@ async function buildServer(options: HostOptions, timeoutMs: number, clock: Clock
   };
 }
 
-/** Gives the warning NO_PROGRESS, as clients of other servers do. It follows the server's state, which costs requests nothing. */
+/**
+ * Emits the warning NO_PROGRESS when the store stays unavailable, as a client of `connectKv` does. It follows the
+ * readiness of the host instead of tracking each request, so it adds no cost to requests.
+ */
 function warnOfOutages(host: Host, { logger, bind = defaultBind }: HostOptions, clock: Clock): void {
   const stalls = new Stalls(clock, logger, 'kv.stalled');
   const describe = (): Stall | undefined => {
@@ -185,8 +214,8 @@ function warnOfOutages(host: Host, { logger, bind = defaultBind }: HostOptions, 
   void host.closed.then(() => stalls.stop());
 }
 
-/** Writes a warning to the given logger, otherwise as one of the process. */
-function warnOf(
+/** Writes a warning to the program's logger, or emits it as a process warning if there is no logger. */
+function emitWarning(
   { logger }: Pick<ServerOptions, 'logger'>,
   { code, text, event, reason }: Readonly<Record<'code' | 'text' | 'event' | 'reason', string>>,
 ): void {

@@ -1,4 +1,12 @@
-// The program's side of `openKv({ thread })`.
+// The program's side of `openKv({ thread })`. It starts a worker thread that runs the server (serve-thread.ts), and
+// returns a `Kv` whose calls go to that thread over a message port (thread-backend.ts).
+//
+// The options cross to the thread as plain data. The logger, `onError` and `signal` cannot, so they stay here and are
+// connected through messages (thread-messages.ts).
+//
+// The thread sends `opened` when the store is ready, and `ended` when the server has stopped or failed to start. We
+// then terminate the thread. If it exits without having sent `ended`, it has crashed, and the store fails with
+// KV_THREAD_ENDED. See docs/adr/0031-the-thread-opens-the-store.md.
 import { randomUUID } from 'node:crypto';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { MessageChannel, receiveMessageOnPort, Worker, workerData } from 'node:worker_threads';
@@ -14,28 +22,32 @@ import { ThreadBackend } from './thread-backend.ts';
 import { errorOfData, send, type News, type Reply, type RoleData, type ThreadData } from './thread-messages.ts';
 
 const mebibyte = 1_048_576;
-/** The room for new objects, as in a busy node of the command line. V8's default takes up to 96 MiB. */
+/** The size of the thread's young generation, the same as in a busy `grp node`. V8's default would use up to 96 MiB. */
 const youngMiB = 24;
-/** Options have a few levels. An object that contains itself ends here. */
+/** The limit on the nesting of options. Real options are shallow, so this only stops an object that contains itself. */
 const depthMax = 16;
 
-const start = `import('node:worker_threads').then(async ({ workerData }) => {
+/**
+ * The script that the thread runs. thread-entry.ts exports an `entry` for it to call, whereas a program's own file
+ * calls `serveKvThread` while it loads.
+ */
+const bootstrap = `import('node:worker_threads').then(async ({ workerData }) => {
   const { entry } = await import(workerData.file);
   if (entry?.module === workerData.file) entry.serve();
   if (!workerData.isServed) throw new Error(workerData.file + ' does not call serveKvThread');
 })`;
 
 /**
- * Starts the server on a thread.
- * @param ownFile the file that the thread runs, if it is one of the program
- * @throws GrpError as `openKv`
+ * Starts the server on a new thread, and resolves when the store is ready.
+ * @param ownFile the program's own file for the thread to run, or undefined for thread-entry.ts
+ * @throws GrpError the errors of `openKv`
  */
 export async function openThread(given: ServerOptions, ownFile: URL | undefined): Promise<Kv> {
   if ((workerData as Partial<ThreadData> | null)?.kvThread === true) {
     throw threadError('KV_THREAD_MISUSED', { context: { problem: 'its file must not call openKv with a thread' } });
   }
   const { logger: _, onError, signal, roles = [], ...options } = given;
-  if (roles.length > 0) arrangeRoles(roles); // refuses what is no role
+  if (roles.length > 0) arrangeRoles(roles); // throws if an item is not a role
   const logger = guardedLogger(given.logger);
   const report = reporterOf({ onError });
   const { port1: port, port2 } = new MessageChannel();
@@ -44,7 +56,7 @@ export async function openThread(given: ServerOptions, ownFile: URL | undefined)
     file: ownFile?.href ?? (await defaultFile()),
     port: port2,
     channel: `grp-kv-${randomUUID()}`,
-    options: portable(options, '') as object,
+    options: toPlainData(options, '') as object,
     roles: roles.map((role) => dataOfRole(role, ownFile !== undefined)),
     waitingLines: given.logger && new Int32Array(new SharedArrayBuffer(4)),
   };
@@ -53,14 +65,17 @@ export async function openThread(given: ServerOptions, ownFile: URL | undefined)
   const backend = Object.assign(new ThreadBackend(port), {
     leaseRoute: async () => ({ module: (await import('./lease-channel.ts')).route.module, target: () => data.channel }),
   });
-  const [opened, ended] = [withResolvers<void>(), withResolvers<Error | undefined>()];
+  const opened = withResolvers<void>();
+  const ended = withResolvers<Error | undefined>();
   let isOpen = false;
-  /** Defined when the server has said that it has ended. */
+  /** The content of the thread's `ended` message, once that has arrived. */
   let last: { readonly error: Error | undefined } | undefined;
   const receive = (message: Reply | News): void => {
     if (message.type === 'value' || message.type === 'error') backend.receive(message);
-    else if (message.type === 'opened') opened.resolve(void (isOpen = true));
-    else if (message.type === 'reported') report(errorOfData(message.error) as GrpError);
+    else if (message.type === 'opened') {
+      isOpen = true;
+      opened.resolve();
+    } else if (message.type === 'reported') report(errorOfData(message.error) as GrpError);
     else if (message.type === 'warning') process.emitWarning(message.message, message.options);
     else if (message.type === 'log') {
       Atomics.sub(data.waitingLines as Int32Array, 0, 1);
@@ -73,13 +88,14 @@ export async function openThread(given: ServerOptions, ownFile: URL | undefined)
   let crash: unknown;
   port.on('message', receive);
   worker.on('error', (cause) => (crash ??= cause));
-  // Only now the data directory and the ports are free.
+  // Report the end only after the thread has exited, because only then are the data directory and the ports free.
   worker.on('exit', (code) => {
+    // Process the messages that are still queued, which may include `ended`.
     for (let got = receiveMessageOnPort(port); got !== undefined; got = receiveMessageOnPort(port)) {
       receive(got.message as Reply | News);
     }
     port.close();
-    const death = last === undefined ? deathOf(crash ?? `it has exited with code ${code}`, isOpen) : undefined;
+    const death = last === undefined ? threadEndedError(crash ?? `it has exited with code ${code}`, isOpen) : undefined;
     const error = death ?? last?.error;
     if (death !== undefined && isOpen) reporterOf({ onError, logger }, 'kv.thread-ended')(death);
     ended.resolve(error);
@@ -90,7 +106,7 @@ export async function openThread(given: ServerOptions, ownFile: URL | undefined)
   signal?.addEventListener('abort', stop);
   await opened.promise.finally(() => signal?.removeEventListener('abort', stop));
   const onClose = async (): Promise<void> => {
-    // `closed` gives an error that has ended the server before.
+    // If the thread has already exited, `kv.closed` reports its error, and `close` does not throw it again.
     const isRunning = worker.threadId !== -1;
     stop();
     const error = await ended.promise;
@@ -99,9 +115,14 @@ export async function openThread(given: ServerOptions, ownFile: URL | undefined)
   return new Kv(backend, { logger: given.logger, onError, onClose, ended: ended.promise });
 }
 
+/**
+ * Returns the URL of thread-entry.ts.
+ * @throws GrpError KV_THREAD_BUNDLED
+ */
 async function defaultFile(): Promise<string> {
   const { module } = (await import('./thread-entry.ts')).entry;
-  // In a bundle of one file, the thread would run the whole program again.
+  // If a bundler has merged that file into the program, `module` is the URL of the bundle, and the thread would run the
+  // whole program a second time.
   if (/\/thread-entry[\w-]*\.[jt]s$/.test(module)) return module;
   throw threadError('KV_THREAD_BUNDLED');
 }
@@ -111,40 +132,48 @@ function startWorker(data: ThreadData, isOwnFile: boolean): Worker {
     maxOldGenerationSizeMb: Math.floor(memoryLimits.heapBytes / mebibyte),
     maxYoungGenerationSizeMb: youngMiB,
   };
-  // A file of the program may need its loaders, so it gets all flags.
+  // The program's own file may need the program's loaders, so in that case the thread inherits all Node.js flags.
   const flags = isOwnFile ? {} : ownThreadOptions();
   try {
-    return new Worker(start, { eval: true, ...flags, resourceLimits, workerData: data, transferList: [data.port] });
+    return new Worker(bootstrap, { eval: true, ...flags, resourceLimits, workerData: data, transferList: [data.port] });
   } catch (cause) {
-    throw deathOf(cause, false);
+    throw threadEndedError(cause, false);
   }
 }
 
-function deathOf(cause: unknown, wasOpen: boolean): GrpError {
+function threadEndedError(cause: unknown, wasOpen: boolean): GrpError {
   const isFull = systemErrorCode(cause) === 'ERR_WORKER_OUT_OF_MEMORY';
   const otherHint = wasOpen ? undefined : 'It could not start. Remove this cause, or leave out the option thread.';
   const hint = isFull ? 'Raise --max-old-space-size, which also counts for the thread, and start again.' : otherHint;
   return threadError('KV_THREAD_ENDED', { context: { problem: causeText(cause) }, cause, hint });
 }
 
-/** @throws GrpError KV_THREAD_ROLE_MISSING, KV_THREAD_OPTION */
+/**
+ * Describes a role as plain data, from which the thread can recreate it.
+ * @throws GrpError KV_THREAD_ROLE_MISSING, KV_THREAD_OPTION
+ */
 function dataOfRole(role: Role, hasOwnFile: boolean): RoleData {
   const { name, module } = role.definition;
-  // The thread would run the whole program again.
+  // The thread cannot import a role from the program's main file, because that would run the program a second time.
   const isOfProgram = process.argv[1] !== undefined && module === pathToFileURL(process.argv[1]).href;
   if (!hasOwnFile && (module === undefined || isOfProgram)) {
     throw threadError('KV_THREAD_ROLE_MISSING', { context: { role: name } });
   }
-  return { name, module: hasOwnFile ? undefined : module, options: portable(role.options, name) };
+  return { name, module: hasOwnFile ? undefined : module, options: toPlainData(role.options, name) };
 }
 
-/** A copy of an option for the thread. @throws GrpError KV_THREAD_OPTION if it is no plain data */
-function portable(value: unknown, option: string, depth = 0): unknown {
+/**
+ * Returns a deep copy of an option that can be sent to the thread. A file URL becomes a path.
+ * @param option the name of the option, for the error message
+ * @throws GrpError KV_THREAD_OPTION if the value is not plain data
+ */
+function toPlainData(value: unknown, option: string, depth = 0): unknown {
   if (value instanceof URL) return fileURLToPath(value);
   if (tagOf(value) === 'Uint8Array') return new Uint8Array(value as Uint8Array);
   if (value === null || !['object', 'function', 'symbol'].includes(typeof value)) return value;
-  if (Array.isArray(value) && depth < depthMax) return value.map((item) => portable(item, option, depth + 1));
-  // Without `Object.prototype`, because under Jest that of another realm is also plain.
+  if (Array.isArray(value) && depth < depthMax) return value.map((item) => toPlainData(item, option, depth + 1));
+  // An object is plain if its prototype chain has at most one link. Comparing with `Object.prototype` would fail under
+  // Jest, where plain objects can come from a different realm.
   const prototype: unknown = Object.getPrototypeOf(value);
   if (
     typeof value !== 'object' ||
@@ -155,5 +184,7 @@ function portable(value: unknown, option: string, depth = 0): unknown {
     throw threadError('KV_THREAD_OPTION', { context: { option }, hint });
   }
   const within = (name: string): string => (option === '' ? name : `${option}.${name}`);
-  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, portable(one, within(name), depth + 1)]));
+  return Object.fromEntries(
+    Object.entries(value).map(([name, one]) => [name, toPlainData(one, within(name), depth + 1)]),
+  );
 }

@@ -1,20 +1,22 @@
 import { toggle } from '@grp/host/api';
 import type { KvConfig, KvServiceConfig } from '@grp/kv';
 
-/** The options of the role kv. Give the same to all servers. */
+/** The options of the role kv. Pass the same options to all servers. */
 export interface KvRoleOptions {
-  /** Limits of the store: `kvConfig`. The leader writes its own to the log. */
+  /**
+   * The limits of the store (see `kvConfig`). The leader writes its limits to the log, so they apply on all servers.
+   */
   readonly limits?: Partial<KvConfig> | undefined;
-  /** Settings of this server: `kvServiceConfig`. */
+  /** The settings of this server (see `kvServiceConfig`). */
   readonly config?: Partial<KvServiceConfig> | undefined;
   /**
    * Whether a new store takes its first revision from the clock. Its fencing tokens are then greater than those of an
-   * earlier store whose directories are lost (default false).
+   * earlier store whose data directories were lost (default false).
    */
   readonly clockRevisions?: boolean | undefined;
 }
 
-/** The role kv in the help of the command line. */
+/** The name, summary and flags of the role kv, for the command line and its help. */
 export const kvHelp = {
   name: 'kv',
   summary: 'A key-value store with locks, leases and jobs',

@@ -1,6 +1,11 @@
 import { kvError } from '@grp/kv';
 
-/** The log position that a client names for its write. @throws GrpError KV_REQUEST_INVALID */
+/**
+ * Parses the header `grp-position`, or returns undefined if it is absent. Its value is a log index that was committed
+ * before the client's first attempt at a write. The store uses it to avoid applying a retried write twice (see
+ * positioned-log.ts in `@grp/kv`).
+ * @throws GrpError KV_REQUEST_INVALID
+ */
 export function positionOf(headers: Readonly<Record<string, unknown>>): number | undefined {
   const given = headers['grp-position'];
   if (given === undefined) return undefined;

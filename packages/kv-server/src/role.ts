@@ -1,3 +1,12 @@
+// Implements the role kv, which definition.ts declares. `openKvRole` assembles one server of the store from these
+// parts:
+// - `KvMachine`, the state machine, which holds this server's replica of the keys and leases.
+// - `AgreedLimits`, which opens the Raft group and keeps the store's limits in its log, so that all servers apply each
+//   entry under the same limits.
+// - `KvLog` (kv-log.ts), which proposes commands to the group, and forwards them if this server is a follower.
+// - `KvService`, which serves reads, writes and watches using the machine and the log.
+// - Three front ends to that service: the HTTP routes (routes.ts), the server for etcd clients (etcd.ts), and a `Kv`
+//   for the program that runs the node.
 import { sleep, type Millis } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { Registry, RoleContext, RoleStop, RunningRole } from '@grp/host';
@@ -13,7 +22,6 @@ import type { KvRoleOptions } from './options.ts';
 import { kvRoutes } from './routes.ts';
 import { checkedStore, storeCapacities } from './state.ts';
 
-/** The metrics of this server's replica of the store. */
 function kvMetrics(service: KvService, machine: KvMachine, registry: Registry): void {
   registry.add(() => machine.state, {
     grp_kv_keys: ['Keys that exist.', ({ store }) => store.keyCount],
@@ -24,13 +32,16 @@ function kvMetrics(service: KvService, machine: KvMachine, registry: Registry): 
   });
 }
 
-/** Undefined: the other servers have no majority without this one. */
+/**
+ * Tells the thread that renews leases how to reach the other servers while this one is blocked (lease-route.ts).
+ * Returns undefined if they have no majority without this server. In that case, no lease can expire anyway.
+ */
 function leaseTarget(
   group: HostedGroup,
   { keyring, handshakes: { oldHandshake } }: RoleContext['options'],
 ): LeaseTarget | undefined {
   const servers = group.servers();
-  // A fork has no address of a server whose replica has not started.
+  // In a group that was forked from copies of disks, a server has no address until its copy has started.
   const others = servers.filter(({ node, peer }) => node !== group.nodeName && peer !== '');
   const voterCount = servers.filter(({ voter }) => voter).length;
   if (voterCount > 0 && others.filter(({ voter }) => voter).length <= voterCount / 2) return undefined;
@@ -51,7 +62,10 @@ async function loadLeaseRoute(group: HostedGroup, options: RoleContext['options'
 
 const kvGroup = 'kv';
 
-/** Lets the first commands of a server wait until the log has its limits. The store repeats them meanwhile. */
+/**
+ * A `KvLog` that refuses commands at startup, while this server waits for its configured limits to reach the log. They
+ * would otherwise be applied under different limits. `KvService` retries the refused commands.
+ */
 class LimitedLog extends KvLog {
   readonly #limits: AgreedLimits;
 
@@ -67,19 +81,22 @@ class LimitedLog extends KvLog {
   }
 }
 
-/** A node that leaves gives the calls of its own program this time, but at most half of what it has left. */
+/** How long a node that is leaving waits for its own program's calls, but at most half of the timeout for stopping. */
 const finishMs: Millis = 1_000;
 
 /**
- * The store as the node's own program uses it. `leave` hands over the leadership and lets the begun calls finish. This
- * withdraws the waiters for locks, whose keys would block the next ones until their leases end.
+ * Creates the `Kv` for the program that runs the node, and a function `leave` for a graceful shutdown.
+ *
+ * `leave` hands over the leadership, closes the `Kv`, and gives calls in flight time to finish. Closing withdraws the
+ * program's waiters from the queues of locks. Their keys would otherwise block the next waiters until their leases
+ * expire.
  */
 function createClient(
   { clock, report, host }: RoleContext,
   { service, group, log }: { readonly service: KvService; readonly group: HostedGroup; readonly log: KvLog },
 ) {
   let isLeaving = false;
-  // If the node closes the store, `kv.closed` resolves only when the whole node has ended.
+  // If it is the node that closes the `Kv`, `kv.closed` must not resolve until the whole node has stopped.
   const onClose = async (): Promise<void> => {
     if (isLeaving) await host.closed;
   };
@@ -88,6 +105,7 @@ function createClient(
   const leave = async ({ timeoutMs, signal }: RoleStop): Promise<void> => {
     const hasLeader = log.leaderTerm() !== undefined;
     await group.handOver().catch(() => {});
+    // Without a leader, the calls could not finish, so there is no point in waiting for them.
     if (!hasLeader) return;
 
     isLeaving = true;
@@ -97,13 +115,18 @@ function createClient(
   return { kv, leave };
 }
 
-/** The host stops only roles that have opened, and the timers of these parts would keep the process alive. */
-function giveUp(parts: readonly { close(): void }[], cause: unknown): never {
+/**
+ * Cleans up after a failure to open. The host stops only roles that have opened, so the timers of these parts would
+ * otherwise keep the process alive.
+ */
+function closeAndThrow(parts: readonly { close(): void }[], cause: unknown): never {
   for (const part of parts) part.close();
   throw cause;
 }
 
-/** Connects the store's state machine with its Raft group, and the store with the HTTP API. */
+/**
+ * Assembles a server of the store and opens its etcd port. The Raft group starts later, when the host calls `start`.
+ */
 export async function openKvRole(
   context: RoleContext,
   { limits: given, config = {}, clockRevisions }: KvRoleOptions,
@@ -140,7 +163,7 @@ export async function openKvRole(
     leaseRoute: () => loadLeaseRoute(group, options),
   });
   const etcd = etcdServer(context, { group, service });
-  const { port } = await etcd.start().catch((cause: unknown) => giveUp([service, log], cause));
+  const { port } = await etcd.start().catch((cause: unknown) => closeAndThrow([service, log], cause));
   const { kv, leave } = createClient(context, { service, group, log });
   return {
     ...lifecycleOf(group),
@@ -175,10 +198,11 @@ export async function openKvRole(
   };
 }
 
-/** The store without a running node. */
+/** Returns the store's state machine for commands that work without a running node, such as `grp raft restore`. */
 export function offlineStore(): OfflineState {
   const machine = new KvMachine();
-  // Holders of locks may have got fencing tokens that this state does not know.
+  // A restored state lacks the latest revisions, which lock holders may still be using as fencing tokens. `rewrite`
+  // skips past them, so that new tokens are greater.
   return {
     stateMachine: new LimitedState({ machine, table: kvConfig }),
     rewrite: () => skipLostRevisions(machine.state.store, Date.now()),

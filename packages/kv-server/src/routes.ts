@@ -1,3 +1,9 @@
+// The HTTP routes under `/v1/kv`, which `connectKv` and the command line use. Every server accepts every request,
+// whether or not it is the leader.
+//
+// `@grp/kv` parses and executes the requests. This file adds what depends on the node: it rejects requests that are
+// meant for a different store, applies the client's timeout, explains why the store is unavailable, and tracks the
+// progress of large requests. The protocol is described under "HTTP" in packages/kv/PROTOCOL.md.
 import { GrpError, type Clock } from '@grp/core';
 import { Arrival, isExpectedStore } from '@grp/core/internal';
 import { asDocument, streamsOf, type HttpReply, type HttpRequest, type Router } from '@grp/host/api';
@@ -13,15 +19,19 @@ interface KvRouteOptions extends KvParts {
   readonly clock: Clock;
 }
 
-/** The share of the client's timeout after which the store gives up. `readClientTimeout` ends the request a little later. */
-const share = 0.8;
+/**
+ * The store gives up after this fraction of the client's timeout, so that its error reaches the client in time. The
+ * signal from `readClientTimeout` aborts the request a little later.
+ */
+const timeoutShare = 0.8;
 const timeoutMsMax = 60_000;
 const removedHint = 'Ask a server that belongs to the store. An unanswered write may still take effect.';
 const fullHint = 'Free some space on its disk, or enlarge it. An unanswered write may still take effect.';
-/** A request that has waited for this time ends if a full disk has stopped the only server. */
+/** How often a pending request checks whether a full disk has stopped the store's only voter. */
 const diskCheckMs = 1_000;
-/** Enough for keys and values in base64. */
+/** The maximum size of a request body. It allows for the overhead of base64 in keys and values. */
 const bodyLimit = 2_000_000;
+/** The requests that a token with only the right `read` may make. */
 const readRequests: readonly string[] = ['range', 'lease-time-to-live', 'leases'];
 const summaries: Readonly<Record<string, string>> = {
   range: 'Read a key or a range of keys',
@@ -37,7 +47,10 @@ const summaries: Readonly<Record<string, string>> = {
   batch: 'For `connectKv`: several encoded commands at once',
 };
 
-/** Its signal follows `given`, and also aborts when a full disk has stopped the Raft group. */
+/**
+ * Lets a request fail early if the disk of the store's only voter is full, since no election can help then. The
+ * returned signal aborts in that case, and also when `given` aborts. Call `stop` when the request has finished.
+ */
 function watchDisk(group: HostedGroup, clock: Clock, given: AbortSignal) {
   const ending = new AbortController();
   const follow = (): void => ending.abort(given.reason);
@@ -50,6 +63,7 @@ function watchDisk(group: HostedGroup, clock: Clock, given: AbortSignal) {
   else given.addEventListener('abort', follow);
   return {
     signal: ending.signal,
+    // Whether it was the full disk that aborted the signal.
     hasEnded: (): boolean => ending.signal.aborted && !given.aborted,
     stop(): void {
       cancel();
@@ -58,7 +72,7 @@ function watchDisk(group: HostedGroup, clock: Clock, given: AbortSignal) {
   };
 }
 
-/** @throws GrpError KV_OTHER_STORE if the request is meant for another store */
+/** @throws GrpError KV_OTHER_STORE if the header `grp-store` names a different store from this one */
 function checkStore(group: HostedGroup, { headers }: Pick<HttpRequest, 'headers'>): void {
   const expected = headers['grp-store'];
   if (expected !== undefined && !isExpectedStore(group.manager.storeName, String(expected))) {
@@ -67,10 +81,15 @@ function checkStore(group: HostedGroup, { headers }: Pick<HttpRequest, 'headers'
 }
 
 /**
- * The open requests with the header `grp-attempt`. With the same header, the status tells whether such a request advances:
- * its body is arriving, or the server has it and reaches a leader. Then a copy for another server would not be faster.
+ * Tracks the progress of large requests, so that a client can tell a slow request from a stuck one.
+ *
+ * The client puts a random id in the header `grp-attempt` of such a request, and polls `/v1/kv/status` with the same
+ * header. The status reports that the request "advances" if its body is still arriving, or if the body is complete and
+ * this server can reach a leader. The client then keeps waiting, because sending a copy to a different server would not
+ * be faster.
  */
 function watchAttempts(clock: Clock, reachesLeader: (since: number) => boolean) {
+  // For the id of each open request, a function that returns whether the request advances.
   const open = new Map<unknown, () => boolean>();
   return {
     onRequest: ({ headers: { 'grp-attempt': id }, raw }: HttpRequest, reply: HttpReply, done: () => void): void => {
@@ -96,7 +115,7 @@ function watchAttempts(clock: Clock, reachesLeader: (since: number) => boolean) 
   };
 }
 
-/** `/v1/kv/…`: every server accepts all requests. */
+/** Adds the routes under `/v1/kv`. */
 export function kvRoutes(app: Router, { service, log, machine, group, clock }: KvRouteOptions): void {
   const hasLeader = (): boolean => log.leaderTerm() !== undefined;
   const { onRequest, advances } = watchAttempts(clock, (since) => log.reachesLeader(since));
@@ -110,10 +129,12 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
         const position = positionOf(request.headers);
         const { signal, ranOut, ms } = readClientTimeout(request, reply, clock);
         const disk = watchDisk(group, clock, signal);
-        const options = { signal: disk.signal, timeoutMs: Math.min(ms * share, timeoutMsMax), position };
+        const options = { signal: disk.signal, timeoutMs: Math.min(ms * timeoutShare, timeoutMsMax), position };
         try {
           return asDocument(`kv.${name}`, await answerKvRequest(service, { name, body: request.body ?? {} }, options));
         } catch (cause) {
+          // If the request failed because the store is unavailable, try to give a more specific reason: a full disk,
+          // the removal of this server from the group, or whatever the group reports when the timeout has expired.
           const isUnavailable = cause instanceof GrpError ? cause.code === 'KV_UNAVAILABLE' : ranOut();
           if (disk.hasEnded() || (isUnavailable && group.isStoppedByDisk)) {
             throw kvError('KV_UNAVAILABLE', {
@@ -139,6 +160,7 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
   const watching = { bodyLimit, config: { summary, right: 'read' } } as const;
   app.post<{ Body: JsonObject | null }>('/v1/kv/watch', watching, async (request, reply) => {
     checkStore(group, request);
+    // A replica that has diverged from the majority must not serve watches.
     if (log.differs()) throw kvError('KV_UNAVAILABLE', { context: { problem: log.notReady() ?? '' } });
     await serveWatches(streamsOf(reply), reply, request.body ?? {}, { service, clock, hasLeader });
   });

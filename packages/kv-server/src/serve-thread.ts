@@ -1,4 +1,9 @@
-// The thread's side of `openKv({ thread })`: it opens the server as a program would, and responds to the calls of the program.
+// The thread's side of `openKv({ thread })`. The program's side is in open-thread.ts.
+//
+// The thread opens the server with `openServer`, just as a program without a thread would. It then executes the calls
+// that arrive from the program, and sends log lines, warnings and errors back to it. Calls also arrive on a
+// `BroadcastChannel`, from the helper threads that renew leases while the program is blocked (lease-channel.ts). The
+// messages are defined in thread-messages.ts.
 import { workerData } from 'node:worker_threads';
 import type { Logger } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
@@ -7,18 +12,19 @@ import type { KvBackend, WatchedEvents } from '@grp/kv';
 import { swim } from '@grp/swim-server';
 import { openServer, threadError, type ServerOptions } from './open-server.ts';
 import { dataOfError, send, type Call, type Channel, type RoleData, type ThreadData } from './thread-messages.ts';
-import { detached, packings } from './thread-packing.ts';
+import { packings, withOwnBuffers } from './thread-packing.ts';
 
-/** Log lines that wait for a program that is blocked. More are dropped and counted. */
+/** The maximum number of log lines that can be queued for a blocked program. Further lines are dropped and counted. */
 const waitingLinesMax = 10_000;
 
 const rolesCheck = is.listOf(is.such('a role, such as httpApi without ()', isRoleFactory));
 
 /**
- * Runs the server of `openKv({ thread: url })`. Call it in the file with that URL, while the file loads. A bundle needs such a
- * file, and so does a role whose definition has no `module`.
- * @param roles those that the program gives to `openKv`, such as `httpApi`. Their options come from the program.
- * @throws GrpError KV_THREAD_MISUSED on any other thread
+ * Runs the server for `openKv({ thread: url })`. Call it while the file at that URL loads. You need such a file if your
+ * program is bundled, or if it uses a role whose definition has no `module`.
+ * @param roles the factories of the roles that the program passes to `openKv`, such as `httpApi`. Their options come
+ *   from the program.
+ * @throws GrpError KV_THREAD_MISUSED if it is called twice, or on a thread that `openKv` did not start
  * @example
  * serveKvThread(httpApi);
  */
@@ -36,10 +42,13 @@ export function serveKvThread(...roles: readonly Pick<RoleFactory, 'definition'>
   serve(data, [swim, ...roles]).then(end, end);
 }
 
-/** Resolves when the server has ended, with the error that has stopped it. */
+/**
+ * Runs the server until it stops. Resolves with the error that stopped it, or with undefined if the program closed it.
+ * @param known the role factories that are available without an import
+ */
 async function serve(data: ThreadData, known: readonly unknown[]): Promise<Error | undefined> {
   const { port, waitingLines } = data;
-  // The program prints the warnings, or has a listener for them.
+  // Forward process warnings to the program instead of printing them here, because it may have a listener for them.
   process.removeAllListeners('warning').on('warning', ({ name: type, message, ...rest }: Error) => {
     const { code, detail } = rest as NodeJS.EmitWarningOptions;
     send(port, { type: 'warning', message, options: { type, code, detail } });
@@ -64,6 +73,7 @@ async function serve(data: ThreadData, known: readonly unknown[]): Promise<Error
   });
 }
 
+/** Recreates a role from a factory in `known`, or else from a factory that its module exports. */
 async function loadRole({ name, module, options }: RoleData, known: readonly unknown[]): Promise<Role> {
   const find = (all: readonly unknown[]) =>
     all.filter(isRoleFactory).find(({ definition }) => definition.name === name);
@@ -72,6 +82,10 @@ async function loadRole({ name, module, options }: RoleData, known: readonly unk
   throw threadError('KV_THREAD_ROLE_MISSING', { context: { role: name } });
 }
 
+/**
+ * Returns a logger that sends its lines to the program. `waitingLines` counts the lines in flight in shared memory:
+ * this thread increments it, and the program decrements it.
+ */
 function loggerOn(port: Channel, waitingLines: Int32Array): Logger {
   let droppedCount = 0;
   const pass: Logger['log'] = (...line) => {
@@ -88,8 +102,9 @@ function loggerOn(port: Channel, waitingLines: Int32Array): Logger {
   };
 }
 
-/** Returns the listener for the calls on a channel. */
+/** Returns a message listener that executes calls on `backend`, and sends the replies on `channel`. */
 function callListener(backend: KvBackend, channel: Channel): (call: Call) => void {
+  // The watches, and the calls that can be cancelled, by their id.
   const running = new Map<number, { readonly over: AbortController; readonly watch?: AsyncIterator<WatchedEvents> }>();
   const reply = async (id: number, ask: () => Promise<unknown>, pack: (value: unknown) => unknown): Promise<void> => {
     try {
@@ -114,13 +129,14 @@ function callListener(backend: KvBackend, channel: Channel): (call: Call) => voi
       const { over, watch } = running.get(id) ?? {};
       running.delete(id);
       over?.abort();
-      watch?.return?.().catch(() => {}); // nobody reads it any more
+      watch?.return?.().catch(() => {}); // the caller is no longer interested in errors
     } else {
+      // Both `watch` and `next` get the next batch of changes as their reply, or undefined if the watch has ended.
       if (call.type === 'watch') {
         const over = new AbortController();
         running.set(id, { over, watch: backend.watch(call.range, { signal: over.signal })[Symbol.asyncIterator]() });
       }
-      void reply(id, async () => (await running.get(id)?.watch?.next())?.value, detached);
+      void reply(id, async () => (await running.get(id)?.watch?.next())?.value, withOwnBuffers);
     }
   };
 }

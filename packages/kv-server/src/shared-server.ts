@@ -1,6 +1,14 @@
-// Several processes of one host use one server of the store. The lock of the data directory decides which one runs it. That
-// process responds to the others on a port of loopback, which it names in a file of the directory, together with a
-// secret.
+// Lets several processes on one machine, such as the workers of `node:cluster`, share one server of the store. This
+// implements the option `share` of `openKv`.
+//
+// The process that gets the lock on the data directory is the "owner", and runs the server. The others are its clients:
+// 1. The owner listens for HTTP on a loopback port, and writes that port and a random secret to shared-server.json in
+//    the data directory.
+// 2. Each other process fails to get the lock, reads that file, and sends its calls to the port with `connectKv`.
+// 3. It also keeps a "presence" request open, which ends when either process exits or closes the store.
+// 4. When the owner goes away, the others race for the lock. The winner becomes the owner, and the rest go to step 2.
+//
+// A process that takes over keeps its existing `Kv`, which from then on sends its calls to the process's own port.
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
@@ -37,7 +45,7 @@ import { serveWatches } from './watch-route.ts';
 /** A server in this process that holds the data directory. */
 export interface OwnServer {
   readonly service: KvService;
-  /** Resolves when the store responds. */
+  /** Starts the server, and resolves when the store responds. */
   start(): Promise<void>;
   stop(how: { readonly leave: boolean }): Promise<void>;
   readonly closed: Promise<Error | undefined>;
@@ -45,45 +53,52 @@ export interface OwnServer {
 
 interface SharedOptions extends OpenOptions {
   readonly dataDir: string;
-  /** The name of the server in errors. */
+  /** The server's address. It only names the server in error messages, and no request is sent to it. */
   readonly address: string;
-  /** @throws GrpError NODE_DATA_DIR_LOCKED if another process has the directory */
+  /**
+   * Locks the data directory and creates a server, without starting it.
+   * @throws GrpError NODE_DATA_DIR_LOCKED if a different process holds the lock
+   */
   readonly build: () => Promise<OwnServer>;
-  /** The options that all processes should agree on, as text. */
+  /** The options that should be equal in all processes, as JSON. A process warns if they differ from the owner's. */
   readonly settings: string;
   readonly timeoutMs: Millis;
   readonly clock: Clock;
   readonly warn: (code: string, text: string) => void;
 }
 
-/** The content of the file. */
-interface Door {
+/** The content of shared-server.json, which tells the other processes how to reach the owner. */
+interface Endpoint {
   readonly port: number;
   readonly secret: string;
   readonly settings: string;
 }
 
-const doorFile = 'shared-server.json';
-/** A request that stays open as long as both processes want: it tells each of them when the other one ends. */
+const endpointFile = 'shared-server.json';
 const presencePath = '/presence';
 const bodyBytesMax = 2_000_000;
 const requestMsMax: Millis = 60_000;
+/** How often a process retries while the directory is locked but no owner responds. */
 const checkIntervalMs: Millis = 50;
+/** The delay after a failed takeover, and also how long `close` waits for a server that is still starting. */
 const failedMs: Millis = 1_000;
-/** A process that has held the directory for so long without the file does not share it. */
-const doorMs: Millis = 10_000;
-/** When a whole host stops, its processes get their signals at about the same time. */
-const togetherMs: Millis = 200;
+/** If the directory stays locked for this long and no owner responds, assume that its holder does not share it. */
+const endpointWaitMs: Millis = 10_000;
+/**
+ * How long a closing owner waits to see whether the other processes close too. When a whole machine or service shuts
+ * down, its processes get their signals at about the same time, but not exactly.
+ */
+const shutdownGraceMs: Millis = 200;
 
 /**
- * Runs the server if no other process of the host does. Otherwise, it uses that one, and takes it over when its process
- * ends or closes the store.
- * @throws GrpError as `openKv`
+ * Runs the server if no other process on this machine does. Otherwise, connects to the owner, and tries to take over
+ * when the owner exits or closes the store.
+ * @throws GrpError the errors of `openKv`
  */
 export async function openShared(options: SharedOptions): Promise<Kv> {
   const { clock, timeoutMs, signal, logger, onError } = options;
-  const share = new Share(options);
-  const deadline = clock.now() + Math.min(doorMs, timeoutMs);
+  const share = new SharedServer(options);
+  const deadline = clock.now() + Math.min(endpointWaitMs, timeoutMs);
   let found = await share.find();
   while (found instanceof GrpError) {
     if (clock.now() >= deadline) throw found;
@@ -96,6 +111,7 @@ export async function openShared(options: SharedOptions): Promise<Kv> {
   const { backend } = connectKv({ servers: [options.address], transport: share.transport, clock, logger });
   const kv = new Kv(Object.assign(backend, { leaseRoute: () => share.leaseRoute() }), common);
   try {
+    // The owner accepts connections before its server has started, so use a read to wait until the store responds.
     await kv.leases({ timeoutMs, signal });
     return kv;
   } catch (cause) {
@@ -104,31 +120,42 @@ export async function openShared(options: SharedOptions): Promise<Kv> {
   }
 }
 
-/** This process's part in the server of its host. */
-class Share {
-  /** Resolves if the server fails while this process runs it. The store then closes, and another process takes over. */
+/** This process's side of the shared server, whether it is currently the owner or a client. */
+class SharedServer {
+  /**
+   * Resolves if the server fails while this process is the owner. Its `Kv` then closes, and a different process can
+   * take over.
+   */
   readonly failed = withResolvers<Error>();
   readonly #options: SharedOptions;
   readonly #file: string;
   readonly #closed = new AbortController();
-  #door: Door | undefined;
-  /** Defined while this process runs the server. */
+  /** How to reach the current owner, which may be this process. Undefined while we are looking for a new owner. */
+  #endpoint: Endpoint | undefined;
+  /** The lease route of this process's server. Defined once this process has become the owner. */
   #ownRoute: LeaseRoute | undefined;
+  /** Stops this process's server. Defined once that server has started. */
   #stopOwn: (() => Promise<void>) | undefined;
+  /** The loop that `follow` has started. */
   #following: Promise<void> | undefined;
 
   constructor(options: SharedOptions) {
     this.#options = options;
-    this.#file = join(options.dataDir, doorFile);
+    this.#file = join(options.dataDir, endpointFile);
   }
 
-  /** Sends each request to the process that runs the server at that time. */
+  /** Sends each request to whichever process is the owner at that moment. */
   readonly transport: KvTransport = {
-    post: async (_, path, body, options) => this.#through((to, server) => to.post(server, path, body, options)),
-    get: async (_, path, options) => this.#through((to, server) => to.get(server, path, options)),
+    post: async (_, path, body, options) => this.#sendToOwner((to, server) => to.post(server, path, body, options)),
+    get: async (_, path, options) => this.#sendToOwner((to, server) => to.get(server, path, options)),
   };
 
-  /** Starts the server, or connects to the process that runs it. An error: the directory is locked, but nobody responds yet. */
+  /**
+   * Makes one attempt to become the owner or to connect to it. Returns one of:
+   * - `service`, if this process has become the owner and has started the server.
+   * - `ended`, if it has connected to the owner. That promise resolves when the connection ends.
+   * - The error NODE_DATA_DIR_LOCKED, if the directory is locked but no owner responds yet.
+   */
   async find(): Promise<{ readonly service: KvService } | { readonly ended: Promise<void> } | GrpError> {
     const { build, settings, warn } = this.#options;
     const own = await build().catch((cause: unknown) => {
@@ -136,30 +163,36 @@ class Share {
       throw cause;
     });
     if (!(own instanceof GrpError)) return this.#serve(own);
-    const door = parseRecord((await readOwnText(this.#file, bodyBytesMax)) ?? '') as Door | undefined;
-    if (door === undefined) return own;
+    const endpoint = parseRecord((await readOwnText(this.#file, bodyBytesMax)) ?? '') as Endpoint | undefined;
+    if (endpoint === undefined) return own;
     const { signal } = this.#closed;
-    const transport = httpTransport({ token: door.secret });
-    const lines = await transport.get(`127.0.0.1:${door.port}`, presencePath, { signal }).catch(() => undefined);
+    const transport = httpTransport({ token: endpoint.secret });
+    const lines = await transport.get(`127.0.0.1:${endpoint.port}`, presencePath, { signal }).catch(() => undefined);
     if (lines === undefined) return own;
-    if (door.settings !== settings) {
+    if (endpoint.settings !== settings) {
       warn(
         'KV_OPTIONS_DIFFER',
-        `Another process runs the store with ${door.settings}. The options of this one count when it takes over.`,
+        `Another process runs the store with ${endpoint.settings}. The options of this one count when it takes over.`,
       );
     }
-    this.#door = door;
+    this.#endpoint = endpoint;
     return { ended: untilEnd(lines) };
   }
 
-  /** Each time the server's process has ended, this one tries to take its place. */
+  /**
+   * Starts a background loop that tries to take over whenever the owner goes away. The loop ends when this process has
+   * become the owner or closes the store.
+   * @param firstEnded resolves when the connection to the current owner ends
+   */
   follow(firstEnded: Promise<void>): void {
     const { clock, warn } = this.#options;
     const { signal } = this.#closed;
     const follow = async (): Promise<void> => {
+      // The last failure, so that the same warning is not repeated on every attempt.
       let problem = '';
-      for (await firstEnded; !signal.aborted;) {
-        this.#door = undefined;
+      await firstEnded;
+      while (!signal.aborted) {
+        this.#endpoint = undefined;
         try {
           const found = await this.find();
           if ('service' in found) return;
@@ -177,12 +210,16 @@ class Share {
     this.#following = follow();
   }
 
+  /**
+   * Returns the route for the thread that renews leases while this process is blocked. If this process is the owner,
+   * its server is blocked too, so the thread must use the other servers of the store.
+   */
   async leaseRoute(): Promise<LeaseRoute> {
     const { route } = await import('./lease-shared.ts');
     const target = (): SharedTarget | undefined => {
       if (this.#ownRoute === undefined) {
-        const servers = this.#door === undefined ? [] : [`127.0.0.1:${this.#door.port}`];
-        return { other: { servers, token: this.#door?.secret } };
+        const servers = this.#endpoint === undefined ? [] : [`127.0.0.1:${this.#endpoint.port}`];
+        return { other: { servers, token: this.#endpoint?.secret } };
       }
       const own = this.#ownRoute.target();
       return own === undefined ? undefined : { module: this.#ownRoute.module, own };
@@ -198,6 +235,7 @@ class Share {
     await stop?.();
   }
 
+  /** Makes this process the owner: opens the loopback port, publishes it, and starts the server. */
   async #serve(own: OwnServer): Promise<{ readonly service: KvService }> {
     const { clock, settings } = this.#options;
     const secret = randomBytes(24).toString('base64url');
@@ -209,17 +247,18 @@ class Share {
       );
     });
     const stop = async (leave: boolean): Promise<void> => {
-      await rm(this.#file, { force: true }).catch(() => {}); // while the directory is still locked
+      // Remove the file while we still hold the lock. Later, we might delete the file of the next owner.
+      await rm(this.#file, { force: true }).catch(() => {});
       server.close();
       await own.stop({ leave }).finally(() => server.closeAllConnections());
     };
-    // A server that waits for its Raft group must not hold up `close`.
+    // `close` waits for a takeover in progress. If the server is still waiting for its Raft group by then, stop it.
     const giveUp = (): void => void (this.#stopOwn === undefined && own.stop({ leave: false }).catch(() => {}));
     const cancel = this.#afterClose(failedMs, giveUp);
     try {
       await once(server.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
-      this.#door = { port: (server.address() as AddressInfo).port, secret, settings };
-      await writeAtomically(this.#file, JSON.stringify(this.#door));
+      this.#endpoint = { port: (server.address() as AddressInfo).port, secret, settings };
+      await writeAtomically(this.#file, JSON.stringify(this.#endpoint));
       this.#ownRoute = await own.service.leaseRoute();
       await own.start();
     } catch (cause) {
@@ -231,14 +270,15 @@ class Share {
     }
     void own.closed.then((cause) => cause && this.failed.resolve(cause));
     this.#stopOwn = async () => {
-      if (others.size > 0) await sleep(clock, togetherMs);
-      // If another process continues with this directory, the host keeps its place and its vote.
+      if (others.size > 0) await sleep(clock, shutdownGraceMs);
+      // Leave the cluster only if no other process remains. Otherwise, one of them takes over this directory, and the
+      // node should keep its membership and its vote.
       await stop(others.size === 0);
     };
     return { service: own.service };
   }
 
-  /** Calls `act` some time after `close`, unless the result is aborted before. */
+  /** Calls `act` once `ms` have passed after `close`. Abort the returned controller to cancel that. */
   #afterClose(ms: Millis, act: () => void): AbortController {
     const cancel = new AbortController();
     const { signal } = cancel;
@@ -248,12 +288,12 @@ class Share {
     return cancel;
   }
 
-  #through<Result>(send: (transport: KvTransport, server: string) => Promise<Result>): Promise<Result> {
-    const door = this.#door;
-    if (door === undefined) {
+  #sendToOwner<Result>(send: (transport: KvTransport, server: string) => Promise<Result>): Promise<Result> {
+    const endpoint = this.#endpoint;
+    if (endpoint === undefined) {
       throw kvError('KV_UNAVAILABLE', { context: { problem: 'no process of this host runs the server' } });
     }
-    return send(httpTransport({ token: door.secret }), `127.0.0.1:${door.port}`);
+    return send(httpTransport({ token: endpoint.secret }), `127.0.0.1:${endpoint.port}`);
   }
 }
 
@@ -261,7 +301,7 @@ async function untilEnd(lines: AsyncIterable<string>): Promise<void> {
   try {
     for await (const _ of lines);
   } catch {
-    // A broken connection is an end, too.
+    // A broken connection also means that the owner is gone.
   }
 }
 
@@ -269,13 +309,14 @@ interface ServingParts {
   readonly service: KvService;
   readonly clock: Clock;
   readonly secret: string;
-  /** The open requests to `presencePath`. */
+  /** The open presence requests, one for each other process that is connected. */
   readonly others: Set<ServerResponse>;
   readonly streams: HttpStreams;
 }
 
 /**
- * Responds to the requests of `connectKv`. The node's own HTTP API may need certificates that a program does not have.
+ * Serves one request on the loopback port, in the protocol of `connectKv`. We cannot use the node's regular HTTP API
+ * for this, because it may require certificates that the processes do not have.
  */
 async function respond(
   { service, clock, secret, others, streams }: ServingParts,
@@ -302,7 +343,8 @@ async function respond(
     return void response.end(JSON.stringify({ servers, position: service.position }));
   }
   const bytes = await readWhole(request.iterator({ destroyOnReturn: false }), bodyBytesMax);
-  request.resume(); // the rest of a refused body would block the next request on this connection
+  // Discard the rest of an oversized body, which would block the next request on this connection.
+  request.resume();
   const body = bytes && parseRecord(bytes.toString());
   if (body === undefined) {
     throw kvError('KV_REQUEST_TOO_LARGE', {
@@ -310,6 +352,7 @@ async function respond(
     });
   }
   if (name !== 'watch') {
+    // Give up before the client does, so that it receives the reason.
     const timeoutMs = Math.min(0.8 * Number(headers['grp-timeout-ms'] ?? Infinity), requestMsMax);
     const options = { signal, timeoutMs, position: positionOf(headers) };
     return void response.end(JSON.stringify(await answerKvRequest(service, { name, body }, options)));
@@ -317,6 +360,7 @@ async function respond(
   return serveWatches(streams, { raw: response }, body, { service, clock });
 }
 
+/** Sends an error response, or breaks the connection if the response has already begun. */
 function refuse(response: ServerResponse, cause: unknown): void {
   if (response.headersSent) return void response.destroy();
   const { code, kind, message, hint } =

@@ -1,18 +1,24 @@
-// The store as a replicated state: what replicas compare, and what can fill up.
+// Describes the store's state to the host: how to compare the replicas, and how close the store is to its limits.
 import { digestOf, digestOfBytes } from '@grp/core/wire';
 import type { Capacity } from '@grp/host';
 import { fullest, memoryCapacity, type HostedGroup } from '@grp/host/raft';
 import type { KvMachine } from '@grp/kv';
 import type { CheckedState } from '@grp/raft/protocol';
 
-/** Replicas compare the revision, leases and keys. History and remembered responses may come from another release. */
+/**
+ * Returns the digests by which the servers check that their replicas are equal. They cover the revision, the leases and
+ * the current keys. The history and the cached responses are left out, because they may have been produced by different
+ * releases.
+ */
 export function checkedStore(machine: KvMachine): Required<Pick<CheckedState, 'isStrict' | 'digests'>> {
   return {
     isStrict: true,
     *digests() {
       const { store, leases } = machine.state;
       const keys = store.live();
-      let next = keys.next(); // takes the view now
+      // Start the iterator before the first `yield`, which freezes its view of the keys. The caller reads the remaining
+      // digests while later commands are being applied.
+      let next = keys.next();
       yield digestOf([store.revision, new Set(leases.all().map(({ id, ttl }) => [id, ttl]))], true);
       for (; next.done !== true; next = keys.next()) {
         const { key, value, revision, createdRevision, version, lease } = next.value;
@@ -22,6 +28,10 @@ export function checkedStore(machine: KvMachine): Required<Pick<CheckedState, 'i
   };
 }
 
+/**
+ * Reports the usage of keys and leases. For keys, it reports the store's limit or the memory limit, whichever is
+ * nearer.
+ */
 export function storeCapacities({ state }: KvMachine, { budget }: HostedGroup): readonly Capacity[] {
   const { store, leases, config } = state;
   const wayOut = 'delete keys, or raise kv.limits.stateBytesMax';

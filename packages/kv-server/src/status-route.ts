@@ -11,14 +11,20 @@ export interface KvParts {
   readonly group: HostedGroup;
 }
 
-/** The store, as one request for its status uses it. */
+/** What the status route needs to answer one request. */
 interface StatusRequest extends KvParts {
   readonly etcdAddress: (server: ServerAddresses) => string | undefined;
-  /** Whether the open request with the same header `grp-attempt` advances. Undefined: there is no such header. */
+  /**
+   * Whether the request with the same `grp-attempt` header as this one is making progress (see `watchAttempts` in
+   * routes.ts). Undefined if this request has no such header.
+   */
   readonly advances: boolean | undefined;
 }
 
-/** `/v1/kv/status`. The other requests have the messages of `kv.proto`, which `@grp/kv` checks and sends. */
+/**
+ * The route table of the role kv. It contains only `/v1/kv/status`, because the other routes use the messages of
+ * `kv.proto`, which `@grp/kv` validates and encodes.
+ */
 export const kvApi = {
   status: get('/v1/kv/status', {
     summary: 'Show the revision, the size and the servers of the store',

@@ -1,3 +1,9 @@
+// The client end of the protocol between a program and the thread that runs its server (`openKv({ thread })`). It turns
+// each call of a `KvBackend` into a message with a new id, and settles the call when the reply with that id arrives.
+// The server end is `callListener` in serve-thread.ts.
+//
+// There is no flow control here. The server limits the number of pending requests, and a watch requests one batch of
+// changes at a time, so nothing piles up behind a slow reader.
 import { sharedAbortController, shareSignal } from '@grp/core/compat';
 import {
   kvError,
@@ -8,24 +14,21 @@ import {
   type WatchOptions,
 } from '@grp/kv';
 import { errorOfData, send, type Call, type Channel, type Reply } from './thread-messages.ts';
-import { detached, packings, type Method } from './thread-packing.ts';
+import { packings, withOwnBuffers, type Method } from './thread-packing.ts';
 
 interface Waiting {
   readonly resolve: (value: never) => void;
   readonly reject: (cause: unknown) => void;
 }
 
-/**
- * The backend of a `Kv` whose server runs on another thread. It has no queue of its own: the server limits the requests that
- * wait, and sends the changes of a watch only when they are asked for.
- */
+/** The backend of a `Kv` whose server runs on a different thread. Its creator must pass each reply to `receive`. */
 export class ThreadBackend implements KvBackend {
   readonly #channel: Channel;
   readonly #waiting = new Map<number, Waiting>();
   readonly #over = sharedAbortController();
   #lastId: number;
 
-  /** @param firstId keeps the calls of several backends on one channel apart */
+  /** @param firstId the ids of calls start after this number. Backends that share a channel need distinct ranges. */
   constructor(channel: Channel, firstId = 0) {
     this.#channel = channel;
     this.#lastId = firstId;
@@ -44,7 +47,8 @@ export class ThreadBackend implements KvBackend {
   async *watch(range: WatchedRange, { signal }: WatchOptions = {}): AsyncGenerator<WatchedEvents, void, void> {
     const id = ++this.#lastId;
     try {
-      for (let call: Call = { type: 'watch', id, range: detached(range) }; ; call = { type: 'next', id }) {
+      // The first message opens the watch, and each later one requests its next batch.
+      for (let call: Call = { type: 'watch', id, range: withOwnBuffers(range) }; ; call = { type: 'next', id }) {
         const events = await this.#ask<WatchedEvents | undefined>(id, call, signal);
         if (events === undefined) return;
         yield events;
@@ -56,7 +60,7 @@ export class ThreadBackend implements KvBackend {
     }
   }
 
-  /** Takes a response of the server. */
+  /** Settles the call that `reply` belongs to. Ignores a reply to an unknown or cancelled call. */
   receive(reply: Reply): void {
     const waiting = this.#waiting.get(reply.id);
     this.#waiting.delete(reply.id);
@@ -64,12 +68,12 @@ export class ThreadBackend implements KvBackend {
     else waiting?.reject(errorOfData(reply.error));
   }
 
-  /** Ends all calls and watches. The server stays as it is. */
+  /** Rejects the pending calls with KV_CLOSED and ends all watches. It does not stop the server. */
   close(): void {
     this.fail(kvError('KV_CLOSED'));
   }
 
-  /** As `close`, if the server is gone. The calls that wait get this error. */
+  /** Like `close`, but rejects the pending calls with `error`. It is used when the server has failed. */
   fail(error: Error): void {
     this.#over.abort(kvError('KV_CLOSED'));
     for (const { reject } of this.#waiting.values()) reject(error);
@@ -85,6 +89,7 @@ export class ThreadBackend implements KvBackend {
     return packings[method].response.unpack(await this.#ask(id, whole, signal)) as Value;
   }
 
+  /** Sends a message and waits for its reply. If `signal` is aborted first, tells the server to cancel, and rejects. */
   #ask<Value>(id: number, call: Call, signal: AbortSignal | undefined): Promise<Value> {
     const result = new Promise<Value>((resolve, reject) => {
       signal?.throwIfAborted();

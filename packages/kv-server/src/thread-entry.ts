@@ -1,4 +1,6 @@
 import { serveKvThread } from './serve-thread.ts';
 
-/** What the thread of `thread: true` runs. It loads this file by `module`. */
+/**
+ * The entry point of the thread for `openKv({ thread: true })`. The thread imports this file by the URL in `module`.
+ */
 export const entry = { module: import.meta.url, serve: serveKvThread };

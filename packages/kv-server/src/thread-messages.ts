@@ -1,44 +1,48 @@
-// What a program and the thread of its server say to each other.
+// The messages between a program (open-thread.ts) and the thread that runs its server (serve-thread.ts). The program
+// sends a `Call` and gets a `Reply`. The thread also sends `News` on its own initiative.
 import type { MessagePort } from 'node:worker_threads';
 import { causeText, GrpError, type GrpErrorInit, type Logger } from '@grp/core';
 import type { ExecuteOptions, Kv } from '@grp/kv';
 import type { Method } from './thread-packing.ts';
 
-/** A role, as it crosses to the thread. */
+/** A role as plain data, from which the thread recreates it. */
 export interface RoleData {
   readonly name: string;
-  /** The file that exports it. Undefined: the file of the thread names it. */
+  /** The URL of the module that exports the role. Undefined if the program's own file passes it to `serveKvThread`. */
   readonly module: string | undefined;
   readonly options: unknown;
 }
 
 /** The `workerData` of the thread. */
 export interface ThreadData {
-  /** Marks the thread of a store. */
+  /** Distinguishes this thread from other worker threads of the program. */
   readonly kvThread: true;
   /** The URL of the file that the thread runs. */
   readonly file: string;
   readonly port: MessagePort;
   /** The name of the `BroadcastChannel` on which the threads that renew leases reach the server. */
   readonly channel: string;
-  /** Those of `openKv` that are data. */
+  /** The options of `openKv` that are plain data. */
   readonly options: object;
   readonly roles: readonly RoleData[];
-  /** The number of log lines that the program has not taken yet. Undefined: it has no logger. */
+  /** A shared counter of the log lines that the program has not received yet. Undefined if it has no logger. */
   readonly waitingLines: Int32Array | undefined;
   /** The thread sets this when `serveKvThread` is called. */
   isServed?: boolean;
 }
 
-/** A message to the server. `id` names a call or a watch, whose `next` returns its next changes. */
+/**
+ * A message to the server. `id` identifies a call or a watch. `watch` opens a watch and requests its first batch of
+ * changes, `next` requests a further batch, `cancel` ends a call or a watch, and `close` stops the server.
+ */
 export type Call =
   | {
       readonly type: 'call';
       readonly id: number;
       readonly method: Method;
-      /** Packed. Undefined: the method takes only options. */
+      /** The request, packed by thread-packing.ts. Undefined if the method takes only options. */
       readonly request: unknown;
-      /** Most calls have none. */
+      /** Omitted if the call has no options, which is usual. A signal cannot be sent, so `cancel` stands in for it. */
       readonly options?: Omit<ExecuteOptions, 'signal'> & { readonly hasSignal: boolean };
     }
   | { readonly type: 'watch'; readonly id: number; readonly range: Parameters<Kv['backend']['watch']>[0] }
@@ -50,7 +54,10 @@ export type Reply =
   | { readonly type: 'value'; readonly id: number; readonly value: unknown }
   | { readonly type: 'error'; readonly id: number; readonly error: ErrorData };
 
-/** What the thread tells the program by itself. `ended` is its last message. */
+/**
+ * A message that the thread sends without being asked. `reported` carries an error for `onError`, and `ended` is the
+ * last message.
+ */
 export type News =
   | { readonly type: 'opened' }
   | { readonly type: 'ended'; readonly error: ErrorData | undefined }
@@ -68,7 +75,7 @@ export function send(channel: Channel, message: Call | Reply | News): void {
   channel.postMessage(message);
 }
 
-/** An error, which would lose its class and its code on the way. */
+/** An error as plain data. Sending the error itself would lose its class and its code. */
 export interface ErrorData extends Partial<Omit<GrpErrorInit, 'cause'>> {
   readonly name: string;
   readonly message: string;

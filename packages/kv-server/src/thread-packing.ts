@@ -1,5 +1,9 @@
-// How requests and responses cross to another thread. To copy an array of bytes or the name of a field costs far more than a
-// string or a number. So puts and reads, which are most of the calls, cross as flat lists, and short bytes as text.
+// Packs requests and responses so that they are cheap to send between a program and the thread of its server.
+// thread-backend.ts and serve-thread.ts use it at the two ends.
+//
+// `postMessage` takes far longer to copy a byte array or a field name than a string or a number. Puts and reads make up
+// most calls, so they are packed as flat arrays without field names, and their short byte arrays as strings. All other
+// messages keep their shape.
 import type { AtRevision, CommandRequest, KvBackend } from '@grp/kv';
 
 type RangeRequest = Parameters<KvBackend['range']>[0];
@@ -13,26 +17,31 @@ interface Packing<Value, Packed> {
   readonly unpack: (packed: Packed) => Value;
 }
 
-/** A copy of a message in which bytes have their own memory. With a view, all of the buffer behind it would be sent. */
-export function detached<Value>(value: Value): Value {
+/**
+ * Returns a deep copy of a message in which no byte array is a view into a larger buffer. For such a view,
+ * `postMessage` would copy the whole buffer.
+ */
+export function withOwnBuffers<Value>(value: Value): Value {
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Uint8Array) {
     return (value.length === value.buffer.byteLength ? value : new Uint8Array(value)) as Value;
   }
-  if (Array.isArray(value)) return value.map(detached) as Value;
-  if (ArrayBuffer.isView(value)) return value; // of another realm
+  if (Array.isArray(value)) return value.map(withOwnBuffers) as Value;
+  if (ArrayBuffer.isView(value)) return value; // such as a `Uint8Array` from a different realm
   const copy = { ...value };
-  for (const name in copy) copy[name] = detached(copy[name]);
+  for (const name in copy) copy[name] = withOwnBuffers(copy[name]);
   return copy;
 }
 
-/** Longer bytes cross as they are. */
+/** Byte arrays up to this length are sent as strings, with one character for each byte. */
 const textBytesMax = 256;
 const noBytes = new Uint8Array(0);
 
 function packBytes(bytes: Uint8Array): string | Uint8Array {
-  // Not through `bytes.buffer`, which moves a short array out of the heap.
-  return bytes.length > textBytesMax ? detached(bytes) : String.fromCharCode.apply(null, bytes as unknown as number[]);
+  // Avoid `Buffer.from(bytes.buffer)`, because reading `buffer` forces V8 to move a short array off the heap.
+  return bytes.length > textBytesMax
+    ? withOwnBuffers(bytes)
+    : String.fromCharCode.apply(null, bytes as unknown as number[]);
 }
 
 function unpackBytes(packed: string | Uint8Array): Uint8Array {
@@ -49,11 +58,11 @@ function packing<Value, const Packed>(
   return { pack, unpack };
 }
 
-const asItIs = packing<unknown, unknown>(detached, (packed) => packed);
+const asItIs = packing<unknown, unknown>(withOwnBuffers, (packed) => packed);
 
 const command = packing(
   (request: CommandRequest) => {
-    if (request.case !== 'put') return detached(request);
+    if (request.case !== 'put') return withOwnBuffers(request);
     const { key, value, lease, prevKv, ignoreValue, ignoreLease } = request.value;
     return [packBytes(key), packBytes(value), lease, prevKv, ignoreValue, ignoreLease] as const;
   },
@@ -134,7 +143,7 @@ const rangeResponse = packing(
 // eslint-disable-next-line typescript/no-explicit-any -- each method has other types
 type AnyPacking = Packing<any, any>;
 
-/** For each method, how its request and its response cross. */
+/** For each method, how its request and its response are packed. */
 export const packings: Readonly<Record<Method, Record<'request' | 'response', AnyPacking>>> = {
   execute: { request: command, response: asItIs },
   range: { request: rangeRequest, response: rangeResponse },

@@ -10,7 +10,10 @@ interface WatchParts {
 
 const format = { ...jsonLines, contentType: 'application/x-ndjson' };
 
-/** Responds to `POST /v1/kv/watch`. @throws GrpError before the first line, as `watchLines` */
+/**
+ * Serves `POST /v1/kv/watch`: streams changes as lines of JSON until the client or the server ends the response.
+ * @throws GrpError before the first line: the errors of `watchLines`, and KV_WATCHERS_FULL if too many streams are open
+ */
 export async function serveWatches(
   streams: HttpStreams,
   reply: Pick<HttpReply, 'raw'>,
@@ -22,7 +25,7 @@ export async function serveWatches(
     await stream.send(watchLines(service, body, { ...options, signal: stream.signal, inPieces: true }));
   } catch (cause) {
     if (!(cause instanceof GrpError) || cause.code !== 'NODE_EVENTS_FULL') throw cause;
-    // With this code, the clients of all releases ask another server.
+    // Use KV_WATCHERS_FULL, because that code makes clients of every release try a different server.
     throw kvError('KV_WATCHERS_FULL', { context: cause.context, hint: cause.hint });
   }
 }

@@ -1,8 +1,22 @@
-// Carries all watches of a client on a few HTTP responses.
+// Multiplexes the watches of a `KvHttpClient` over a few "streams", which are long-lived responses to `POST
+// /v1/kv/watch`. A program may have 100,000 watches, so they cannot each have a connection.
 //
-// A stream's list of watches is fixed by its request, because nginx does not pass on a request's body before its end,
-// and a load balancer sends a second request to another server. So new watches get a new stream, which also takes over
-// the watches of smaller streams. A watch leaves its old stream only when the new one has accepted it.
+// A stream's list of watches is fixed by its request. We cannot add to it later, because nginx forwards a request's
+// body only once it is complete, and a load balancer would send a second request to a different server. So new watches
+// get a new stream. To keep the number of streams low, the new stream also takes over the watches of small existing
+// streams. Such a watch leaves its old stream only after the server has accepted it on the new one.
+//
+// Nor can we remove a watch from a stream. The server keeps sending its changes, and we discard them. Once that has
+// cost more than a new request would, the stream is "wasteful", and we replace it.
+//
+// A watch is in one of these states:
+// - Waiting: it needs a stream, because it is new, its stream broke, or it is resuming after a pause.
+// - On a stream: its changes go into its queue, from which its "reader", the caller of `watch`, takes them.
+// - Paused: its queue filled up, so it left its stream. It starts waiting when the reader has emptied the queue.
+// - Failed: it has left its stream, and the reader gets an error after the queued changes.
+// - Over: the reader has stopped, or the client was closed.
+//
+// See docs/adr/0032-watches-share-fixed-streams.md for the design, and packages/kv/PROTOCOL.md for the wire format.
 import { FailoverBackoff, failoverDefaults, GrpError, sleep, type Cancel, type Clock, type Millis } from '@grp/core';
 import { shareSignal } from '@grp/core/compat';
 import { detached } from '@grp/core/edge';
@@ -26,93 +40,124 @@ import { receivedBytes } from './lines.ts';
 export interface OpenedStream {
   readonly first: WatchLine;
   readonly lines: AsyncIterator<string>;
+  /** Called for each line after the first. */
   readonly onLine?: () => void;
-  /** @param isSilent its server should not be asked first any more */
+  /**
+   * Closes the connection.
+   * @param isSilent the server has stopped sending, so the client should try other servers first from now on
+   */
   readonly close: (isSilent?: boolean) => void;
 }
 
 interface WatchStreamsOptions {
   readonly clock: Clock;
   readonly closed: AbortSignal;
-  /** Asks the servers until one accepts. @throws GrpError if they refuse */
+  /**
+   * Opens a stream for these watches, trying the servers until one accepts.
+   * @throws GrpError if the servers refuse the request
+   */
   readonly open: (watches: readonly JsonObject[], signal: AbortSignal) => Promise<OpenedStream>;
-  /** The store's revision, as a majority confirms it. */
+  /** Reads the store's current revision, confirmed by a majority of the servers. */
   readonly revision: (signal: AbortSignal) => Promise<number>;
-  /** Called when watches wait because the servers are full. */
+  /** Called when watches have to wait because the servers have reached their limit of watches. */
   readonly onFull: (error: GrpError) => void;
 }
 
 /**
- * Invariant: each change before revision `next` was given to the reader, or is in `queue`; no later one is. So a watch
- * can continue on any stream that begins at or before `next`.
+ * Invariant: every change before revision `next` has been given to the reader or is in `queue`, and no later change
+ * has. The watch can therefore continue on any stream that starts at or before `next`.
  */
 interface Watch {
   readonly range: JsonObject;
-  /** Its size in a request. */
+  /** How many bytes this watch adds to a request, at most. */
   readonly bytes: number;
   readonly reportsProgress: boolean;
+  /**
+   * The next revision that the watch needs. If the caller gave none, it is undefined until a server accepts the watch.
+   */
   next: number | undefined;
-  /** A revision that the store is known to have had. A watch may also begin at one that is yet to come. */
+  /**
+   * A revision that the store is known to have reached, which lets us detect that it was restored to an earlier state.
+   * `next - 1` would not do, because a watch may start at a future revision.
+   */
   seen: number;
   hasBegun: boolean;
   stream: Stream | undefined;
-  /** Its position in the stream's request. */
+  /** The index of this watch in its stream's request, by which the server's lines refer to it. */
   id: number;
   readonly queue: { readonly batch: WatchedEvents; readonly bytes: number }[];
   queuedBytes: number;
-  /** Its reader is behind, so it is on no stream until its queue is empty. */
   isPaused: boolean;
   isOver: boolean;
   error: unknown;
+  /** Wakes the reader, if it is waiting for changes. */
   wake: (() => void) | undefined;
 }
 
 interface Stream {
   readonly opened: OpenedStream;
-  /** By their position in the request. The server also serves those that have left. */
+  /** The watches that are still on this stream, by their `id`. */
   readonly watches: Map<number, Watch>;
-  /** The size of these watches in a request. */
+  /** The total `bytes` of `watches`, which is the size of a request that would replace this stream. */
   bytes: number;
+  /** How many watches have left this stream. The server does not know that, and still serves them. */
   leftCount: number;
-  /** What the watches that have left have cost. When it exceeds `bytes`, a new stream is cheaper. */
+  /** The cost of the watches that have left, so far. Once it exceeds `bytes`, replacing the stream is cheaper. */
   wastedBytes: number;
+  /** Whether the server last reported that it has no backlog of changes for this stream. */
   hasCaughtUp: boolean;
-  /** Checks since the last byte. Counting them, and not the time, keeps a paused process from blaming the server. */
+  /**
+   * The number of periodic checks since the last byte arrived. We count checks rather than time, so that a process that
+   * was suspended does not conclude that the server has gone silent.
+   */
   silentChecks: number;
-  /** At the last check. */
+  /** How many bytes had arrived at the last check. Growth shows that the server is alive even during a long line. */
   receivedBytes: number;
+  /** The interval of the server's heartbeats. */
   signOfLifeMs: Millis;
 }
 
-/** A watch as it stood in a request. It may advance on its old stream meanwhile. */
+/** The state of a watch when a request was sent. The watch may advance on its old stream while that is in flight. */
 interface Asked extends Pick<Watch, 'next' | 'seen'> {
   readonly watch: Watch;
 }
 
 const checkIntervalMs: Millis = 1_000;
-/** A server may miss one heartbeat. */
-const checksMax = (everyMs: Millis): number => 1 + Math.ceil((2.5 * everyMs) / checkIntervalMs);
-/** A request whose watches have all ended gets this time to finish, because an abort counts as a failure in traces. */
+/** After how many silent checks we give up on a stream. This tolerates one missed heartbeat. */
+const silentChecksMax = (everyMs: Millis): number => 1 + Math.ceil((2.5 * everyMs) / checkIntervalMs);
+/**
+ * When the last watch ends, a request in flight gets this long to finish, because traces show an abort as a failure.
+ */
 const abortDelayMs: Millis = 1_000;
-/** nginx takes bodies of 1 MiB by default. */
+/** Keeps a request below nginx's default limit of 1 MiB for a body. */
 const requestBytesMax = 900_000;
 const revisionBytes = ',"fromRevision":9007199254740991,'.length;
-/** A new stream takes over those with up to so many times its watches. So 10,000 watches need about five streams. */
+/**
+ * A new stream takes over streams that have up to this many times as many watches as it has. The number of streams thus
+ * grows logarithmically: 10,000 watches need about five.
+ */
 const mergeFactor = 8;
-/** With more streams, small ones are merged even if no watch is new, or if they have not caught up. */
+/** Above this number of streams, small streams are merged even if no watch is waiting or they have not caught up. */
 const streamsWanted = 6;
-/** At each check, a watch that has left its stream counts as so many wasted bytes. */
-const leftBytes = 1_000;
-/** Changes that wait for the reader of one watch, and for all readers. */
+/**
+ * Each check adds this much to `wastedBytes` for every watch that has left the stream. A quiet watch causes no traffic,
+ * but it still occupies a slot on the server.
+ */
+const leftWatchBytes = 1_000;
+/** Limits on the queued changes of one watch and of all watches together. See `#deliver`. */
 const queueBytesMax = 4_194_304;
-const queuesBytesMax = 67_108_864;
-/** If the servers take no lists, each watch gets its own stream for this time, and so many are opened at once. */
+const allQueuesBytesMax = 67_108_864;
+/** If the servers refuse a list of watches, each watch gets its own stream for this long before we try again. */
 const aloneMs: Millis = 60_000;
-const aloneAtOnce = 32;
-/** A watch that moves counts twice at its server. So none moves for this time after a server was full. */
+/** How many of those single-watch streams are opened concurrently. */
+const aloneStreamsMax = 32;
+/**
+ * After a server has reported that it is full, streams are not merged for this long, because a watch occupies two slots
+ * while it moves from one stream to another.
+ */
 const fullMs: Millis = 10_000;
 
-/** Whether an error is the response of 0.3.0 or earlier to a list of watches. */
+/** Whether an error is how a server of release 0.3.0 or earlier refuses a request with a list of watches. */
 export function refusesLists(cause: unknown): boolean {
   return codeOf(cause) === 'KV_REQUEST_INVALID' || codeOf(cause) === 'NODE_BODY_TOO_LARGE';
 }
@@ -128,14 +173,19 @@ export class WatchStreams {
     firstMs: failoverDefaults.backoffMinMs,
     maxMs: failoverDefaults.backoffMaxMs,
   });
-  /** Defined while streams are being opened. It aborts when no watch is left. */
+  /** Defined while `#openAll` is running. It is aborted when no watch is left. */
   #opening: AbortController | undefined;
   #isRequesting = false;
+  /** Cancels the delayed abort that `#stopOpening` has scheduled. */
   #cancelAbort: Cancel | undefined;
-  #isTidyDue = false;
+  /** Makes `#openAll` run even if no watch is waiting, because streams are too many or wasteful. */
+  #isMergeDue = false;
+  /** The delay before the next request. */
   #pauseMs: Millis = 0;
   #queuedBytes = 0;
+  /** Until this time, each watch gets its own stream (see `aloneMs`). */
   #aloneUntil: Millis = -Infinity;
+  /** Until this time, streams are not merged (see `fullMs`). */
   #fullUntil: Millis = -Infinity;
   #cancelCheck: Cancel | undefined;
 
@@ -151,7 +201,10 @@ export class WatchStreams {
     return this.#watches.size;
   }
 
-  /** @param newest the greatest revision that the client has seen */
+  /**
+   * Yields the changes in `range` until `signal` is aborted or the client is closed. It survives broken connections.
+   * @param newest the highest revision that the client has seen in any response
+   */
   async *watch(range: WatchedRange, newest: number, signal?: AbortSignal): AsyncGenerator<WatchedEvents, void, void> {
     if (this.#options.closed.aborted || signal?.aborted === true) return;
     const watch = newWatch(range, newest);
@@ -204,14 +257,14 @@ export class WatchStreams {
     else this.#cancelAbort ??= clock.wakeAt(clock.now() + abortDelayMs, () => this.#opening?.abort());
   }
 
-  /** The reader gets the error after the changes that have arrived. */
+  /** Fails a watch. Its reader gets the queued changes first, and then the error. */
   #fail(watch: Watch, error: unknown): void {
     watch.error = error;
     this.#detach(watch);
     wake(watch);
   }
 
-  /** Afterwards, the watch is on no stream and waits for none. A stream ends with its last watch. */
+  /** Takes a watch off its stream and out of `#waiting`. Closes the stream if this was its last watch. */
   #detach(watch: Watch): void {
     const { stream } = watch;
     this.#waiting.delete(watch);
@@ -231,26 +284,30 @@ export class WatchStreams {
     this.#detach(watch);
     watch.isPaused = false;
     this.#waiting.add(watch);
+    // The streams are shared, so they must not inherit the async context of this watch's caller.
     if (this.#opening === undefined) detached(() => void this.#openAll());
   }
 
-  /** Ends a stream, whose watches then need a new one. */
+  /** Gives up a stream. Its watches get a new stream after a short delay. */
   #break(stream: Stream): void {
     if (stream.watches.size === 0) return;
     this.#pauseMs ||= failoverDefaults.backoffMinMs;
     for (const watch of stream.watches.values()) this.#needStream(watch);
   }
 
-  /** One request at a time: the watches that begin meanwhile share the next one. */
+  /**
+   * Opens streams until no watch is waiting. It works in rounds that do not overlap, so all watches that start during
+   * one round can share the request of the next.
+   */
   async #openAll(): Promise<void> {
     const { clock } = this.#options;
-    while (this.#waiting.size > 0 || this.#isTidyDue) {
+    while (this.#waiting.size > 0 || this.#isMergeDue) {
       this.#opening = new AbortController();
       const signal = shareSignal(this.#opening.signal);
-      // Without a pause, this still gathers the watches that begin in one go.
+      // Await even if there is no delay, so that watches that are started in the same tick share a request.
       await (this.#pauseMs > 0 ? sleep(clock, this.#pauseMs, signal) : undefined);
       this.#pauseMs = 0;
-      this.#isTidyDue = false;
+      this.#isMergeDue = false;
       if (signal.aborted) continue;
 
       this.#isRequesting = true;
@@ -262,14 +319,15 @@ export class WatchStreams {
     this.#opening = undefined;
   }
 
-  /** The watches of the next streams. */
+  /** Decides which streams to open in the next round, and returns the watches of each. */
   #plan(): (readonly Watch[])[] {
     const now = this.#options.clock.now();
-    if (now < this.#aloneUntil) return [...this.#waiting].slice(0, aloneAtOnce).map((watch) => [watch]);
+    if (now < this.#aloneUntil) return [...this.#waiting].slice(0, aloneStreamsMax).map((watch) => [watch]);
     const watches = nextRequest(this.#waiting, now < this.#fullUntil ? [] : [...this.#streams]);
     return watches.length === 0 ? [] : [watches];
   }
 
+  /** Opens one stream for `watches`. If that fails, watches that are still waiting are retried in the next round. */
   async #open(watches: readonly Watch[], signal: AbortSignal): Promise<void> {
     const { clock, open, revision } = this.#options;
     const asked = watches.map((watch) => ({ watch, next: watch.next, seen: watch.seen }));
@@ -278,7 +336,8 @@ export class WatchStreams {
     try {
       opened = await open(list, signal);
 
-      // A server's replica may only be behind, so a majority must say that the store has gone back.
+      // If the server has a lower revision than a watch has seen, the store may have been restored from a backup. But
+      // this server may also just be lagging, so ask a majority before failing the watch.
       const { newest = Infinity } = opened.first;
       const confirmed = asked.some(({ seen }) => seen > newest) ? await revision(signal) : Infinity;
       for (const { watch, seen } of asked) if (seen > confirmed) this.#fail(watch, wentBackError(seen, confirmed));
@@ -288,16 +347,21 @@ export class WatchStreams {
       opened?.close();
       if (signal.aborted) return;
       if (list.length > 1 && refusesLists(cause)) this.#aloneUntil = clock.now() + aloneMs;
-      else if (cause instanceof GrpError) this.#refused(asked, cause);
+      else if (cause instanceof GrpError) this.#handleRefusal(asked, cause);
       else this.#pauseMs = this.#backoff.next();
     }
   }
 
-  /** A refused watch stays on its old stream if it has one. So a compaction does not end a quiet watch that moves. */
-  #refused(asked: readonly Asked[], error: GrpError): void {
+  /**
+   * Handles watches that a server has refused. A watch that was only moving stays on its old stream. This matters for a
+   * quiet watch: its `next` may have been compacted, although it has missed nothing.
+   */
+  #handleRefusal(asked: readonly Asked[], error: GrpError): void {
+    // A watch is stranded if it has no stream to fall back on. If it has advanced since the request, the refusal is
+    // stale, and the watch simply tries again.
     const stranded = asked.filter(({ watch, next }) => this.#waiting.has(watch) && watch.next === next);
     if (error.code !== 'KV_WATCHERS_FULL') {
-      // A watch without a start has missed nothing, and only asks again.
+      // A watch without a start revision cannot have missed anything, so it tries again after KV_COMPACTED.
       for (const { watch, next } of stranded) {
         if (next !== undefined || error.code !== 'KV_COMPACTED') this.#fail(watch, error);
       }
@@ -305,7 +369,8 @@ export class WatchStreams {
     }
 
     this.#fullUntil = this.#options.clock.now() + fullMs;
-    // Watches that have left this client's streams may be the ones that take the room.
+    // The server's slots may be occupied by watches that have left our own streams, so close those streams to free
+    // them. If no watch is stranded, there is no hurry, and we close only the wasteful streams.
     const stale = [...this.#streams].filter((one) => (stranded.length > 0 ? one.leftCount > 0 : isWasteful(one)));
     for (const stream of stale) this.#break(stream);
     if (stranded.length === 0 || stale.length > 0) return;
@@ -313,7 +378,7 @@ export class WatchStreams {
     this.#options.onFull(error);
   }
 
-  /** Moves the accepted watches to their new stream, and reads it. */
+  /** Moves the watches that the server has accepted to their new stream, and starts reading it. */
   #adopt(opened: OpenedStream, asked: readonly Asked[]): void {
     const { revision = 0, newest = 0, refused = [], events = [] } = opened.first;
     const refusedIds = new Set(refused.flatMap(({ watches }) => watches));
@@ -321,13 +386,15 @@ export class WatchStreams {
     for (const [id, { watch, next = revision + 1 }] of asked.entries()) {
       if (refusedIds.has(id)) continue;
       const wasWaiting = this.#waiting.has(watch);
+      // The watch has ended, failed or paused while the request was in flight.
       if (!wasWaiting && watch.stream === undefined) {
         stream.leftCount++;
         continue;
       }
 
       this.#detach(watch);
-      [watch.stream, watch.id] = [stream, id];
+      watch.stream = stream;
+      watch.id = id;
       stream.watches.set(id, watch);
       stream.bytes += watch.bytes;
       if (wasWaiting) this.#announceStart(watch, next, newest);
@@ -336,55 +403,60 @@ export class WatchStreams {
     if (stream.watches.size === 0) opened.close();
     else {
       if (this.#streams.add(stream).size === 1) this.#scheduleCheck();
-      if (events.length > 0) this.#take(stream, opened.first, 0);
+      if (events.length > 0) this.#handleLine(stream, opened.first, 0);
       void this.#read(stream);
     }
 
     if (refused.length === 0) this.#backoff.reset();
     for (const { watches, error } of refused) {
-      this.#refused(
+      this.#handleRefusal(
         watches.flatMap((id) => asked[id] ?? []),
         new GrpError(error),
       );
     }
   }
 
-  /** Tells the reader of a watch that had no stream where it begins or resumes. */
+  /** Queues a batch without events, which tells the reader at which revision a waiting watch starts or resumes. */
   #announceStart(watch: Watch, next: number, newest: number): void {
     watch.next ??= next;
     watch.seen = Math.max(watch.seen, Math.min(watch.next - 1, newest));
-    // A watch that nobody reads must not collect one such note for each failover.
+    // If the reader is not reading, the queue must not grow by one such batch for each failover.
     if (watch.queue.at(-1)?.batch.isResumed !== true) {
       this.#enqueue(watch, { revision: watch.next - 1, events: [], ...(watch.hasBegun && { isResumed: true }) }, 0);
     }
     watch.hasBegun = true;
   }
 
-  /** Never waits for the reader of a watch. */
+  /** Reads a stream until it ends. It never waits for a reader, so a slow reader cannot hold up other watches. */
   async #read(stream: Stream): Promise<void> {
     try {
       for await (const text of { [Symbol.asyncIterator]: () => stream.opened.lines }) {
         stream.opened.onLine?.();
         if (stream.watches.size === 0) return;
         stream.silentChecks = 0;
-        this.#take(stream, JSON.parse(text) as WatchLine, text.length);
+        this.#handleLine(stream, JSON.parse(text) as WatchLine, text.length);
       }
     } catch (cause) {
-      // Any other error is a broken connection.
+      // A `GrpError` fails the watches. Any other error means that the connection broke, and they get a new stream.
       if (cause instanceof GrpError) for (const watch of stream.watches.values()) this.#fail(watch, cause);
     }
     this.#break(stream);
   }
 
-  #take(stream: Stream, line: WatchLine, length: number): void {
+  /** Handles one line from the server. `length` is its size, which is divided among the watches that it concerns. */
+  #handleLine(stream: Stream, line: WatchLine, length: number): void {
+    // On a stream with a single watch, the lines do not name the watch.
     const { revision = 0, events, watches: ids = [0] } = line;
     if (line.ended === true) {
-      // The next request gets the reason, or finds a server that still has the changes.
+      // The server has compacted the next changes of these watches. A new request either reaches a server that still
+      // has the changes, or is refused with the error to report.
       for (const watch of ids.flatMap((id) => stream.watches.get(id) ?? [])) this.#needStream(watch);
     } else if (events === undefined) {
+      // A heartbeat on a stream with a single watch. The server sends it only when it has no backlog.
       stream.signOfLifeMs = line.signOfLifeMs ?? signOfLifeMsBefore;
       stream.hasCaughtUp = true;
     } else if (events.length === 0) {
+      // A progress report: all watches except those in `behind` have received every change up to `revision`.
       const behind = new Set(line.behind);
       stream.hasCaughtUp = behind.size === 0;
       const batch = { revision, events: [] };
@@ -400,17 +472,23 @@ export class WatchStreams {
     }
   }
 
+  /**
+   * Queues the part of `batch` that the watch has not received yet. If the queue is full, pauses the watch instead. No
+   * change is lost by that: `next` stays the same, so a later stream sends the batch again.
+   */
   #deliver(watch: Watch, batch: WatchedEvents, bytes: number): void {
     const { next = 0, queue } = watch;
     const { revision } = batch;
     if (revision < next) return;
 
-    // Example: a watch asks a new stream for revision 7, and its old one delivers 7 and 8 meanwhile. Of a line with 7
-    // to 9, only 9 is new.
+    // After a move, the two streams can overlap. Suppose that a watch requests a new stream from revision 7, and its
+    // old stream delivers 7 and 8 in the meantime. If the new stream then sends 7 to 9 in one line, only 9 is new.
     const isOld = (event: Event | undefined): boolean => (event?.kv?.modRevision || Infinity) < next;
     const fresh = isOld(batch.events[0]) ? { revision, events: batch.events.filter((one) => !isOld(one)) } : batch;
     const hasChanges = fresh.events.length > 0;
-    const isFull = watch.queuedBytes >= queueBytesMax || (watch.queuedBytes > 0 && this.#queuedBytes >= queuesBytesMax);
+    // The overall limit does not apply to a watch with an empty queue, so slow readers cannot starve the others.
+    const isFull =
+      watch.queuedBytes >= queueBytesMax || (watch.queuedBytes > 0 && this.#queuedBytes >= allQueuesBytesMax);
     if (hasChanges && isFull) {
       watch.isPaused = true;
       this.#detach(watch);
@@ -422,22 +500,25 @@ export class WatchStreams {
     if (hasChanges || (watch.reportsProgress && queue.length === 0)) this.#enqueue(watch, fresh, bytes);
   }
 
-  /** Leaves silent servers, and replaces streams that are too many or serve watches that have left. */
+  /**
+   * Schedules the periodic check, which gives up streams whose server has gone silent, and starts a round of `#openAll`
+   * if streams are too many or wasteful.
+   */
   #scheduleCheck(): void {
     const { clock } = this.#options;
     this.#cancelCheck = clock.wakeAt(clock.now() + checkIntervalMs, () => {
       this.#scheduleCheck();
       for (const stream of this.#streams) {
-        stream.wastedBytes += stream.leftCount * leftBytes;
+        stream.wastedBytes += stream.leftCount * leftWatchBytes;
         const bytes = receivedBytes(stream.opened.lines);
         if (bytes > stream.receivedBytes) stream.silentChecks = 0;
         stream.receivedBytes = bytes;
-        if (++stream.silentChecks < checksMax(stream.signOfLifeMs)) continue;
+        if (++stream.silentChecks < silentChecksMax(stream.signOfLifeMs)) continue;
         stream.opened.close(true);
         this.#break(stream);
       }
 
-      this.#isTidyDue = this.#streams.size > streamsWanted || [...this.#streams].some(isWasteful);
+      this.#isMergeDue = this.#streams.size > streamsWanted || [...this.#streams].some(isWasteful);
       if (this.#opening === undefined) void this.#openAll();
     });
   }
@@ -445,6 +526,7 @@ export class WatchStreams {
 
 function newWatch(asked: WatchedRange, newest: number): Watch {
   const { key, rangeEnd, prevKv = false, fromRevision, reportsProgress = true } = asked;
+  // `DeleteRangeRequest` is used only because it has exactly the fields that describe a watched range.
   const range = jsonOf(DeleteRangeRequest, create(DeleteRangeRequest, { key, rangeEnd, prevKv }));
   return {
     range,
@@ -465,6 +547,7 @@ function newWatch(asked: WatchedRange, newest: number): Watch {
 }
 
 function newStream(opened: OpenedStream, hasCaughtUp: boolean): Stream {
+  // A server that does not send `newest` has an earlier release, whose heartbeats are less frequent.
   const everyMs = opened.first.newest === undefined ? signOfLifeMsBefore : signOfLifeMs;
   const counts = { bytes: 0, leftCount: 0, wastedBytes: 0, silentChecks: 0, receivedBytes: 0 };
   return { opened, watches: new Map(), hasCaughtUp, signOfLifeMs: everyMs, ...counts };
@@ -479,7 +562,10 @@ function isWasteful({ wastedBytes, bytes }: Stream): boolean {
   return wastedBytes > bytes;
 }
 
-/** The waiting watches that fit into a request, and those of the streams that it should replace. */
+/**
+ * Chooses the watches for the next request: as many waiting watches as fit, and then the watches of the streams that
+ * the new stream should replace, smallest first. Returns an empty list if a request would gain nothing.
+ */
 function nextRequest(waiting: ReadonlySet<Watch>, streams: readonly Stream[]): readonly Watch[] {
   const watches: Watch[] = [];
   let bytes = 0;
@@ -493,7 +579,8 @@ function nextRequest(waiting: ReadonlySet<Watch>, streams: readonly Stream[]): r
 
   const replaced: Stream[] = [];
   for (const stream of streams.toSorted((one, other) => one.watches.size - other.watches.size)) {
-    // A move discards the lines that are on their way, so a watch that moved all the time would never catch up.
+    // Moving a watch discards the lines in flight, so a watch with a backlog would never catch up if it kept moving. A
+    // stream that has not caught up is therefore merged only if there are too many streams.
     const mayMove = streams.length > (stream.hasCaughtUp ? 1 : streamsWanted);
     const isSmall = stream.watches.size <= mergeFactor * Math.max(1, watches.length);
     if (!(isWasteful(stream) || (mayMove && isSmall)) || !fits(stream.watches.size, stream.bytes)) continue;
@@ -501,5 +588,6 @@ function nextRequest(waiting: ReadonlySet<Watch>, streams: readonly Stream[]): r
     bytes += stream.bytes;
     replaced.push(stream);
   }
+  // If no watch is waiting, replacing a single stream would just recreate it, which helps only if it is wasteful.
   return waiting.size > 0 || replaced.length > 1 || replaced.some(isWasteful) ? watches : [];
 }
