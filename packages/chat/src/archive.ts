@@ -1,4 +1,16 @@
-// Exports and imports the chat as lines of JSON: everything in `ChatState` except sessions and the ids of old requests.
+// Exports a chat as JSON Lines, and builds a new chat from such an export (`grp chat export` and `grp chat import`).
+//
+// An export has everything in `ChatState` except sessions, invitations and the outcomes that are remembered for retried
+// requests. Each line is one object, and the lines come in this order:
+//
+//   the head                        the format's version, and the state's log index and time
+//   account …
+//   deleted-room …
+//   room, member …, message …       repeated for each room
+//   retention …, retention-floor …  see retention.ts
+//   end                             the number of accounts, rooms, members and messages, to detect missing lines
+//
+// An export is a text file that people can edit, so `ArchiveReader` validates each line.
 import { ChatMachine } from './chat-machine.ts';
 import { deletedHash, isDeleted } from './deleted-accounts.ts';
 import { isName, parseRoom } from './names.ts';
@@ -11,7 +23,10 @@ import type { ChatView } from './view.ts';
 import { defineErrors } from '@grp/core';
 import { checkOptions, checkValue, is } from '@grp/core/edge';
 
-/** The name and version of the format: the first line of each export. A chat of a higher format level writes version 2 or 4. */
+/**
+ * The name and version of the export format, as given in the first line of an export. The version is that of the chat's
+ * state, so a chat that uses newer features writes 2 or 4 instead of 1.
+ */
 export const archiveSchema = 'grp.chat.export/1';
 
 /** The options of an export. */
@@ -27,11 +42,17 @@ interface Counts {
   messages: number;
 }
 
-/** Ten times the limit of a server. */
+/**
+ * The longest message that an import accepts. It is well above the highest limit that a server can be given (64 KiB).
+ */
 const textBytesMax = 524_288;
+/** The latest time that a `Date` can represent. */
 const wallMsMax = 8.64e15;
 
-/** Returns the chat as one JSON object per line. The last line contains the counts. */
+/**
+ * Exports a chat. Yields one object for each line of the export, which the caller converts with `JSON.stringify`. The
+ * generator reads `view` as it goes, so the chat should not change until it has finished.
+ */
 export function archiveLines(view: ChatView, options: ArchiveOptions = {}): Generator<object> {
   checkValue('archiveLines', 'view', view, is.objectWith('accounts', 'rooms'));
   const { passwords = true } = checkOptions('archiveLines', options, {
@@ -57,6 +78,7 @@ function* linesOf(view: ChatView, passwords: boolean): Generator<object> {
   for (const room of view.deletedRooms()) yield { type: 'deleted-room', ...room };
   for (const { name: room, createdAtMs, invitedOnly, members, messages } of view.rooms()) {
     counts.rooms++;
+    // A conversation is named after two account indexes, such as `@3:17`. Add the names for human readers.
     const pair = /^@(\d+):(\d+)$/.exec(room);
     const between = pair?.slice(1).map((index) => names.get(Number(index)) ?? null);
     yield {
@@ -73,7 +95,8 @@ function* linesOf(view: ChatView, passwords: boolean): Generator<object> {
     }
     for (const { sequence, from, atMs, text, id, index, deleted } of messages) {
       counts.messages++;
-      // The name may now belong to another account, which has not written the message.
+      // Servers before 0.1.0 freed the names of deleted accounts. If the account with this name is newer than the
+      // message, it is not the author.
       const author = view.account(from);
       const isGone = author === undefined || author.index > index || isDeleted(author);
       const marks = { ...(deleted && { deleted }), ...(isGone && { accountDeleted: true }) };
@@ -89,47 +112,56 @@ function* linesOf(view: ChatView, passwords: boolean): Generator<object> {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Builds a chat from the lines of `archiveLines`, in their order. */
+/** Builds a chat from an export. Call `push` with each line in order, and then `finish`. */
 export class ArchiveReader {
   readonly #state = new ChatState();
   readonly #accounts = new Map<number, Account>();
-  /** Accounts without a password hash. They become closed ones, because rights in the file store go by name. */
-  readonly #without = new Map<number, Account>();
+  /**
+   * The accounts that were exported without a password hash, by account index. They are imported as closed accounts.
+   * Dropping them would let somebody else register the name, and with it gain the account's rights in the file store.
+   */
+  readonly #withoutPassword = new Map<number, Account>();
+  /** The ids of the messages read so far, to detect duplicates. */
   readonly #ids = new Set<string>();
   readonly #counts: Counts = { accounts: 0, rooms: 0, members: 0, messages: 0 };
   #lineNumber = 0;
+  /** The log index from the head. No index in a later line may exceed it. */
   #index = 0;
   #isEnded = false;
 
+  /** How many lines of each type were read so far. `withoutPassword` is the number of accounts without a hash. */
   get counts(): Readonly<Counts> & { readonly withoutPassword: number } {
-    return { ...this.#counts, withoutPassword: this.#without.size };
+    return { ...this.#counts, withoutPassword: this.#withoutPassword.size };
   }
 
-  /** @throws GrpError CHAT_ARCHIVE_INVALID, CHAT_ARCHIVE_NEWER */
+  /**
+   * Validates the next line of the export, and adds its content to the chat.
+   * @throws GrpError CHAT_ARCHIVE_INVALID, CHAT_ARCHIVE_NEWER
+   */
   push(line: string): void {
     checkValue('ArchiveReader.push', 'line', line, is.either(is.string, is.bytes));
     this.#lineNumber++;
-    if (this.#isEnded && /^\s*$/.test(line)) return; // editors add blank lines
-    const fields = this.#parsed(line);
+    if (this.#isEnded && /^\s*$/.test(line)) return; // Text editors may add blank lines at the end.
+    const fields = this.#parse(line);
     if (this.#isEnded) throw this.#invalid('something follows the end');
-    if (this.#lineNumber === 1) return this.#head(fields);
+    if (this.#lineNumber === 1) return this.#readHead(fields);
     switch (fields['type']) {
       case 'account':
-        return this.#account(fields);
+        return this.#readAccount(fields);
       case 'room':
-        return this.#room(fields);
+        return this.#readRoom(fields);
       case 'member':
-        return this.#member(fields);
+        return this.#readMember(fields);
       case 'message':
-        return this.#message(fields);
+        return this.#readMessage(fields);
       case 'deleted-room':
-        return this.#deletedRoom(fields);
+        return this.#readDeletedRoom(fields);
       case 'retention':
-        return this.#retention(fields);
+        return this.#readRetention(fields);
       case 'retention-floor':
-        return this.#retentionFloor(fields);
+        return this.#readRetentionFloor(fields);
       case 'end':
-        return this.#end(fields);
+        return this.#readEnd(fields);
       default:
         throw this.#invalid(
           'its type must be account, room, member, message, deleted-room, retention, retention-floor or end',
@@ -137,13 +169,18 @@ export class ArchiveReader {
     }
   }
 
-  /** Returns the chat as a state machine, and the index of its last entry. @throws GrpError CHAT_ARCHIVE_INCOMPLETE */
+  /**
+   * Returns the imported chat as a state machine, and the log index that its state corresponds to.
+   * @throws GrpError CHAT_ARCHIVE_INCOMPLETE if the export's last line has not been pushed
+   */
   finish(): { readonly machine: ChatMachine; readonly index: number } {
     if (!this.#isEnded) throw archiveError('CHAT_ARCHIVE_INCOMPLETE', { context: { line: this.#lineNumber } });
-    for (const closed of this.#without.values()) {
+    for (const closed of this.#withoutPassword.values()) {
       if (this.#state.account(closed.name) === undefined) this.#state.restoreAccount(closed);
     }
 
+    // A machine can only be given a state through a snapshot. Hold back one piece, because `restore` must be told which
+    // piece is the last.
     const machine = new ChatMachine();
     let held: Uint8Array | undefined;
     let isFirst = true;
@@ -155,10 +192,11 @@ export class ArchiveReader {
       held = piece;
     }
     machine.restore(held ?? new Uint8Array(0), { isFirst, isLast: true });
-    return { machine, index: Math.max(1, this.#index) }; // an empty chat has no entry, but its snapshot needs one
+    // An empty chat has index 0, but a snapshot needs an index of at least 1.
+    return { machine, index: Math.max(1, this.#index) };
   }
 
-  #head(fields: Fields): void {
+  #readHead(fields: Fields): void {
     const { schema } = fields;
     const version = Number(
       typeof schema === 'string' ? /^grp\.chat\.export\/([1-9]\d*)$/.exec(schema)?.[1] : undefined,
@@ -169,17 +207,17 @@ export class ArchiveReader {
     this.#state.restoreHead(this.#index, this.#time(fields, 'at'), version);
   }
 
-  #account(fields: Fields): void {
+  #readAccount(fields: Fields): void {
     const { name, passwordHash } = fields;
     this.#counts.accounts++;
     if (typeof name !== 'string' || !isName(name)) throw this.#invalid('the account name is invalid');
     const index = this.#whole(fields, 'index', 1, this.#index);
-    if (this.#accounts.has(index) || this.#without.has(index) || this.#state.account(name) !== undefined) {
+    if (this.#accounts.has(index) || this.#withoutPassword.has(index) || this.#state.account(name) !== undefined) {
       throw this.#invalid('the account is there twice');
     }
     if (passwordHash === undefined) {
       const createdAtMs = fields['createdAt'] === undefined ? 0 : this.#time(fields, 'createdAt');
-      this.#without.set(index, { name, passwordHash: deletedHash, index, passwordIndex: index, createdAtMs });
+      this.#withoutPassword.set(index, { name, passwordHash: deletedHash, index, passwordIndex: index, createdAtMs });
       return;
     }
     if (typeof passwordHash !== 'string' || !/^\$[!-~]{1,500}$/.test(passwordHash)) {
@@ -191,7 +229,7 @@ export class ArchiveReader {
     this.#state.restoreAccount(account);
   }
 
-  #room(fields: Fields): void {
+  #readRoom(fields: Fields): void {
     const { name, invitedOnly = false } = fields;
     this.#counts.rooms++;
     const isRoom = typeof name === 'string' && (/^@\d{1,16}:\d{1,16}$/.test(name) || parseRoom(name)?.type === 'room');
@@ -204,7 +242,7 @@ export class ArchiveReader {
     messages.forget(this.#whole(fields, 'forgotten', 1));
   }
 
-  #deletedRoom(fields: Fields): void {
+  #readDeletedRoom(fields: Fields): void {
     const { name } = fields;
     if (typeof name !== 'string' || parseRoom(name)?.type !== 'room') throw this.#invalid('the room name is invalid');
     this.#state.raise(newestVersion);
@@ -212,7 +250,7 @@ export class ArchiveReader {
     this.#state.restoreDeletedRoom({ name, lastSequence, count });
   }
 
-  #retention(fields: Fields): void {
+  #readRetention(fields: Fields): void {
     const { retention } = this.#state;
     this.#state.raise(newestVersion);
     retention.set(
@@ -222,25 +260,25 @@ export class ArchiveReader {
     retention.nowMs = this.#time(fields, 'at');
   }
 
-  #retentionFloor(fields: Fields): void {
+  #readRetentionFloor(fields: Fields): void {
     const { retention } = this.#state;
     this.#state.raise(newestVersion);
     const index = this.#whole(fields, 'index', (retention.floors.at(-1)?.index ?? 0) + 1, this.#index);
     retention.addFloor({ index, atMs: this.#time(fields, 'at') });
   }
 
-  #member(fields: Fields): void {
+  #readMember(fields: Fields): void {
     const room = this.#requireRoom(fields);
     const account = this.#whole(fields, 'account', 1, this.#index);
     const read = this.#whole(fields, 'read', 0);
     this.#counts.members++;
     if (room.members.has(account)) throw this.#invalid('the member is there twice');
-    if (this.#without.has(account)) return;
+    if (this.#withoutPassword.has(account)) return;
     if (!this.#accounts.has(account)) throw this.#invalid('the member has no account');
     this.#state.addMember(room, account, read);
   }
 
-  #message(fields: Fields): void {
+  #readMessage(fields: Fields): void {
     const { from, text, id, deleted = false } = fields;
     const room = this.#requireRoom(fields);
     this.#counts.messages++;
@@ -268,7 +306,7 @@ export class ArchiveReader {
     this.#state.restoreMessage(room, message);
   }
 
-  #end(fields: Fields): void {
+  #readEnd(fields: Fields): void {
     for (const key of ['accounts', 'rooms', 'members', 'messages'] as const) {
       if (fields[key] !== this.#counts[key]) throw this.#invalid(`there are ${this.#counts[key]} ${key} before it`);
     }
@@ -295,12 +333,12 @@ export class ArchiveReader {
     throw this.#invalid(`${key} is not a time such as 2026-01-31T12:00:00.000Z`);
   }
 
-  #parsed(line: string): Fields {
+  #parse(line: string): Fields {
     try {
       const value = JSON.parse(line) as unknown;
       if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Fields;
     } catch {
-      // reported below
+      // Invalid JSON gets the same error as any other value that is not an object.
     }
     throw this.#invalid('it is not a JSON object');
   }

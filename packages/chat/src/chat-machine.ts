@@ -1,3 +1,8 @@
+// Connects the chat's state to a replicated log. The rules of the chat are in `ChatState` (state.ts). This file wraps
+// that state in the interface that a log expects: apply a command, take a snapshot, restore a snapshot.
+//
+// It also tells listeners about new messages, which is how a server feeds its clients' streams. Listeners are
+// registered here rather than on the state, because restoring a snapshot replaces the state object.
 import type { Cancel } from '@grp/core';
 import { checkValue, guarded, is, warn, type SizedState } from '@grp/core/edge';
 import { stateConfig, type StateConfig } from './config.ts';
@@ -10,24 +15,27 @@ import type { ChatView } from './view.ts';
 
 const whole = is.whole();
 
-/** A message that was just applied: `room.messages.at(sequence)`. */
+/** Identifies a message that was just applied. Read the message with `room.messages.at(sequence)`. */
 export interface AppliedMessage {
   readonly room: Room;
   readonly sequence: number;
 }
 
 /**
- * The chat as the state machine of a replicated log. The same commands at the same indices give the same responses and
- * the same snapshot on every server. If a listener throws an error or rejects, this becomes a process warning.
+ * The chat as the state machine of a replicated log. It is deterministic: the same commands at the same indexes give
+ * the same responses and the same snapshot on every server. If a listener throws or rejects, the error is reported as a
+ * process warning.
  */
 export class ChatMachine {
-  readonly #messages = new Set<(applied: AppliedMessage) => void>();
-  /** Listeners by room. */
+  readonly #messageListeners = new Set<(applied: AppliedMessage) => void>();
+  /** The listeners of `follow`, by room name. */
   readonly #followers = new Map<string, Set<(room: Room) => void>>();
-  readonly #restored = new Set<() => void>();
-  /** Snapshots are restored piece by piece, so they are never in memory as a whole. */
+  readonly #restoreListeners = new Set<() => void>();
+  /** Tells the log to pass snapshots to `restore` piece by piece, so that a whole snapshot is never in memory. */
   readonly inPieces = true;
-  /** The size of the chat and of its commands, for a log whose leader keeps it within the memory of its servers. */
+  /**
+   * Reports how much memory the chat uses and each command would add, so that a leader can refuse what does not fit.
+   */
   readonly sized: SizedState = sizedChat(() => this.#state);
   #state: ChatState;
   #restorer: StateRestorer;
@@ -37,23 +45,26 @@ export class ChatMachine {
     this.#restorer = new StateRestorer(config);
   }
 
-  /** The current state. After `restore`, it is another object. */
+  /** The current state, for reading. `restore` replaces this object, so do not keep a reference to it. */
   get view(): ChatView {
     return this.#state;
   }
 
+  /** Applies the committed log entry at `index`, and returns its encoded outcome, which may be a refusal. */
   apply(command: Uint8Array, index: number): Uint8Array {
     checkValue('ChatMachine.apply', 'command', command, is.bytes);
     checkValue('ChatMachine.apply', 'index', index, whole);
     const outcome = this.#state.apply(index, command);
-    // A repeated command has the outcome of the first one, whose message was already reported.
+    // Only a sent message has a `sequence`. A retry returns the original outcome, with an earlier index, and must not
+    // notify the listeners again.
     if (outcome.ok && outcome.index === index && outcome.sequence !== undefined) this.#notify(outcome);
     return encodeOutcome(outcome);
   }
 
   /**
-   * Call it when the log applies the entry that raises its format level. From then on, `view.version` is at least this
-   * level, and releases that cannot read it refuse the snapshots.
+   * Call this when the log applies an entry that raises its format level. It raises `view.version` to the newest
+   * version of the chat's format (1, 2 or 4) that does not exceed `level`. Releases that do not know that version
+   * refuse the chat's snapshots from then on.
    */
   raiseLevel(level: number): void {
     checkValue('ChatMachine.raiseLevel', 'level', level, is.whole({ max: Infinity }));
@@ -61,21 +72,22 @@ export class ChatMachine {
   }
 
   /**
-   * Replaces the limits. Every server must call it at the same place in the log.
+   * Replaces the limits. Every server must call this at the same position in the log, because the limits affect the
+   * outcome of commands.
    * @throws GrpError CONFIG_INVALID
    */
   setLimits(limits: Partial<StateConfig>): void {
     this.#state.limits = stateConfig.resolve(limits);
   }
 
-  /** Returns the current state in pieces. They can be read while later commands are applied. */
+  /** Returns a snapshot of the current state, in pieces. Commands may be applied while the pieces are being read. */
   snapshot(): Iterable<Uint8Array> {
     return captureState(this.#state);
   }
 
   /**
-   * Restores a snapshot from pieces of any size. The state changes only after the last piece.
-   * @throws GrpError CHAT_SNAPSHOT_INVALID; the state is then as before
+   * Restores a snapshot from pieces of any size. The state is replaced only after the last piece.
+   * @throws GrpError CHAT_SNAPSHOT_INVALID, in which case the state is unchanged
    */
   restore(piece: Uint8Array, position: { readonly isFirst: boolean; readonly isLast: boolean }): void {
     checkValue('ChatMachine.restore', 'piece', piece, is.bytes);
@@ -88,16 +100,20 @@ export class ChatMachine {
     state.inherit(this.#state);
     this.#state = state;
     this.#restorer = new StateRestorer(this.#state.limits);
-    for (const listener of this.#restored) listener();
+    for (const listener of this.#restoreListeners) listener();
   }
 
+  /** Calls the listener after each new message in any room. Returns a function that removes the listener. */
   onMessage(listener: (applied: AppliedMessage) => void): Cancel {
     const own = guardedListener('onMessage', listener);
-    this.#messages.add(own);
-    return () => void this.#messages.delete(own);
+    this.#messageListeners.add(own);
+    return () => void this.#messageListeners.delete(own);
   }
 
-  /** Calls the listener after each new message in a room. */
+  /**
+   * Calls the listener after each new message in one room. Returns a function that removes the listener.
+   * @param room the room's name in the state, such as `general`, or `@3:17` for a conversation
+   */
   follow(room: string, listener: (room: Room) => void): Cancel {
     checkValue('ChatMachine.follow', 'room', room, is.string);
     const own = guardedListener('follow', listener);
@@ -109,23 +125,27 @@ export class ChatMachine {
     };
   }
 
-  /** Calls the listener when a snapshot has replaced the state. Then check the followed rooms again. */
+  /**
+   * Calls the listener after a snapshot has replaced the state. Messages that arrive in a snapshot are not reported to
+   * `onMessage` or `follow`, so the listener should read the rooms that it follows again.
+   */
   onRestored(listener: () => void): Cancel {
     const own = guardedListener('onRestored', listener);
-    this.#restored.add(own);
-    return () => void this.#restored.delete(own);
+    this.#restoreListeners.add(own);
+    return () => void this.#restoreListeners.delete(own);
   }
 
   #notify({ room: name = '', sequence = 0 }: Extract<Outcome, { ok: true }>): void {
     const followers = this.#followers.get(name);
-    if (followers === undefined && this.#messages.size === 0) return;
+    if (followers === undefined && this.#messageListeners.size === 0) return;
     const room = this.#state.room(name);
     if (room === undefined) return;
-    for (const listener of this.#messages) listener({ room, sequence });
+    for (const listener of this.#messageListeners) listener({ room, sequence });
     for (const listener of followers ?? []) listener(room);
   }
 }
 
+/** Wraps a listener so that its errors become warnings instead of interrupting the state machine. */
 function guardedListener<Args extends readonly unknown[]>(method: string, listener: (...args: Args) => void) {
   checkValue(`ChatMachine.${method}`, 'listener', listener, is.function);
   return guarded(warn, `A listener of ChatMachine.${method}`, listener);

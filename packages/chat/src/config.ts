@@ -1,23 +1,29 @@
+// The settings of the chat, in three tables: for the replicated state, for a client and for a server.
 import { type ConfigOf, defineConfig, failoverDefaults, setting } from '@grp/core';
 
 /**
- * Limits of the replicated state. All servers of a cluster must have the same ones, because the result of a command
+ * Limits of the replicated state. All servers of a cluster must use the same values, because the outcome of a command
  * depends on them.
  */
 export const stateConfig = defineConfig({
-  /** Longest message. */
+  /** The maximum length of a message's text. */
   textBytesMax: setting(4_096, 'bytes', [1, 65_536]),
-  /** Most accounts. Each account needs about 300 bytes in memory and in every snapshot. */
+  /** The maximum number of accounts. Each account needs about 300 bytes in memory and in every snapshot. */
   accountsMax: setting(1_000_000, 'count', [1, 100_000_000]),
-  /** Most rooms. Anybody with an account can create rooms. */
+  /** The maximum number of rooms, including direct conversations. Anybody with an account can create rooms. */
   roomsMax: setting(100_000, 'count', [1, 10_000_000]),
-  /** Most sessions of one account: enough for one per device. A further login ends the oldest session. */
+  /** The maximum number of sessions of one account. A login beyond this limit ends the oldest session. */
   sessionsPerAccountMax: setting(32, 'count', [1, 1_024]),
-  /** Most open invitation links of one account. A further one ends the oldest. */
+  /** The maximum number of open invitations of one account. Creating one beyond this limit revokes the oldest. */
   invitationsPerAccountMax: setting(32, 'count', [1, 1_024]),
-  /** Memory for all messages and names. Beyond this, new ones are refused. */
+  /**
+   * The memory limit for all messages, accounts, rooms and invitations. A full chat refuses new messages and accounts.
+   */
   stateBytesMax: setting(1_073_741_824, 'bytes', [1_024, 1_099_511_627_776]),
-  /** Results of requests other than messages, kept in case a client repeats a request. */
+  /**
+   * How many outcomes of recent requests are remembered, so that a retry is not executed twice. Sent messages do not
+   * count, because the stored message itself identifies a retry.
+   */
   requestsMax: setting(100_000, 'count', [16, 10_000_000]),
 });
 
@@ -27,15 +33,20 @@ export type StateConfig = ConfigOf<typeof stateConfig.table>;
 /** The settings of a chat client. */
 export const clientConfig = defineConfig(
   {
-    /** Timeout of a request, with all its attempts. It is longer than an election. */
+    /**
+     * The timeout of a request, including all its attempts. The default is long enough to outlast a leader election.
+     */
     timeoutMs: setting(30_000, 'ms', [1, 3_600_000]),
-    /** Time for one server to respond, counted from the last progress. A search, and a call with a password, get four times as long. */
+    /**
+     * How long one attempt waits for a server, measured from the last sign of progress. Searches and calls that hash a
+     * password get four times as long.
+     */
     attemptMs: setting(2_000, 'ms', [10, 600_000]),
     /** How long the client waits for a silent server before it also asks the next one. */
     hedgeMs: setting(failoverDefaults.hedgeMs, 'ms', [10, 60_000]),
-    /** First pause before a request is repeated. */
+    /** The first pause before a request is retried. */
     backoffMinMs: setting(failoverDefaults.backoffMinMs, 'ms', [1, 60_000]),
-    /** Longest pause before a request is repeated. */
+    /** The longest pause before a request is retried. */
     backoffMaxMs: setting(failoverDefaults.backoffMaxMs, 'ms', [1, 60_000]),
   },
   [['backoffMinMs must not exceed backoffMaxMs', (config) => config.backoffMinMs <= config.backoffMaxMs]],
@@ -47,32 +58,41 @@ export type ClientConfig = ConfigOf<typeof clientConfig.table>;
 /** Limits and timings of one chat server. */
 export const serverConfig = defineConfig(
   {
-    /** Shortest password. The default is the minimum of NIST SP 800-63B §5.1.1. */
+    /** The minimum length of a password. The default is the minimum of NIST SP 800-63B §5.1.1. */
     passwordBytesMin: setting(8, 'bytes', [1, 1_024]),
-    /** Longest password. This limits the time for hashing. */
+    /** The maximum length of a password, which bounds the time for hashing it. */
     passwordBytesMax: setting(1_024, 'bytes', [64, 65_536]),
-    /** Longest message, as error messages name it. It must be the same as in the state. */
+    /**
+     * The maximum length of a message's text, as quoted in error messages. The limit is enforced by the setting of the
+     * same name in the replicated state, so keep the two equal.
+     */
     textBytesMax: setting(4_096, 'bytes', [1, 65_536]),
     /** How long a login is valid: thirty days by default. */
     sessionMs: setting(2_592_000_000, 'ms', [1_000, 31_536_000_000]),
-    /** Longest gRPC message. A page of history is shortened to fit. */
+    /** The maximum size of a gRPC message. A page of history is shortened to fit. */
     messageBytesMax: setting(262_144, 'bytes', [16_384, 16_777_216]),
-    /** Open streams. Each needs about 20 KiB. */
+    /** The maximum number of open streams. Each needs about 20 KiB. */
     streamsMax: setting(10_000, 'count', [1, 1_000_000]),
     /**
-     * Open streams from one address. The default is a quarter of all, because the people in an office can share one
-     * address.
+     * The maximum number of open streams from one IP address. The default is as much as a quarter of streamsMax,
+     * because a whole office may share one address.
      */
     streamsPerAddressMax: setting(2_500, 'count', [1, 1_000_000]),
-    /** New accounts per hour from one address. */
+    /** The maximum number of registrations per hour from one IP address. */
     registrationsMax: setting(2_000, 'count', [1, 1_000_000]),
-    /** Rooms that one stream can follow. */
+    /** The maximum number of rooms that one stream can follow. */
     followsMax: setting(256, 'count', [1, 65_536]),
-    /** Wrong passwords for one name from one address within loginWindowMs. */
+    /** How many wrong passwords one IP address may try for one account name within loginWindowMs. */
     loginFailuresMax: setting(10, 'count', [1, 10_000]),
-    /** Wrong passwords from one address, or for one name, within loginWindowMs. */
+    /**
+     * How many wrong passwords are allowed within loginWindowMs from one IP address for all names, and for one name
+     * from all addresses.
+     */
     loginFailuresTotalMax: setting(200, 'count', [1, 1_000_000]),
-    /** Time in which wrong passwords are counted. After too many, logins are refused until it is over. */
+    /**
+     * The window in which wrong passwords are counted. Once a limit is reached, the affected logins are refused until
+     * the window ends.
+     */
     loginWindowMs: setting(60_000, 'ms', [1_000, 3_600_000]),
   },
   [

@@ -1,12 +1,15 @@
+// How the chat represents deleted (also called "closed") accounts.
+//
 // A deleted account stays in the state as a tombstone, so that nobody can register its name again. Servers before 0.1.0
-// removed the account instead, so old messages may carry a name that has a new owner: see `FormerNames`.
+// removed the account instead. In a chat that they have written to, an old message may therefore carry a name that now
+// belongs to somebody else. `FormerNames` detects such messages.
 import { decodeText, utf8 } from './fields.ts';
 import type { Account, MessageRecord } from './model.ts';
 import { foldName } from './names.ts';
 
 /**
- * The password hash that marks a tombstone. It is a valid hash that no password has, so servers before 0.1.0, which do not
- * know its meaning, refuse every login.
+ * The password hash that marks a tombstone. It is well-formed but matches no password, so even servers before 0.1.0,
+ * which do not know about tombstones, refuse every login to the account.
  */
 export const deletedHash = `$argon2id$v=19$m=19456,t=2,p=1$ZGVsZXRlZCBhY2NvdW50IQ$${'A'.repeat(43)}`;
 
@@ -14,20 +17,21 @@ export function isDeleted({ passwordHash }: Pick<Account, 'passwordHash'>): bool
   return passwordHash === deletedHash;
 }
 
-/** The text that is shown instead of a name that may now belong to another account. No account can have such a name. */
+/** Returns the name to display for a removed account. It is not a valid account name, so no account can have it. */
 export function formerName(name: string): string {
   return `${name} (deleted)`;
 }
 
 /**
- * Names of accounts that servers before 0.1.0 have removed from the state, so that others could
- * register them. The names are derived from the log and the messages. No outcome of a log entry depends on them.
+ * The names of accounts that servers before 0.1.0 removed from the state. Snapshots do not store these names, so a
+ * restore derives them from the authors of the messages. Servers can therefore have different sets, and the outcome of
+ * a log entry must not depend on them.
  */
 export class FormerNames {
-  /** Folded. */
+  /** The names in lower case (see `foldName`). */
   readonly #names = new Set<string>();
   readonly #accountOf: (name: string) => Account | undefined;
-  /** The author of the last message, because most messages of a room have few authors. */
+  /** Caches the last account lookup of `note`, because consecutive messages often have the same author. */
   #last: { readonly name: string; readonly account: Account | undefined } | undefined;
 
   constructor(accountOf: (name: string) => Account | undefined) {
@@ -42,7 +46,10 @@ export class FormerNames {
     this.#names.add(foldName(name));
   }
 
-  /** Stores the author of a message from a snapshot. Call it after all accounts were restored. */
+  /**
+   * Inspects a message from a snapshot, and records its author's name if that account was removed: either no account
+   * has the name, or the account that has it is newer than the message. Call this only after all accounts are restored.
+   */
   note({ from, index }: MessageRecord): void {
     const name = decodeText(from) ?? '';
     if (this.#last?.name !== name) this.#last = { name, account: this.#accountOf(name) };
@@ -50,7 +57,7 @@ export class FormerNames {
     if (account === undefined || account.index > index) this.add(name);
   }
 
-  /** Returns the message. If its author's name may now belong to another account, the name is marked. */
+  /** Returns the message for display. If a newer account has taken its author's name, `bob` becomes `bob (deleted)`. */
   withAuthor(message: MessageRecord): MessageRecord {
     if (this.#names.size === 0) return message;
     const name = decodeText(message.from) ?? '';

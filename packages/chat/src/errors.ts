@@ -1,3 +1,8 @@
+// The error codes of the chat, with their messages and hints. Both servers and clients use this file.
+//
+// A server sends only an error's code and message over gRPC. The client then looks up the kind and the hint here, with
+// `knownError` and `specialHint`. The state machine does not throw these errors. It returns short strings such as
+// `name-taken`, which the server translates with `outcomeCodes`.
 import { defineErrors, type ErrorText } from '@grp/core';
 
 const texts = {
@@ -133,17 +138,17 @@ const texts = {
   },
 } as const satisfies Readonly<Record<string, ErrorText>>;
 
-/** The errors of `@grp/chat`. Codes are stable; the kind gives exit code and gRPC status. */
+/** Creates an error of `@grp/chat`. Codes are stable. The kind determines the exit code and the default gRPC status. */
 export const chatError = defineErrors(texts);
 
-/** The kind and the hint of an error code from the network; undefined for unknown codes. */
+/** Looks up the kind and the hint for a code that a server has sent. Returns undefined if the code is unknown. */
 export function knownError(code: string): ErrorText | undefined {
   return Object.hasOwn(texts, code) ? (texts as Readonly<Record<string, ErrorText>>)[code] : undefined;
 }
 
 const roomDenied = { code: 'CHAT_ROOM_DENIED', kind: 'denied' } as const;
 
-/** Errors that have the code of a more general one. */
+/** Errors that share the code of a more general error, but have a more precise message and hint. */
 export const specialErrors = {
   roomDeleted: {
     code: 'CHAT_ROOM_UNKNOWN',
@@ -169,8 +174,9 @@ export const specialErrors = {
 } as const;
 
 /**
- * The hint of a special error, or for a limit that deleting messages does not help with. It is found by the error's
- * text, because gRPC carries no hint.
+ * Returns a more precise hint than the code's default, or undefined if there is none. There is one for each of the
+ * `specialErrors`, and for a CHAT_FULL that is caused by the number of accounts or rooms, where deleting messages would
+ * not help. gRPC does not carry hints, so the case is recognized by the error's text.
  */
 export function specialHint(code: string, text: string): string | undefined {
   if (code !== 'CHAT_FULL') return Object.values(specialErrors).find(({ message }) => message === text)?.hint;
@@ -180,7 +186,7 @@ export function specialHint(code: string, text: string): string | undefined {
   return text.includes('roomsMax') ? 'Delete rooms, or raise chat.limits.roomsMax on all servers.' : undefined;
 }
 
-/** The error codes for clients, by outcome of a command. */
+/** Maps each refusal of the state machine to the error code that clients see. */
 export const outcomeCodes = {
   'name-invalid': 'CHAT_NAME_INVALID',
   'name-taken': 'CHAT_NAME_TAKEN',

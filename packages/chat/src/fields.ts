@@ -1,19 +1,27 @@
-// A fast codec of Protocol Buffers for messages that are encoded and decoded thousands of times per second. Fields have
-// a fixed order, and the size of the buffer is computed first.
+// Low-level helpers that read and write Protocol Buffers fields with few allocations. hot-codec.ts and model.ts use
+// them for the messages that a server handles thousands of times per second.
+//
+// They are fast because they are not general. The writer needs a buffer whose size was computed in advance, the reader
+// expects the fields in one fixed order, and field numbers must be below 16, so that each tag is a single byte.
+//
+// The file also defines two representations of bytes that are used throughout the package:
+// - A `ByteRange` refers to a part of a buffer without copying it.
+// - A "key" is a string with one character for each byte (see `keyOf`). Request ids and hashes are held as keys,
+//   because a `Map` compares strings by value, but byte arrays by identity.
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-/** Short texts, which are mostly names, are decoded in a loop, which is faster than a `TextDecoder`. */
+/** Up to this length, ASCII text is converted in a loop, which is faster than `TextEncoder` and `TextDecoder`. */
 const shortMax = 24;
-/** Up to this many bytes, a loop is faster than `set`. */
+/** Up to this many bytes, copying in a loop is faster than `Uint8Array.set`. */
 const loopMax = 40;
 
-/** The tag of a field with a length: bytes, a text, a message. Fields below 16 have one byte. */
+/** Returns the tag of a length-delimited field (wire type 2): bytes, a string or a nested message. */
 export function field(number: number): number {
   return number * 8 + 2;
 }
 
-/** The tag of a field with a number. */
+/** Returns the tag of a varint field (wire type 0). */
 export function numberField(number: number): number {
   return number * 8;
 }
@@ -61,7 +69,7 @@ export function utf8(text: string): ByteRange {
   return new ByteRange(bytes);
 }
 
-/** Undefined: the bytes are not UTF-8. */
+/** Decodes UTF-8. Returns undefined if the bytes are not valid UTF-8. */
 export function decodeText(range: ByteRange): string | undefined {
   if (range.length <= shortMax && isAscii(range)) return keyOf(range);
   try {
@@ -71,7 +79,7 @@ export function decodeText(range: ByteRange): string | undefined {
   }
 }
 
-/** Whether the bytes are UTF-8, usually without decoding them. */
+/** Whether the bytes are valid UTF-8. ASCII is recognized without decoding it. */
 export function isText(range: ByteRange): boolean {
   return isAscii(range) || decodeText(range) !== undefined;
 }
@@ -82,7 +90,7 @@ function isAscii({ bytes, from, to }: ByteRange): boolean {
   return all < 0x80;
 }
 
-/** Converts bytes to a key of a map, with one character for each byte. */
+/** Converts bytes to a key: a string with one character for each byte. */
 export function keyOf({ bytes, from, to }: ByteRange): string {
   let at = from;
   let key = '';
@@ -100,7 +108,7 @@ export function bytesOfKey(key: string): Uint8Array {
 
 const keyStep = 16;
 
-// All bytes are listed, because this is the fastest way to create a string from bytes.
+/** Converts 16 bytes to a key. The arguments are spelled out, because this is the fastest way to build the string. */
 function key16(b: Uint8Array, at: number): string {
   const of = (offset: number): number => b[at + offset] as number;
   return String.fromCharCode(
@@ -168,7 +176,7 @@ export class FieldWriter {
     return this;
   }
 
-  /** A key of bytes, or a text of plain ASCII, which names and codes are. */
+  /** Writes one byte for each character. `text` must be a key, or plain ASCII such as a name or an error code. */
   key(tag: number, text: string): this {
     if (text.length === 0) return this;
     this.open(tag, text.length);
@@ -176,7 +184,7 @@ export class FieldWriter {
     return this;
   }
 
-  /** A key of bytes, as two hexadecimal digits for each. */
+  /** Writes a key as a string with two hexadecimal digits for each byte. */
   hex(tag: number, key: string): this {
     if (key.length === 0) return this;
     this.open(tag, key.length * 2);
@@ -188,7 +196,7 @@ export class FieldWriter {
     return this;
   }
 
-  /** Writes the tag and length of an inner message. Its fields follow. */
+  /** Writes the tag and length of a length-delimited field. The caller writes the content next. */
   open(tag: number, length: number): this {
     this.#bytes[this.at++] = tag;
     return this.#varint(length);
@@ -202,11 +210,16 @@ export class FieldWriter {
   }
 }
 
+/** Returns the ASCII code of the lower-case hexadecimal digit for a value from 0 to 15. */
 function digit(value: number): number {
   return value + (value < 10 ? 48 : 87);
 }
 
-/** Reads fields in a given order. */
+/**
+ * Reads fields in the order in which the caller asks for them. It never throws. If a required field is missing or
+ * malformed, the reader is "broken", and that read and all later ones return zero or an empty value. So read all fields
+ * first, and check `isWhole` before using any of them.
+ */
 export class FieldReader {
   readonly #bytes: Uint8Array;
   #at: number;
@@ -219,28 +232,28 @@ export class FieldReader {
     this.#end = to;
   }
 
-  /** Whether all requested fields existed, and no others. */
+  /** Whether all reads have succeeded and have consumed the whole input. */
   get isWhole(): boolean {
     return !this.#isBroken && this.#at === this.#end;
   }
 
-  /** Enters an inner message, which must be the last field. */
+  /** Steps into a nested message, which must be non-empty and the last field of the input. */
   enter(tag: number): this {
-    const length = this.#isNext(tag) ? this.#varint() : 0;
+    const length = this.#takeTag(tag) ? this.#varint() : 0;
     if (length === 0 || this.#at + length !== this.#end) this.#isBroken = true;
     return this;
   }
 
   /** Reads a required number. */
   number(tag: number): number {
-    if (this.#isNext(tag)) return this.#varint();
+    if (this.#takeTag(tag)) return this.#varint();
     this.#isBroken = true;
     return 0;
   }
 
-  /** Reads a number; 0 if it is missing. */
+  /** Reads an optional number. Returns 0 if the field is absent. */
   numberOr0(tag: number): number {
-    return this.#isNext(tag) ? this.#varint() : 0;
+    return this.#takeTag(tag) ? this.#varint() : 0;
   }
 
   /** Reads required bytes. */
@@ -250,9 +263,9 @@ export class FieldReader {
     return value;
   }
 
-  /** Reads bytes; empty if they are missing. */
+  /** Reads optional bytes. Returns an empty range if the field is absent. */
   bytesOrNone(tag: number): ByteRange {
-    const length = this.#isNext(tag) ? this.#varint() : 0;
+    const length = this.#takeTag(tag) ? this.#varint() : 0;
     const end = this.#at + length;
     if (end > this.#end) this.#isBroken = true;
     if (this.#isBroken || length === 0) return nothing;
@@ -260,7 +273,7 @@ export class FieldReader {
     return new ByteRange(this.#bytes, end - length, end);
   }
 
-  /** Reads a required text as UTF-8 bytes. */
+  /** Reads a required string and validates it, but returns its UTF-8 bytes. */
   utf8(tag: number): ByteRange {
     const value = this.bytes(tag);
     if (!isText(value)) this.#isBroken = true;
@@ -273,12 +286,14 @@ export class FieldReader {
     return text ?? '';
   }
 
-  #isNext(tag: number): boolean {
+  /** Consumes the next byte if it is this tag, and returns whether it was. */
+  #takeTag(tag: number): boolean {
     if (this.#isBroken || this.#at >= this.#end || this.#bytes[this.#at] !== tag) return false;
     this.#at++;
     return true;
   }
 
+  /** Reads a varint. One that is truncated or exceeds `Number.MAX_SAFE_INTEGER` breaks the reader. */
   #varint(): number {
     let value = 0;
     for (let scale = 1; scale < Number.MAX_SAFE_INTEGER && this.#at < this.#end; scale *= 0x80) {

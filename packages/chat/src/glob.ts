@@ -4,13 +4,14 @@ export function hasWildcards(pattern: string): boolean {
 }
 
 /**
- * Matches a glob pattern with `*` and `?`, regardless of case. A mismatch backtracks only to the last `*`, so the time is
- * at most proportional to the product of both lengths.
+ * Whether a name matches a glob pattern with `*` and `?`, ignoring case. A mismatch backtracks only to the last `*`, so
+ * the time is at most proportional to the product of the two lengths.
  */
 export function matchesPattern(pattern: string, name: string): boolean {
   const wanted = pattern.toLowerCase();
   const text = name.toLowerCase();
   let at = 0;
+  // `star` is the position of the last `*` in the pattern, and `resume` is where its match in the text currently ends.
   let star = -1;
   let resume = 0;
   let position = 0;
@@ -22,6 +23,7 @@ export function matchesPattern(pattern: string, name: string): boolean {
       star = at++;
       resume = position;
     } else if (star >= 0) {
+      // Let the last `*` match one more character, and try the rest of the pattern again.
       at = star + 1;
       position = ++resume;
     } else {

@@ -1,7 +1,18 @@
-// A faster codec for the most frequent messages, thousands of which arrive per second. The bytes are the same as those
-// of the general codec (`log-messages.ts`). Texts stay bytes from the request to the response. Messages with another
-// shape use the general codec. Memory comes from the pool of Node.js, because an allocation takes longer than writing a
-// message.
+// Hand-written codecs for the hot path, which is sending a chat message. Each step has its own functions:
+//
+//   client → server   ConverseRequest with `send`       decodeAskedSend
+//   server → log      Command with `send`               encodeSend, decodeSend
+//   log → server      Outcome                           encodeOutcome, decodeSent
+//   server → sender   ConverseResponse with `sent`      encodeSentResponse
+//   server → readers  ConverseResponse with `message`   encodeMessageResponse
+//
+// The bytes are the same as those of the general codecs in messages.ts and log-messages.ts, and the field numbers come
+// from chat.proto and log.proto. The decoders accept only the usual fields in the usual order. For anything else they
+// return undefined, and the caller falls back to the general codec.
+//
+// The text of a message stays in UTF-8 all the way, and is not converted to a string and back. Commands and responses
+// are written into Node's buffer pool (`Buffer.allocUnsafe`), because a fresh allocation takes longer than the
+// encoding.
 import {
   bytesSize,
   type ByteRange,
@@ -14,21 +25,19 @@ import {
 } from './fields.ts';
 import type { MessageRecord, Outcome } from './model.ts';
 
-/** A new chat message in the log. */
+/** A `send` command, as decoded from the log. */
 export interface LoggedSend {
-  /** A key of bytes, like `tokenHash`. */
+  /** This id and `tokenHash` have one character for each byte (see `keyOf`). */
   readonly requestId: string;
   readonly atMs: number;
   readonly tokenHash: string;
   readonly room: string;
-  /** UTF-8. */
   readonly text: ByteRange;
 }
 
-/** A new chat message in a client's stream. */
+/** A client's request to send a message. The room's name and the text are UTF-8 bytes. */
 export class AskedSend {
   readonly requestId: ByteRange;
-  /** UTF-8, like `text`. */
   readonly room: ByteRange;
   readonly text: ByteRange;
 
@@ -39,7 +48,7 @@ export class AskedSend {
   }
 }
 
-/** A `Command` with a `send`. */
+/** Encodes a `Command` with a `send`. */
 export function encodeSend(
   { requestId, room, text }: AskedSend,
   {
@@ -62,7 +71,7 @@ export function encodeSend(
   return writer.at === bytes.length ? bytes : bytes.subarray(0, writer.at);
 }
 
-/** Undefined: this is another command, or it has another shape. */
+/** Decodes a `Command` with a `send`. Returns undefined for other commands, and for a `send` with an `incarnation`. */
 export function decodeSend(bytes: Uint8Array): LoggedSend | undefined {
   const reader = new FieldReader(bytes);
   const requestId = keyOf(reader.bytes(field(1)));
@@ -74,7 +83,7 @@ export function decodeSend(bytes: Uint8Array): LoggedSend | undefined {
   return reader.isWhole ? { requestId, atMs, tokenHash, room, text } : undefined;
 }
 
-/** An `Outcome`. Names of rooms are plain ASCII. */
+/** Encodes the `Outcome` of any command. Error strings and room names are ASCII, so they can be written with `key`. */
 export function encodeOutcome(outcome: Outcome): Uint8Array {
   if (!outcome.ok) {
     const bytes = new Uint8Array(bytesSize(outcome.error.length));
@@ -91,7 +100,7 @@ export function encodeOutcome(outcome: Outcome): Uint8Array {
   return bytes;
 }
 
-/** Undefined: this is not the outcome of a new message. */
+/** Decodes the `Outcome` of a successful `send`. Returns undefined for any other outcome. */
 export function decodeSent(bytes: Uint8Array): Extract<Outcome, { ok: true }> | undefined {
   const reader = new FieldReader(bytes);
   const index = reader.number(numberField(2));
@@ -101,7 +110,9 @@ export function decodeSent(bytes: Uint8Array): Extract<Outcome, { ok: true }> | 
   return reader.isWhole ? { ok: true, index, sequence, room, atMs } : undefined;
 }
 
-/** A `ConverseRequest` with a `send`. Undefined: this is another request, or it has another shape. */
+/**
+ * Decodes a `ConverseRequest` with a `send`. Returns undefined for other requests, and if there is an `incarnation`.
+ */
 export function decodeAskedSend(bytes: Uint8Array): AskedSend | undefined {
   const reader = new FieldReader(bytes).enter(field(2));
   const requestId = reader.bytes(field(1));
@@ -110,7 +121,7 @@ export function decodeAskedSend(bytes: Uint8Array): AskedSend | undefined {
   return reader.isWhole ? new AskedSend(requestId, room, text) : undefined;
 }
 
-/** A `ConverseResponse` with a `message`. `room` is the client's name of the room, in UTF-8. */
+/** Encodes a `ConverseResponse` with a `message`. `room` is the client's name for the room, in UTF-8. */
 export function encodeMessageResponse(room: ByteRange, message: MessageRecord): Uint8Array {
   const size = messageSize(room, message);
   const bytes = Buffer.allocUnsafe(bytesSize(size));
@@ -119,7 +130,7 @@ export function encodeMessageResponse(room: ByteRange, message: MessageRecord): 
   return bytes.subarray(0, writer.at);
 }
 
-/** A `ConverseResponse` with a `sent`. */
+/** Encodes a `ConverseResponse` with a `sent`, which acknowledges a message to its sender. */
 export function encodeSentResponse(requestId: ByteRange, room: ByteRange, message: MessageRecord): Uint8Array {
   const size = messageSize(room, message);
   const sent = bytesSize(requestId.length) + bytesSize(size);

@@ -1,5 +1,7 @@
-// The messages of the replicated log and of snapshots. `proto/grp/chat/v1/log.proto` is the schema, and explains each
-// field. `hot-codec.ts` is faster for the most frequent messages.
+// The Protocol Buffers codecs for log entries (`Command`), their outcomes and snapshot records. They are written by
+// hand, and must match `proto/grp/chat/v1/log.proto`, which explains the fields.
+//
+// `decodeCommand` and `decodeOutcome` first try the faster codec in hot-codec.ts, which handles only sent messages.
 import {
   blob,
   bool,
@@ -19,7 +21,7 @@ import { ByteRange, keyOf, utf8 } from './fields.ts';
 import { decodeSend, decodeSent, type LoggedSend } from './hot-codec.ts';
 import type { Outcome, OutcomeError } from './model.ts';
 
-/** Clients can send any 64-bit number. It must have the same meaning on all servers. */
+/** A bigint, because a client can send any 64-bit number here, and all servers must interpret it in the same way. */
 const sequence = uint64(3);
 const tokenHash = blob(1);
 const room = text(2);
@@ -102,7 +104,7 @@ export const SnapshotRecord = message({
   }),
 });
 
-/** Converts an outcome to its stored and sent form. */
+/** Converts an outcome to the form in which snapshots store it. `outcomeOf` converts it back. */
 export function outcomeRecord(outcome: Outcome): OutcomeRecord {
   if (!outcome.ok) return create(OutcomeRecord, { error: outcome.error });
   const { index, atMs, sequence = 0, room = '' } = outcome;
@@ -114,7 +116,7 @@ export function outcomeOf({ error, index, atMs, sequence, room }: OutcomeRecord)
   return { ok: true, index, atMs, ...(sequence > 0 && { sequence }), ...(room !== '' && { room }) };
 }
 
-/** Decodes the output of `encodeOutcome`. It comes from this cluster, so invalid bytes are a bug and throw an error. */
+/** Decodes the output of `encodeOutcome`. The bytes come from this cluster, so it throws on invalid bytes as a bug. */
 export function decodeOutcome(bytes: Uint8Array): Outcome {
   const sent = decodeSent(bytes);
   if (sent !== undefined) return sent;
@@ -123,20 +125,26 @@ export function decodeOutcome(bytes: Uint8Array): Outcome {
   return outcomeOf(record);
 }
 
+/**
+ * A `send` in the form that the fast codec produces: the token hash is a string (see `keyOf`), and the text is bytes.
+ */
 type SendChange = {
   readonly case: 'send';
   readonly value: Pick<LoggedSend, 'tokenHash' | 'room' | 'text'> & { readonly incarnation?: string | undefined };
 };
 /** The change in a log entry. */
 export type Change = Exclude<Command['change'], { case: 'send' }> | SendChange;
-/** A change that needs a session. */
+/** A change that is made on behalf of an account, and therefore needs a valid session. */
 export type AccountChange = Exclude<
   Change,
   { case: 'register' | 'login' | 'logout' | 'purgeRoom' | 'setRetention' | 'upkeep' | undefined }
 >;
 export type ChangeOf<Case extends NonNullable<Change['case']>> = Extract<Change, { case: Case }>['value'];
 
-/** A log entry in the form in which the state applies it. Undefined: the bytes are invalid. */
+/**
+ * Decodes a log entry for the state to apply. A `send` has the same form whichever codec has decoded it. Returns
+ * undefined if the bytes are invalid.
+ */
 export function decodeCommand(
   bytes: Uint8Array,
 ): { readonly requestId: string; readonly atMs: number; readonly change: Change } | undefined {

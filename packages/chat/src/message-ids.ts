@@ -1,29 +1,37 @@
+// An index from a message's id to the page that stores the message (see `MessagePage` in model.ts). A message's id is
+// the id of the request that sent it, so `ChatState` uses this index to recognize a retried `send`.
+//
+// A `Map` with millions of entries would slow down the garbage collector, so this is a hash table with linear probing
+// in one typed array. A slot holds only the id's hash and a page number. A lookup confirms a match by searching that
+// page.
+//
+// Entries are never deleted individually. When a message is removed from its page, its slot remains, but lookups no
+// longer find the id in the page. `#rebuild` reclaims such slots once the whole page is empty.
 // oxlint-disable-next-line no-restricted-imports -- no outcome depends on the seed
 import { randomBytes } from 'node:crypto';
 import type { MessagePage } from './model.ts';
 
 const slotsMin = 1_024;
 
-/**
- * Finds a message by the id of its request. It stores two numbers for each message instead of an object, because
- * millions of objects would slow down the garbage collector.
- */
+/** Finds the page of a message by the message's id, which is a string in the form of `keyOf`. */
 export class MessageIds {
   /**
-   * Clients choose the ids. The secret seed prevents that somebody chooses many with the same slot. No outcome depends
-   * on it.
+   * Clients choose the ids, so a secret seed prevents an attacker from crafting many ids that collide. Each server has
+   * a different seed, which is safe because the result of a lookup does not depend on it.
    */
   readonly #seed = randomBytes(4).readInt32LE();
+  /** The page with the number n is at index n - 1. */
   #pages: MessagePage[] = [];
-  /** For each slot: the hash of an id, and the number of its page, from 1 (0: the slot is free). */
+  /** Two elements for each slot: the hash of an id, and the number of its page. Page number 0 marks a free slot. */
   #slots = new Uint32Array(2 * slotsMin);
+  /** The number of used slots, including those of messages that have been removed. */
   #size = 0;
 
   has(id: string): boolean {
     return this.pageOf(id) !== undefined;
   }
 
-  /** Returns the page with the message. */
+  /** Returns the page that contains the message, or undefined if no stored message has this id. */
   pageOf(id: string): MessagePage | undefined {
     const hash = this.#hashOf(id);
     const slots = this.#slots;
@@ -36,7 +44,7 @@ export class MessageIds {
   }
 
   add(id: string, page: MessagePage): void {
-    // At most half of the slots are used, so that a free one is found quickly.
+    // Keep at least half of the slots free, so that probe sequences stay short. (Each slot is two array elements.)
     if ((this.#size + 1) * 4 > this.#slots.length) this.#rebuild();
     if (page.number === 0) page.number = this.#pages.push(page);
     this.#size++;
@@ -51,14 +59,17 @@ export class MessageIds {
     slots[at + 1] = page;
   }
 
-  /** Makes a table of the right size, without the pages whose messages are all forgotten. */
+  /**
+   * Drops the empty pages and their slots, renumbers the other pages, and resizes the table to be at most a third full.
+   */
   #rebuild(): void {
     const [slots, pages] = [this.#slots, this.#pages];
     this.#pages = [];
-    const numbers = Uint32Array.from(
-      pages,
-      (page) => (page.number = page.ends.length > 0 ? this.#pages.push(page) : 0),
-    );
+    // The new number of each page, by its old position. An empty page gets 0.
+    const numbers = Uint32Array.from(pages, (page) => {
+      page.number = page.ends.length > 0 ? this.#pages.push(page) : 0;
+      return page.number;
+    });
     const numberAt = (at: number): number =>
       slots[at + 1] === 0 ? 0 : (numbers[(slots[at + 1] as number) - 1] as number);
     this.#size = 0;
@@ -69,12 +80,12 @@ export class MessageIds {
     for (let at = 0; at < slots.length; at += 2) if (numberAt(at) !== 0) this.#put(slots[at] as number, numberAt(at));
   }
 
-  /** The number of slots is a power of two. */
+  /** Returns the array offset of the first slot to probe. The mask works because the slot count is a power of two. */
   #placeOf(hash: number): number {
     return 2 * (hash & (this.#slots.length / 2 - 1));
   }
 
-  /** Mixes four bytes at a time, as MurmurHash3 does. */
+  /** Hashes an id four bytes at a time, with the mixing steps of MurmurHash3. */
   #hashOf(id: string): number {
     let hash = this.#seed;
     for (let at = 0; at < id.length; at += 4) {

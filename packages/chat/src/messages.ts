@@ -1,4 +1,5 @@
-// The messages between clients and servers. `proto/grp/chat/v1/chat.proto` is the schema, and explains each field.
+// The Protocol Buffers codecs for the messages between clients and servers. They are written by hand, and must match
+// `proto/grp/chat/v1/chat.proto`, which explains the fields. test/messages.test.ts checks that they do.
 import {
   blob,
   bool,
@@ -16,6 +17,7 @@ import {
 
 const requestId = blob(1);
 const room = text(2);
+/** The response of a method that returns nothing. */
 const done = message({});
 
 export type Message = ValueOf<typeof Message>;
@@ -43,14 +45,15 @@ const Room = message({
 });
 const Invitation = message({ id: text(1), room, from: text(3), expiresAtMs: uint(4) });
 
-// Clients can send any 64-bit number here.
+// `uint64` fields are decoded as bigints. They are used where a client may send any 64-bit number, whereas `uint` holds
+// only safe integers.
 const RoomsRequest = message({ limit: uint(1), from: uint64(2) });
 const RoomsResponse = message({ rooms: list(1, Room), next: uint(2) });
 const RoomRequest = message({ requestId, room });
 const SequenceRequest = message({ requestId, room, sequence: uint64(3) });
 const SendRequest = message({ requestId, room, text: text(3), incarnation: optional(text(4)) });
 
-/** The methods of the service `grp.chat.v1.Chat` with one request and one response: the name, the request, the response. */
+/** The unary methods of the service `grp.chat.v1.Chat`, each as [gRPC method name, request, response]. */
 export const methods = {
   register: ['Register', message({ requestId, name: text(2), password: text(3), invitation: text(4) }), done],
   login: ['Login', message({ name: text(1), password: text(2) }), message({ token: text(1), expiresAtMs: uint(2) })],

@@ -1,3 +1,19 @@
+// The data types of the chat's replicated state, and the storage of its messages. `ChatState` (state.ts) changes them
+// as it applies log entries.
+//
+// All messages are held in memory, and there can be millions. They are therefore stored as bytes rather than as
+// objects: each room has a `MessageList`, which consists of `MessagePage`s, each a buffer with up to 128 encoded
+// messages. The encoding is that of a snapshot, so taking a snapshot only needs references to the buffers. For this to
+// be safe, bytes that were written to a page are never modified. Removing or changing a message replaces the page's
+// buffer.
+//
+// Terms:
+// - A message's "sequence" is its number in its room, from 1. Its "index" is its position in the replicated log.
+// - A "deleted" message has lost its text, but keeps its sequence and id.
+// - A "forgotten" message is gone entirely, for example because it expired. Rooms forget their oldest messages first.
+// - A "conversation" is the room that holds the direct messages between two accounts.
+//
+// All times are Unix times in milliseconds that come from log entries, so they are the same on all servers.
 import { invariant, type Grants } from '@grp/core';
 import type { outcomeCodes } from './errors.ts';
 import {
@@ -13,48 +29,56 @@ import {
   numberSize,
 } from './fields.ts';
 
-/** An account. All times in this file are Unix ms from the log. Names have the spelling of the registration. */
+/** A registered user. Times are Unix times in milliseconds. */
 export interface Account {
+  /** The name as it was spelled at registration. Lookups ignore case. */
   readonly name: string;
   passwordHash: string;
-  /** Log index of the registration. It identifies this account even if another one gets its name later. */
+  /** The log index of the registration. It identifies this account even if another account later gets its name. */
   readonly index: number;
-  /** Log index of the last change of the password. */
+  /** The log index of the last password change, or of the registration if there was none. */
   passwordIndex: number;
   readonly createdAtMs: number;
 }
 
 export interface Session {
-  /** In the form of `keyOf`. */
+  /** The SHA-256 of the session token, with one character for each byte (see `keyOf`). */
   readonly tokenHash: string;
   readonly account: Account;
   readonly expiresAtMs: number;
 }
 
+/** A message with its fields decoded to strings. `MessageRecord` is the cheaper form with bytes. */
 export interface StoredMessage {
   readonly sequence: number;
   readonly index: number;
   /** The id of the request that sent it, in hexadecimal. */
   readonly id: string;
   readonly from: string;
-  /** Empty after a deletion. The sequence and the id stay. */
+  /** Empty if the message was deleted. */
   readonly text: string;
   readonly atMs: number;
   readonly deleted: boolean;
 }
 
 export interface Room {
-  /** `general`, or `@3:17` for the conversation of the accounts with these indices. */
+  /** The canonical name: `general`, or `@3:17` for the conversation between the accounts with the indexes 3 and 17. */
   readonly name: string;
   readonly createdAtMs: number;
   readonly messages: MessageList;
-  /** Whether only members can read and write. The one who has been here longest owns the room. */
+  /** Whether the room is private, which means that only its members can read and write. */
   readonly invitedOnly: boolean;
-  /** Account index → the highest sequence it has read. */
+  /**
+   * Maps each member's account index to the highest sequence that it has read. The order matters: members are listed in
+   * the order in which they joined, which decides who owns the room.
+   */
   readonly members: Map<number, number>;
 }
 
-/** What stays of the deleted rooms of one name, so that a new room does not get their sequences or their files. */
+/**
+ * What the state remembers about the deleted rooms with one name. A new room with that name continues after
+ * `lastSequence`, and has `count` in its id, so that it reuses neither their sequences nor their files.
+ */
 export interface DeletedRoom {
   readonly name: string;
   readonly lastSequence: number;
@@ -62,26 +86,38 @@ export interface DeletedRoom {
   readonly count: number;
 }
 
-/** What a server has seen end. It is in no snapshot, and no outcome of a log entry depends on it. */
+/**
+ * Details of deleted rooms and closed accounts that this server remembers from applying the log. Snapshots do not
+ * contain them, so servers can differ here, and the outcome of a log entry must not depend on them.
+ */
 export interface Endings {
-  /** The names whose last deleted room was private. */
+  /**
+   * The names whose most recently deleted room was private. The server refuses messages to such a name while no room
+   * has it, because they would recreate the room as a public one.
+   */
   readonly privateRooms: Set<string>;
-  /** By index of a closed account: its private rooms, and the hashes of the invitations that they had then. */
+  /**
+   * For each closed account, by index: the private rooms that it was in when it was closed, and the hashes of their
+   * invitations at that time. server/closing.ts uses them to revoke the invitations and to delete abandoned rooms.
+   */
   readonly accounts: Map<number, { readonly rooms: readonly string[]; readonly invitations: readonly string[] }>;
 }
 
-/** A link with which people can join a room, and get an account. */
+/** An invitation link, with which people can join a room, and register in a chat that requires an invitation. */
 export interface Invitation {
-  /** The hash of its token, in the form of `keyOf`. */
+  /** The SHA-256 of the link's token, with one character for each byte (see `keyOf`). */
   readonly hash: string;
-  /** The room's name in the state. */
+  /** The room's canonical name. */
   readonly room: string;
   /** The index of the account that has created it. */
   readonly from: number;
   readonly expiresAtMs: number;
 }
 
-/** The rights of an account in a room. Conversations have no other readers, because others cannot name them. */
+/**
+ * Returns the rights of an account in a room. A conversation is treated like a public room here. It is still private,
+ * because a client can only address it as `@bob`, which always resolves to one of the caller's own conversations.
+ */
 export function grantsIn({ invitedOnly, members }: Room, { index }: Account): Grants {
   if (!invitedOnly) return { everybody: 'write' };
   if (!members.has(index)) return {};
@@ -92,36 +128,39 @@ export function grantsIn({ invitedOnly, members }: Room, { index }: Account): Gr
 export type Outcome =
   | {
       readonly ok: true;
-      /** Log index of the created account, session or message. */
+      /** The log index at which the command took effect. For a retry, this is the index of the original command. */
       readonly index: number;
       readonly atMs: number;
-      /** The sequence of a message. */
+      /** The sequence of the new message. Only a `send` has one. */
       readonly sequence?: number;
       readonly room?: string;
     }
   | { readonly ok: false; readonly error: OutcomeError };
 
-/** Why a command changed nothing. */
+/** The reason why the state refused a command. */
 export type OutcomeError = keyof typeof outcomeCodes;
 
-/** Converts a key of bytes to hexadecimal digits, as clients see ids. */
+/** Converts an id or hash from the form of `keyOf` to the hexadecimal form that clients see. */
 export function hex(key: string): string {
   return Buffer.from(key, 'latin1').toString('hex');
 }
 
 const pageMessages = 128;
 const firstPageBytes = 512;
-/** If more than this share of a full page is unused, its buffer is shortened. */
+/** When a page becomes full, its buffer is trimmed if the unused space exceeds this fraction of the used space. */
 const slackShare = 1 / 8;
 
-/** Up to 128 consecutive messages of a room, as the bytes of a snapshot. */
+/**
+ * Up to 128 consecutive messages of a room, encoded as snapshot records. The `index` parameters of its methods are
+ * positions in the page, from 0, and not log indexes.
+ */
 export class MessagePage {
   /** The room's canonical name. */
   readonly room: string;
   firstSequence: number;
-  /** Its number in `MessageIds`, from 1; 0: none yet. */
+  /** The number by which `MessageIds` refers to this page, from 1. It is 0 while the page is not in that index. */
   number = 0;
-  /** Bytes before `size` never change, so a snapshot can share them. */
+  /** The records, followed by free space. The bytes before `size` are never modified, so a snapshot can share them. */
   bytes: Uint8Array;
   /** The end offset of each record. */
   readonly ends: number[] = [];
@@ -136,7 +175,7 @@ export class MessagePage {
     return this.ends.at(-1) ?? 0;
   }
 
-  /** Returns the message with this id; undefined: it is not in this page. */
+  /** Returns the message with this id, or undefined if it is not in this page. */
   find(id: string): MessageRecord | undefined {
     for (let index = 0; index < this.ends.length; index++) {
       const record = this.record(index);
@@ -156,12 +195,15 @@ export class MessagePage {
     return index === 0 ? 0 : (this.ends[index - 1] ?? 0);
   }
 
-  /** Pages end at multiples of 128, also if their first messages are forgotten. */
+  /**
+   * A page is full when its last sequence is a multiple of 128, even if its first messages were forgotten. These fixed
+   * boundaries let `MessageList` compute which page holds a sequence.
+   */
   get isFull(): boolean {
     return (this.firstSequence + this.ends.length - 1) % pageMessages === 0;
   }
 
-  /** Removes the first records. Copies the others, because a snapshot may still need the old bytes. */
+  /** Removes the first `count` records. The rest is copied, because a snapshot may still be reading the old buffer. */
   drop(count: number): void {
     const start = this.start(count);
     this.bytes = this.bytes.slice(start, this.size);
@@ -171,29 +213,29 @@ export class MessagePage {
 }
 
 /**
- * The messages of one room by sequence, without gaps. They are stored as bytes in pages. So a million
- * messages need only some thousand objects, and a snapshot can share the bytes.
+ * The messages of one room, which have the sequences from `forgotten + 1` to `length` without gaps. They are stored in
+ * pages, so that a million messages need only thousands of objects.
  */
 export class MessageList {
   readonly #room: string;
   readonly #roomBytes: ByteRange;
   readonly #pages: MessagePage[] = [];
-  /** The last sequence. */
+  /** The sequence of the last message. Forgetting messages does not reduce it. */
   length = 0;
-  /** The messages up to this sequence are gone. */
+  /** The messages up to and including this sequence are no longer stored. */
   forgotten = 0;
-  /** How many of the other messages are deleted. */
+  /** How many of the stored messages are marked as deleted. */
   deletedCount = 0;
-  /** The length of all texts. */
+  /** The total size of the stored messages' texts. */
   textBytes = 0;
 
-  /** @param room its canonical name, which is in each record */
+  /** @param room the room's canonical name, which is written into each record */
   constructor(room: string) {
     this.#room = room;
     this.#roomBytes = utf8(room);
   }
 
-  /** Adds the next message, with the sequence `length` + 1. Returns the page in which it can be found by its id. */
+  /** Appends a message, whose sequence must be `length + 1`. Returns the page that now holds it. */
   append(message: MessageRecord): MessagePage {
     invariant(message.sequence === this.length + 1, 'messages follow each other');
     const page = this.#pageFor(messageRecordSize(this.#roomBytes, message));
@@ -207,7 +249,7 @@ export class MessageList {
     return page;
   }
 
-  /** Returns a message, unless it is forgotten. */
+  /** Returns a message without decoding its text, or undefined if it is forgotten or does not exist yet. */
   record(sequence: number): MessageRecord | undefined {
     const page = this.#pageOf(sequence);
     return page?.record(sequence - page.firstSequence);
@@ -218,7 +260,7 @@ export class MessageList {
     return record === undefined ? undefined : storedMessage(record);
   }
 
-  /** Returns the messages from one sequence on, without the one at `to`. */
+  /** Yields the stored messages with sequences from `from` up to, but not including, `to`. */
   *between(from: number, to: number): Generator<StoredMessage, void, void> {
     for (let sequence = Math.max(this.forgotten + 1, from); sequence < to && sequence <= this.length; sequence++) {
       yield this.at(sequence) as StoredMessage;
@@ -229,7 +271,7 @@ export class MessageList {
     return this.between(1, Infinity);
   }
 
-  /** Deletes the text of a message; its sequence and its id stay. Returns the length of the text in bytes. */
+  /** Marks a message as deleted and removes its text. Returns the length of the removed text in bytes. */
   delete(sequence: number): number {
     const page = this.#pageOf(sequence);
     const record = this.record(sequence);
@@ -241,18 +283,21 @@ export class MessageList {
     const next = { ...record, text: new ByteRange(new Uint8Array(0)), deleted: true };
     const start = page.start(index);
     const end = page.ends[index] ?? 0;
-    const less = end - start - messageRecordSize(this.#roomBytes, next);
-    // Copies the bytes, because a snapshot may still need the old ones.
-    const changed = new Uint8Array(page.isFull ? size - less : bytes.length);
+    const savedBytes = end - start - messageRecordSize(this.#roomBytes, next);
+    // Build a new buffer, because a snapshot may still be reading the old one.
+    const changed = new Uint8Array(page.isFull ? size - savedBytes : bytes.length);
     changed.set(bytes.subarray(0, start));
     writeMessageRecord(changed, start, this.#roomBytes, next);
-    changed.set(bytes.subarray(end, size), end - less);
+    changed.set(bytes.subarray(end, size), end - savedBytes);
     page.bytes = changed;
-    for (let at = index; at < page.ends.length; at++) page.ends[at] = (page.ends[at] ?? 0) - less;
+    for (let at = index; at < page.ends.length; at++) page.ends[at] = (page.ends[at] ?? 0) - savedBytes;
     return record.text.length;
   }
 
-  /** Removes the messages up to a sequence, with their ids. Above `length`, the next message follows that sequence. */
+  /**
+   * Removes the messages up to and including the sequence `upTo`. If `upTo` exceeds `length`, the list skips ahead, so
+   * that the next message gets `upTo + 1`. This is how a restored or recreated room continues its numbering.
+   */
   forget(upTo: number): void {
     if (upTo <= this.forgotten) return;
     if (upTo >= this.length) [this.deletedCount, this.textBytes] = [0, 0];
@@ -281,10 +326,11 @@ export class MessageList {
 
   #pageOf(sequence: number): MessagePage | undefined {
     if (!(sequence > this.forgotten && sequence <= this.length)) return undefined;
+    // Pages have fixed boundaries, and those whose messages are all forgotten have been removed from the array.
     return this.#pages[Math.floor((sequence - 1) / pageMessages) - Math.floor(this.forgotten / pageMessages)];
   }
 
-  /** Returns the last page, with space for this many bytes. */
+  /** Returns the page for the next message, after starting a new page or growing the last one to fit `moreBytes`. */
   #pageFor(moreBytes: number): MessagePage {
     const last = this.#pages.at(-1);
     if (last === undefined || last.isFull) {
@@ -301,17 +347,17 @@ export class MessageList {
   }
 }
 
-/** Converts a record into a message with texts instead of bytes. */
+/** Decodes a record's id, author and text to strings. */
 export function storedMessage({ sequence, index, id, from, text, atMs, deleted }: MessageRecord): StoredMessage {
   const texts = { id: hex(id), from: decodeText(from) ?? '', text: decodeText(text) ?? '' };
   return { sequence, index, ...texts, atMs, deleted };
 }
 
-/** A message as it is stored in a room and in snapshots. Texts are UTF-8. */
+/** A message as it is stored in pages and snapshots. The author's name and the text are UTF-8 bytes. */
 export interface MessageRecord {
   readonly sequence: number;
   readonly index: number;
-  /** A key of 16 bytes: the id of the request that sent it. */
+  /** The 16-byte id of the request that sent the message, with one character for each byte (see `keyOf`). */
   readonly id: string;
   readonly from: ByteRange;
   /** Empty once deleted. */
@@ -320,12 +366,12 @@ export interface MessageRecord {
   readonly deleted: boolean;
 }
 
-/** Each record follows its length (32 bits, big-endian). */
+/** Each record is preceded by its length, as a 32-bit big-endian number. */
 export const recordLengthBytes = 4;
-/** `SnapshotRecord.message`. */
+/** The tag of the field `SnapshotRecord.message` in log.proto. The field numbers below are those of `MessageRecord`. */
 const messageTag = field(5);
 
-/** The length of a record, including the four bytes of its length. */
+/** Returns the encoded size of a record, including its length prefix. */
 function messageRecordSize(room: ByteRange, message: MessageRecord): number {
   return recordLengthBytes + bytesSize(contentSize(room, message));
 }
@@ -335,7 +381,7 @@ function contentSize(room: ByteRange, { sequence, index, id, from, text, atMs, d
   return texts + numberSize(sequence) + numberSize(index) + numberSize(atMs) + (deleted ? 2 : 0);
 }
 
-/** Writes a record after its length. Returns the offset after it. */
+/** Writes a record with its length prefix at the offset `at`. Returns the offset of the record's end. */
 function writeMessageRecord(bytes: Uint8Array, at: number, room: ByteRange, message: MessageRecord): number {
   const { sequence, index, id, from, text, atMs, deleted } = message;
   const writer = new FieldWriter(bytes, at + recordLengthBytes)
@@ -354,8 +400,9 @@ function writeMessageRecord(bytes: Uint8Array, at: number, room: ByteRange, mess
 }
 
 /**
- * Reads one record without its length. The result shares its memory. Undefined: this is another record, or it has
- * another shape. Texts are not checked for valid UTF-8.
+ * Decodes the snapshot record between `from` and `to`, which exclude the length prefix. The result refers to `bytes`
+ * instead of copying them, and its texts are not checked for valid UTF-8. Returns undefined if the record is not a
+ * message, or if its fields are not laid out as `writeMessageRecord` writes them.
  */
 export function readMessageRecord(
   bytes: Uint8Array,

@@ -1,12 +1,16 @@
+// The interfaces between a chat server and its surroundings: the replicated log and the password hasher that it needs,
+// and `LocalChat`, which it offers to clients in the same process. `@grp/chat-server` implements the log with Raft.
 import type { CallHandlers, GrpcStatus } from '@grp/grpc';
 import type { MethodName } from './messages.ts';
 
-/** The replicated log that a server needs, such as one of raft. */
+/** The replicated log in which a chat server stores its commands, for example a Raft log. */
 export interface ReplicatedLog {
   /**
-   * Resolves with the response of `apply` when the command is committed and applied on this server.
-   * @throws GrpError of kind `conflict` (another server leads), `no-quorum`, `unreachable` (the outcome is not known),
-   * or `failure` with `retryAfterMs` in its context (overloaded), or RAFT_FULL with a `problem` in its context
+   * Appends a command to the log. Resolves with the result of `ChatMachine.apply` once the command is committed and has
+   * been applied on this server.
+   * @throws GrpError of kind `conflict` if another server is the leader, `no-quorum` if there is no majority,
+   * `unreachable` if the outcome is unknown, or `failure` with `retryAfterMs` in its context if the log is overloaded.
+   * If a server lacks the memory for the command, the error is RAFT_FULL with a `problem` in its context.
    */
   propose(command: Uint8Array, options: { readonly signal?: AbortSignal }): Promise<Uint8Array>;
   /**
@@ -14,65 +18,81 @@ export interface ReplicatedLog {
    * @throws GrpError as `propose`
    */
   readBarrier(options: { readonly signal?: AbortSignal }): Promise<void>;
-  /** The term, while this server leads. Without it, each message to a private or new room needs a `readBarrier`. */
+  /**
+   * Returns the current term if this server is the leader, and otherwise undefined. If the log lacks this method, each
+   * message to a private or new room costs a `readBarrier`.
+   */
   leadingTerm?(): number | undefined;
-  /** The leader's address for clients, if known. */
+  /** Returns the address at which the leader accepts clients, if it is known. */
   leader(): string | undefined;
-  /** The current addresses for clients of all servers, the leader's first. */
+  /** Returns the addresses at which the current servers accept clients, with the leader's first. */
   servers?(): readonly string[];
-  /** The text by which clients recognize this chat. Missing: they accept this server for any chat. */
+  /**
+   * Returns the id by which clients tell this chat from other chats. If the log lacks this method, the server accepts
+   * requests whichever chat they are meant for.
+   */
   storeName?(): string;
   /**
-   * The newest version of commands that all servers understand. During an upgrade, commands of a newer version are
-   * refused. Missing: all servers have this release.
-   * @deprecated Use `levels`, which counts instead if it is there.
+   * Returns the newest version of commands that all servers understand. During an upgrade, the server refuses requests
+   * that need a newer version. If both this method and `levels` are absent, all servers are assumed to run this
+   * release.
+   * @deprecated Use `levels`, which takes precedence if both are present.
    */
   commandVersion?(): number;
-  /** The format level of the log. Some features need level 2 or 4. Missing: all servers have this release. */
+  /**
+   * The log's format level, which keeps servers from writing commands that older servers cannot read. Private rooms and
+   * invitations need level 2. Deleting rooms and setting a retention need level 4. If both this property and
+   * `commandVersion` are absent, all servers are assumed to run this release.
+   */
   readonly levels?:
     | {
         readonly current: number;
         /**
-         * Raises the level if all servers can read it. Otherwise, resolves with a text that names the servers.
+         * Raises the level and resolves with undefined if all servers support it. Otherwise, resolves with a `problem`
+         * that names the servers that prevent it.
          * @throws GrpError as `propose`
          */
         raise(level: number): Promise<{ readonly problem: string } | undefined>;
       }
     | undefined;
-  /** False while this server recovers. Then it serves no requests. */
+  /** False while this server is recovering. It then refuses all requests except `ListServers`. */
   readonly serving: boolean;
 }
 
-/** Hashes passwords. The number of waiting requests is limited: see `CHAT_BUSY`. */
+/** Hashes and verifies passwords. Both methods fail with CHAT_BUSY if too many requests are already waiting. */
 export interface PasswordHasher {
   /** Creates a hash with a new salt, in PHC string format. @throws GrpError CHAT_BUSY */
   hash(password: string): Promise<string>;
   /**
-   * Checks a password. For `undefined`, the hash of a missing user, it takes the same time.
+   * Checks a password against a hash. Pass `undefined` if the account does not exist: the check then fails, but takes
+   * just as long, so that its timing does not reveal which accounts exist.
    * @throws GrpError CHAT_BUSY
    */
   verify(password: string, hash: string | undefined): Promise<boolean>;
 }
 
-/** The log of a server for callers in its own process, who cannot go to the leader themselves. */
+/**
+ * A log that forwards proposals from a follower to the leader. It serves callers in the server's own process, which
+ * cannot be redirected to the leader as network clients are.
+ */
 export interface ForwardingLog extends ReplicatedLog {
-  /** Whether `propose` is likely to work now, also on a follower. */
+  /** Whether `propose` is likely to work now, even if this server is a follower. */
   readonly reachesLeader: boolean;
 }
 
-/** The open end of a stream on a server. */
+/** The server's end of a `Converse` stream, whether the client is on the network or in the same process. */
 export interface StreamCall {
   readonly peer: string;
   readonly token: string | undefined;
-  /** False: the client reads too slowly, so wait for `onDrain`. */
+  /** Sends a response. Returns false to signal backpressure, in which case the server should wait for `onDrain`. */
   readonly send: (response: Uint8Array) => boolean;
   readonly end: () => void;
   readonly fail: (cause: unknown) => void;
 }
 
-/** A server, for clients in its own process. Requests and responses are encoded as on the network. */
+/** Lets a client call a server in the same process, without a socket. Messages are encoded as on the network. */
 export interface LocalChat {
-  /** Whether it can execute all requests now. */
+  /** Whether the server can execute all requests now. While it cannot, the client uses the network instead. */
   isReady(): boolean;
   unary(
     method: MethodName,
@@ -81,18 +101,23 @@ export interface LocalChat {
     signal: AbortSignal,
     visitor?: ChatVisitor,
   ): Promise<Uint8Array>;
-  /** @throws GrpError if it refuses the stream */
+  /** Opens a `Converse` stream. @throws GrpError if the server refuses the stream */
   converse(call: StreamCall): CallHandlers;
-  /** What a client on the network would get for this error. */
+  /** Converts an error to the status that a client on the network would receive for it. */
   statusOf(cause: unknown): GrpcStatus;
-  /** The store id that all other servers of the client must have. Undefined: the given addresses decide. */
+  /**
+   * Returns the id of the chat that this server belongs to. The client then accepts only other servers with that id. If
+   * there is no id, the client learns it from the server addresses that it was given.
+   */
   readonly ownStore?: () => string | undefined;
 }
 
-/** The person for whom a front end, such as the web page, sends a request. */
+/** The person on whose behalf a front end, such as the web page, sends a request. */
 export interface ChatVisitor {
-  /** The IP address by which servers count wrong passwords and new accounts. */
+  /** The person's IP address. The limits on wrong passwords and new accounts apply to it instead of the front end's. */
   readonly address: string;
-  /** For `trustsVisitor` of a server in another process. */
+  /**
+   * Evidence that the front end can be trusted. A server in another process passes it to its `trustsVisitor` option.
+   */
   readonly proof?: string | undefined;
 }

@@ -1,29 +1,37 @@
-// The rooms in the order of their last messages, so that a search which soon has enough need not visit all rooms.
+// Orders the rooms by their latest message. A search (server/search.ts) reads the newest messages first, so with this
+// index it can stop as soon as it has enough results, without visiting every room.
 import type { Room } from './model.ts';
 
-/** The last message of a room. */
+/** A message that was the latest in its room when it was recorded. */
 interface Head {
   readonly name: string;
   readonly sequence: number;
-  /** Its log index. */
+  /** The message's log index. */
   readonly index: number;
 }
 
-/** Outdated heads that are kept beyond one for each room. */
+/** The list may grow to twice its initial length plus this many heads before it is discarded. */
 const slack = 1_000;
 
-/** An index that is built at its first use. It is not part of a snapshot. */
+/** The index is built on first use, and is not part of a snapshot. */
 export class RecentRooms {
-  /** Oldest first. Only the last head of a room counts. The list only grows, so readers need no copy. */
+  /**
+   * The heads in log order, or undefined until the next reader builds the list. A new message appends a head, which
+   * makes the room's earlier heads stale. The array is only ever appended to, so readers can iterate without copying
+   * it.
+   */
   #heads: Head[] | undefined;
   #headsMax = 0;
 
-  /** Call it for each new message. When there are too many heads, the next reader builds the index again. */
+  /** Call this for each new message. If too many heads have accumulated, the list is discarded. */
   note(head: Head): void {
     if (this.#heads !== undefined && this.#heads.push(head) > this.#headsMax) this.#heads = undefined;
   }
 
-  /** The last message of each room at the first step, newest first. A room may have been deleted since. */
+  /**
+   * Yields the latest message of each room, newest first, as of the start of the iteration. A room may have been
+   * deleted since its head was recorded. `rooms` is only called if the index has to be built.
+   */
   *newestFirst(rooms: () => Iterable<Room>): Generator<Head, void, void> {
     const heads = this.#heads ?? this.#build(rooms());
     const seen = new Set<string>();

@@ -1,54 +1,78 @@
+// Decides which messages have expired. An operator can set a "retention", a maximum age of messages, for one room or
+// for all rooms. The leader regularly proposes an `upkeep` command (server/upkeep.ts), and when `ChatState` applies it,
+// it removes ("forgets") the messages that `Retention.due` selects.
+//
+// Forgetting cannot be undone, so most of this file guards against wrong clocks. Messages are stamped with the "log
+// time", which comes from the clocks of the servers that propose commands, and can be wrong in either direction:
+//
+// - A clock that jumps a year ahead would make a year's messages expire. Ages are therefore measured against a separate
+//   "retention clock", which follows the log time, but at most ten times as fast as real time.
+// - A clock that is a year behind would stamp new messages as a year old. A "floor" prevents their expiry: it records
+//   that all messages from some log index on are treated as sent no earlier than a given time.
+//
+// All of this is replicated state, so it must depend only on log entries, and never on this server's clock.
 import type { Room } from './model.ts';
 
-/** The clocks of servers differ by less than this. With a larger difference, one of them is wrong. */
+/** The largest difference between two servers' clocks that is considered normal. Beyond it, one of them is wrong. */
 export const clockErrorMaxMs = 600_000;
-/** Stands for all rooms and conversations where a retention names its room. */
+/** The room name of a retention that applies to all rooms and conversations. */
 export const allRooms = '';
-/** The time of the retention runs at most this many times as fast as the monotonic clock of the leader. */
+/** The retention clock runs at most this many times as fast as the leader's monotonic clock. */
 const catchUpFactor = 10;
-/** Messages that one log entry forgets. It then takes about 50 ms. */
+/** The most messages that one log entry may forget. Applying such an entry takes about 50 ms. */
 export const forgottenAtOnceMax = 50_000;
-/** Beyond this number of floors, the two nearest become one. Their messages then stay a little longer. */
+/** The most floors that are kept. Beyond this number, `addFloor` merges two of them. */
 export const floorsMax = 64;
 
-/** Messages from this log index on count as sent at this time at the earliest. */
+/** Messages from the log index `index` on are treated as if they were sent no earlier than `atMs`. */
 interface Floor {
   readonly index: number;
   readonly atMs: number;
 }
 
-/** Moves a time towards the reading of a clock, but never back and never in a jump. */
+/**
+ * Returns `timeMs` advanced towards the clock reading `clockMs`. It never goes back, and advances by at most
+ * `catchUpFactor` times `elapsedMs`, the real time since the previous call.
+ */
 export function followClock(timeMs: number, clockMs: number, elapsedMs: number): number {
   return Math.max(timeMs, Math.min(clockMs, timeMs + catchUpFactor * elapsedMs));
 }
 
-/** How long messages stay, as a part of the replicated state. */
+/** The part of the replicated state that decides how long messages are kept. */
 export class Retention {
   readonly #ages = new Map<string, number>();
   readonly #floors: Floor[] = [];
   /**
-   * The time by which messages age. It follows the time of the log but never jumps, so that a clock that is a year
-   * ahead for a moment does not delete the messages of a year.
+   * The retention clock, against which the age of messages is measured. It follows the log time at a limited speed, so
+   * that a clock that is briefly a year ahead does not expire a year's messages.
    */
   nowMs = 0;
 
-  /** In ms, by the name of the room, or `allRooms`. */
+  /** The maximum age of messages in milliseconds, by room name or `allRooms`. */
   get ages(): ReadonlyMap<string, number> {
     return this.#ages;
   }
 
-  /** In the order of the log. They keep a message from being old at once because its clock was behind. */
+  /**
+   * The floors in log order. They keep messages from expiring early because they were stamped by a clock that was
+   * behind.
+   */
   get floors(): readonly Floor[] {
     return this.#floors;
   }
 
+  /** Call this for each new message. If its time is behind the retention clock, makes sure that a floor covers it. */
   noteMessage(index: number, atMs: number): void {
     if (atMs < this.nowMs && (this.#floors.at(-1)?.atMs ?? 0) < this.nowMs) this.addFloor({ index, atMs: this.nowMs });
   }
 
   /**
-   * The time of the log changes. Without a retention, nothing says which of the two is right after a step back. So the
-   * messages from then on count as sent when the time passes its highest value again.
+   * Call this when the entry at `index` changes the log time. It maintains the floors while no retention is set. The
+   * retention clock is not kept up to date then, so `noteMessage` cannot rely on it to detect a clock that is behind.
+   *
+   * After a step back, it is unknown whether the old or the new time is right, so this assumes the later one. For
+   * example, if the log time falls from 12:00 to 9:00, the following messages get a floor of 12:00. If it then jumps to
+   * 12:30, they may have been sent as late as that, so the floor is raised to 12:30.
    */
   noteTime(index: number, fromMs: number, toMs: number): void {
     if (this.#ages.size > 0) return;
@@ -58,14 +82,22 @@ export class Retention {
     } else if (toMs < fromMs) this.addFloor({ index, atMs: Math.max(fromMs, this.nowMs) });
   }
 
-  /** Sets the time at which a first retention begins. Without a retention, its time stands still. */
+  /**
+   * Starts the retention clock when a retention is set and there was none before. Floors that lie in the future are
+   * lowered to the start time, because a clock that was ahead would otherwise keep their messages for too long.
+   */
   begin(startMs: number): void {
-    const nowMs = (this.nowMs = Math.max(this.nowMs, startMs));
+    const nowMs = Math.max(this.nowMs, startMs);
+    this.nowMs = nowMs;
     for (const [at, floor] of this.#floors.entries()) {
       if (floor.atMs > nowMs) this.#floors[at] = { ...floor, atMs: nowMs };
     }
   }
 
+  /**
+   * Appends a floor. If there are too many, merges the two neighbours that are closest in time. The merged floor has
+   * the earlier index and the later time, so merging can only make messages stay longer.
+   */
   addFloor(floor: Floor): void {
     const floors = this.#floors;
     if (floors.push(floor) <= floorsMax) return;
@@ -75,19 +107,22 @@ export class Retention {
     floors.splice(nearest, 2, { index: earlier.index, atMs: later.atMs });
   }
 
-  /** @param ageMs 0: messages stay */
+  /** Sets the retention of a room, or of `allRooms`. An `ageMs` of 0 removes it. */
   set(room: string, ageMs: number): void {
     if (ageMs === 0) this.#ages.delete(room);
     else this.#ages.set(room, ageMs);
   }
 
+  /** Moves the retention clock towards the log time `logMs`, given that `elapsedMs` of real time have passed. */
   advance(logMs: number, elapsedMs: number): void {
     this.nowMs = followClock(this.nowMs, logMs, elapsedMs);
   }
 
   /**
-   * Returns the rooms with messages to forget, each with the last sequence of these.
-   * @param dropsDeleted whether deleted messages at the start of a room count as old
+   * Yields each room that has messages to forget, with the sequence of the last such message. A room can only forget
+   * its oldest messages, without gaps. The total is limited to `forgottenAtOnceMax` messages.
+   * @param dropsDeleted whether to also forget deleted messages that are not yet expired, if no kept message precedes
+   * them
    */
   *due(rooms: Iterable<Room>, logMs: number, dropsDeleted: boolean): Generator<readonly [Room, number], void> {
     let left = forgottenAtOnceMax;
@@ -95,14 +130,15 @@ export class Retention {
       const { name, messages } = room;
       const ageMs = Math.min(this.#ages.get(name) ?? Infinity, this.#ages.get(allRooms) ?? Infinity);
       if (ageMs === Infinity && !dropsDeleted) continue;
-      const oldMs = Math.min(this.nowMs, logMs) - ageMs;
+      const cutoffMs = Math.min(this.nowMs, logMs) - ageMs;
       let upTo = messages.forgotten;
       for (let sequence = upTo + 1; upTo - messages.forgotten < left; sequence++) {
         const message = messages.record(sequence);
         if (message === undefined) break;
         const sentMs = Math.max(message.atMs, this.#floors.findLast(({ index }) => index <= message.index)?.atMs ?? 0);
-        if (sentMs < oldMs || (dropsDeleted && message.deleted && sequence === upTo + 1)) upTo = sequence;
-        // A time in the future is wrong. Such a message goes with the next one that is old.
+        if (sentMs < cutoffMs || (dropsDeleted && message.deleted && sequence === upTo + 1)) upTo = sequence;
+        // Stop at the first message that must be kept, unless it is dated in the future. Such a date is wrong, and
+        // would block the expiry of all later messages. That message is forgotten together with the next expired one.
         else if (ageMs === Infinity || message.atMs <= Math.max(this.nowMs, logMs) + clockErrorMaxMs) break;
       }
       left -= upTo - messages.forgotten;
