@@ -1,20 +1,26 @@
-// Hosts of an earlier release may share the store. They calculate other times in three cases:
-// - one of the two fields for days is enough, also if one begins with `*`;
-// - a date that the clocks skip counts as much later as they are advanced, so 02:30 becomes 03:30;
-// - a job with several fixed times an hour runs again when the clocks repeat this hour.
+// Compatibility with the "earlier release", that is, the previews before 0.1.0. Its hosts may share the store with ours
+// during an upgrade, and they calculate different times from cron in three cases:
+// - They run a job if either the day of the month or the weekday matches, even if one of the two fields begins with
+//   `*`.
+// - When the clocks skip a time, they shift it by the length of the gap, so 02:30 becomes 03:30.
+// - When the clocks repeat an hour, they run a job with several fixed times in that hour again.
+//
+// `earlierThrough` keeps those hosts from repeating a run, and `changeOfTimes` finds the jobs whose owners should be
+// warned. See schedule.ts for the terms "date" and "fixed times", and zones.ts for "span".
 import type { Millis } from '@grp/core';
 import { parsePeriod, readCalendar, type Calendar, type ScheduleText } from './schedule.ts';
 import { zoneOf, type Span } from './zones.ts';
 
-/** No zone advances its clocks by more for daylight saving time. */
+/** The largest amount by which any zone advances its clocks for daylight saving time. */
 const advanceMaxMs = 2 * 3_600_000;
-/** A change of the clocks can still matter for so long. */
+/** `changeOfTimes` ignores clock changes that are older than this. */
 const recentMs = 2 * 864e5;
 const yearMs = 366 * 864e5;
 
 /**
- * The time until which hosts of an earlier release must take all runs as done, when those until `at` are. It is later
- * than `at` after the clocks have skipped a run, which these hosts would otherwise do a second time.
+ * Returns the value to store as `JobRecord.through` so that hosts of the earlier release, too, regard every run up to
+ * `at` as done. This is `at` itself, unless the clocks have just skipped a scheduled time. For example, we perform a
+ * skipped run of 02:30 at 03:00. Those hosts would perform it again at 03:30, so the result is 03:30.
  */
 export function earlierThrough({ cron, timeZone = 'UTC' }: ScheduleText, at: Millis): Millis {
   const { offsetOf, spanAt } = zoneOf(timeZone);
@@ -25,7 +31,10 @@ export function earlierThrough({ cron, timeZone = 'UTC' }: ScheduleText, at: Mil
   return Math.max(at, (changedDates(calendar, span).at(-1) ?? -Infinity) - span.before);
 }
 
-/** How the times of a schedule differ from those of an earlier release within a year; undefined: they do not. */
+/**
+ * Describes, for a warning, how the times of a schedule differ from those that the earlier release calculates. Looks
+ * one year ahead, and returns undefined if it finds no difference.
+ */
 export function changeOfTimes({ cron, timeZone = 'UTC' }: ScheduleText, now: Millis): string | undefined {
   if (parsePeriod(cron) !== undefined) return undefined;
   const calendar = readCalendar(cron);
@@ -35,31 +44,35 @@ export function changeOfTimes({ cron, timeZone = 'UTC' }: ScheduleText, now: Mil
   }
   const { spanAt } = zoneOf(timeZone);
   for (let span = spanAt(now); span.from < now + yearMs; span = spanAt(span.to)) {
-    // A span may begin with a change of some weeks ago.
+    // The current span may have begun weeks ago, with a clock change that no longer matters.
     const change = span.from < now - recentMs ? undefined : changeAtStartOf(span, calendar);
     if (change !== undefined) return change;
   }
   return undefined;
 }
 
+/** Like `changeOfTimes`, for the single clock change at the start of `span`. */
 function changeAtStartOf(span: Span, calendar: Calendar): string | undefined {
   const { from, offset, before } = span;
   const dates = changedDates(calendar, span);
   if (offset < before) {
-    const hasSeveral = calendar.fields.slice(0, -4).some((field) => !/^\d+$/.test(field));
-    const isChanged = calendar.isFixed && hasSeveral && dates.length > 0;
+    // The clocks go back. The fields before the last four are the minute and, if there is one, the second.
+    const hasSeveralPerHour = calendar.fields.slice(0, -4).some((field) => !/^\d+$/.test(field));
+    const isChanged = calendar.isFixed && hasSeveralPerHour && dates.length > 0;
     return isChanged ? 'when the clocks repeat an hour, its runs are not repeated' : undefined;
   }
   if (calendar.isFixed) {
+    // The clocks go forward. Both releases agree only on a date at the very start of the gap, such as 02:00.
     const isChanged = dates.some((date) => date - before !== from);
     return isChanged ? 'when the clocks skip its time, it runs at the moment of the change' : undefined;
   }
+  // The earlier release moves the skipped runs into the next hour. That adds no run if the job runs then anyway.
   const isDate = (date: Millis): boolean => calendar.nextDate(date - 1) === date;
   const isChanged = dates.some((date) => !isDate(date + offset - before));
   return isChanged ? 'when the clocks skip an hour, the runs of this hour are left out' : undefined;
 }
 
-/** The dates of a calendar that the clocks skip or repeat at the start of a span. */
+/** Returns the dates of the calendar that the clocks skip or repeat at the start of the span. */
 function changedDates({ nextDate }: Calendar, { from, offset, before }: Span): readonly Millis[] {
   const dates: Millis[] = [];
   const end = from + Math.max(offset, before);

@@ -1,3 +1,5 @@
+// The errors and warnings of @grp/jobs, each with its kind, message and hint. A `$name` in a message is replaced with
+// that property of the error's context.
 import { defineErrors, type ErrorText } from '@grp/core';
 
 const texts = {
@@ -111,5 +113,5 @@ const texts = {
 /** The codes of all errors of this package. */
 export type JobErrorCode = keyof typeof texts;
 
-/** Makes an error of this package. */
+/** Creates the `GrpError` for one of this package's codes. */
 export const jobError = defineErrors<JobErrorCode>(texts);

@@ -1,8 +1,9 @@
 import { readlinkSync } from 'node:fs';
 
 /**
- * The zones in which the cron of this host may count, the most likely one first. cronie passes its zone on as
- * `CRON_TZ`. Debian's cron uses that of the system, also if the crontab sets `TZ` for its commands.
+ * Returns the time zones that this host's cron may be using, the most likely one first. A process cannot know for
+ * certain: cronie passes its zone on as `CRON_TZ`, whereas Debian's cron uses the system's zone even if the crontab
+ * sets `TZ` for its commands.
  */
 export function hostZones(): readonly string[] {
   const names = [process.env['CRON_TZ'], new Intl.DateTimeFormat().resolvedOptions().timeZone, systemZone()];
@@ -17,7 +18,7 @@ function systemZone(): string | undefined {
   }
 }
 
-/** `Etc/UTC` becomes `UTC`. Undefined: it is no name of the tz database. */
+/** Returns the canonical name of a zone, such as `UTC` for `Etc/UTC`, or undefined if the zone is unknown. */
 function canonical(timeZone: string | undefined): string | undefined {
   if (timeZone === undefined) return undefined;
   try {

@@ -1,3 +1,15 @@
+// `Jobs`, the handle that `openJobs` returns. It runs scheduled functions so that each run takes place on one of the
+// hosts that share a key-value store. docs/jobs.md describes the guarantees.
+//
+// The decisions are made by `JobsMachine` (machine.ts), which does no I/O. This class feeds it inputs and performs the
+// effects that it returns: writing to the store, calling a job's function, and aborting that function. Each call of the
+// function is one "attempt" of a run. Two loops run in the background:
+// - `#holdLease` keeps a lease in the store, whose id is this host's "session". A host claims a run under its lease, so
+//   the claim disappears if the host crashes, and another host takes over.
+// - `#follow` watches the store, and passes every change of a job or of a host's clock to the machine.
+//
+// Closing has three stages. First, no new attempts begin, and running attempts get `waitMs` to finish. Then their
+// signals abort, and we wait for their functions to return. Finally, we record the results and revoke the lease.
 import { hostname } from 'node:os';
 import {
   causeText,
@@ -47,26 +59,35 @@ import { lastDue, parseSchedule } from './schedule.ts';
 import type { JobRecord, JobRun } from './state.ts';
 import { scheduleWarnings } from './unclear.ts';
 
+/** A job that this process has scheduled. */
 interface Scheduled {
   readonly work: JobFunction;
   readonly timeLimitMs: Millis | undefined;
+  /** Aborts the job's latest attempt on this host. */
   abort?: AbortController;
-  /** The last writes with news that have got no response. They can take effect until the record changes. */
+  /**
+   * Recent writes that carry news (the job starts failing, or works again) and whose requests have failed. Each may
+   * have taken effect, or may still do so until the record changes. `#noteView` finds out.
+   */
   unconfirmed?: readonly JobWrite[];
 }
 
-/** A function is reported if it has not returned so long after its signal aborted. Commands are killed after 10 s. */
+/**
+ * A function is reported as stuck if it has not returned this long after its signal aborted. This is longer than the 10
+ * s after which the CLI kills a job's command.
+ */
 const stuckSeconds = 12;
-/** The machine reads the clock at least this often, because the clock may be changed. */
+/** The machine is stepped at least this often, so that it notices when the wall clock is changed. */
 const checkIntervalMs = 5_000;
-const clockMs = 10_000;
+/** How often this host writes its wall clock to the store. */
+const publishClockMs = 10_000;
 const retryMs = 1_000;
-/** How long `close` waits until the store knows how the last runs have ended. */
-const closeMs = 3_000;
+/** How long `close` waits, in total, for the store to record the last results and to revoke the lease. */
+const closeTimeoutMs = 3_000;
 const unconfirmedMax = 64;
 const outputMax = 4_000;
 
-/** The jobs of this process. */
+/** Schedules and runs the jobs of this process. Create it with `openJobs`. */
 export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   readonly #store: JobStore;
   readonly #clock: Clock;
@@ -74,24 +95,27 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   readonly #machine: JobsMachine;
   readonly #reporter: Reporter;
   readonly #jobs = new Map<string, Scheduled>();
-  /** For each job that runs here: ends the renewal of the lease by the thread. */
-  readonly #releases = new Map<string, Cancel | undefined>();
+  /** For each job that is running here, the function that stops the worker thread from renewing the lease for it. */
+  readonly #threadRenewals = new Map<string, Cancel | undefined>();
+  /** The inputs for the machine's next step. */
   readonly #inbox: JobsInput[] = [];
+  /** Aborts in the last stage of closing, and ends all requests and background loops. */
   readonly #closed = sharedAbortController();
   #isStepping = false;
   #lease: JobStoreLease | undefined;
   #cancelTimer: Cancel = () => {};
-  /** Called after the next step. */
+  /** Callbacks that are called once, after the machine's next step. */
   readonly #onStep: (() => void)[] = [];
-  #isAway = false;
-  /** The program has closed the store before the jobs, so nothing more can be written. */
+  /** Whether a failure of the store has been seen since it last worked. Used to report an outage only once. */
+  #isStoreFailing = false;
+  /** Whether the application has closed the store before the jobs, so that nothing more can be written. */
   #isStoreClosed = false;
   readonly #ending = new Ending();
   /** The greatest revision of the store that this host has seen. */
   #revision = 0;
-  /** Makes this host read all jobs again. */
+  /** Aborting this restarts `#follow`, which then reads all jobs again. */
   #following = new AbortController();
-  /** Cancel the timers that stop the jobs at the end of `waitMs`. */
+  /** Functions that cancel the timers for `waitMs`. Each call of `close` can add one. */
   readonly #cancelWaits: Cancel[] = [];
 
   constructor(store: JobStore, given: JobsOptions = {}) {
@@ -104,20 +128,26 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     this.#reporter = detached(() => new Reporter(options));
     this.#machine = new JobsMachine(options.host ?? hostname());
     detached(() => {
-      void this.#keep(() => this.#holdLease());
-      void this.#keep(() => this.#follow());
+      void this.#retry(() => this.#holdLease());
+      void this.#retry(() => this.#follow());
     });
   }
 
-  /** Resolves when the jobs have ended: with `undefined` after `close`, or with KV_CLOSED if their store has ended first. */
+  /**
+   * Resolves when the jobs have shut down: with `undefined` after `close`, or with the error KV_CLOSED if the store was
+   * closed first.
+   */
   get closed(): Promise<Error | undefined> {
     return this.#ending.closed;
   }
 
-  /** `started` and `ended` for each attempt on this host; `failing` and `working` as for `onChange`. */
+  /**
+   * Adds an event listener. `started` and `ended` are emitted for each attempt on this host. `failing` and `working`
+   * are emitted whenever `onChange` would be called.
+   */
   readonly on: Listenable<JobEvent>['on'] = (...given: unknown[]) => this.#reporter.events.on(...(given as [never]));
 
-  /** The events from now on, until the jobs have ended. */
+  /** Iterates over the events from now on, until the jobs have shut down. */
   events(options?: IterateOptions): AsyncIterableIterator<JobEvent> {
     return this.#reporter.events.iterate(options);
   }
@@ -129,18 +159,19 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
    */
   readonly schedule = (name: string, options: JobOptions, work: JobFunction): void => {
     this.#define(name, options, work);
-    // No error, because a program may get its SIGTERM while it starts.
+    // Report this instead of throwing, because a program may get a SIGTERM while it is still scheduling its jobs.
     if (this.#ending.isBegun) this.#reporter.error(jobError('JOB_STOPPED', { context: { name } }), name);
   };
 
   /**
-   * For a program that cron starts on each host at the scheduled time. Runs the function if the run of this time is
-   * still to be done, and otherwise waits until another host has ended it. So this host takes over if that one crashes.
-   * Without `timeZone`, the schedule counts in the zone of the host, as for cron.
-   * It does not wait if the job is paused, or if this run is skipped.
-   * Returns the last run; undefined: the job is paused and has never run.
-   * @throws GrpError as `schedule`; JOB_STOPPED if the jobs are closed meanwhile; JOB_WAIT_TIMEOUT
-   * @param wait ends only the wait. To stop the run, too, close the jobs.
+   * Performs the run of the most recent scheduled time, for a program that cron starts on every host. One host calls
+   * `work`, and the others wait until the run has ended, so that they can take over if that host crashes. The call does
+   * not wait if the job is paused or this run is skipped.
+   *
+   * Without `timeZone`, the schedule is read in the host's time zone, as cron does.
+   * @param wait limits only how long this call waits. To stop the run as well, close the jobs.
+   * @returns the job's latest run, or undefined if it has never run, for example because it is paused
+   * @throws GrpError the errors of `schedule`; JOB_STOPPED if the jobs are closed in the meantime; JOB_WAIT_TIMEOUT
    */
   async once(name: string, options: JobOptions, work: JobFunction, wait?: WaitOptions): Promise<JobRun | undefined> {
     validateJob(name, options);
@@ -165,8 +196,8 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   }
 
   /**
-   * Resolves when the store has all jobs that were scheduled here, so that `listJobs` and `changeJob` find them. It also
-   * resolves if the jobs are closed before.
+   * Resolves when all jobs that were scheduled here are in the store, so that `listJobs` and `changeJob` find them. It
+   * also resolves if the jobs are closed first.
    * @throws GrpError JOB_WAIT_TIMEOUT
    */
   async ready(options?: WaitOptions): Promise<void> {
@@ -178,6 +209,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     });
   }
 
+  /** Runs `work` under the caller's `signal` and `timeoutMs`. `call` names the public method in error messages. */
   #within<Result>(
     call: string,
     options: WaitOptions | undefined,
@@ -188,6 +220,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     return namingCaller(options, () => within(checkOptions(call, options, waitChecks), limits, work));
   }
 
+  /** Validates a job and hands it to the machine. `once` passes the scheduled time that it is waiting for as `only`. */
   #define(name: string, options: JobOptions, work: JobFunction, only?: Millis): void {
     validateJob(name, options);
     checkValue('jobs.schedule', 'work', work, is.function);
@@ -208,9 +241,9 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   }
 
   /**
-   * Begins no further runs. Aborts the signals of the jobs that run here, at once or after `waitMs`, and waits until their
-   * functions have returned. Other hosts then start the aborted runs again, at the latest when the lease of this host
-   * ends. The store stays open. A second call can shorten the wait.
+   * Stops beginning runs. Aborts the signals of the jobs that are running here, immediately or after `waitMs`, and
+   * waits until their functions have returned. Other hosts then restart the aborted runs, at the latest when this
+   * host's lease ends. The store stays open. A second call can shorten the wait.
    * @throws GrpError JOB_TIME_INVALID
    * @example
    * process.once('SIGTERM', () => jobs.close({ waitMs: 25_000 }).then(() => kv.close()));
@@ -232,14 +265,14 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   async #close(): Promise<void> {
     while (this.#machine.isWorking) await this.#nextStep();
     for (const cancel of this.#cancelWaits.splice(0)) cancel();
-    // Without a majority, the store does not respond. This program must end all the same.
+    // A store that has lost its majority does not respond, and that must not keep this program from exiting.
     const isDone = new AbortController();
-    const late = sleep(this.#clock, closeMs, isDone.signal);
-    await Promise.race([this.#allWritten(), late]);
+    const timeout = sleep(this.#clock, closeTimeoutMs, isDone.signal);
+    await Promise.race([this.#allWritten(), timeout]);
     this.#closed.abort();
     this.#cancelTimer();
     for (const notify of this.#onStep.splice(0)) notify();
-    await Promise.race([this.#lease?.revoke(), late]);
+    await Promise.race([this.#lease?.revoke(), timeout]);
     isDone.abort();
     this.#reporter.events.close();
   }
@@ -257,13 +290,17 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   }
 
   #push(input: JobsInput): void {
-    if ('view' in input) this.#see(input.view);
+    if ('view' in input) this.#noteView(input.view);
     this.#inbox.push(input);
     this.#step();
   }
 
-  /** Reports a write without a response if the record shows that it has taken effect. */
-  #see({ name, revision, record }: JobView): void {
+  /**
+   * Notes the revision of a view, and uses the view to settle the job's unconfirmed writes. A write is conditional on
+   * the record's revision, so its outcome is decided once the record is newer. If the record has the timestamp that the
+   * write would have set, we conclude that it took effect, and report its news now.
+   */
+  #noteView({ name, revision, record }: JobView): void {
     this.#revision = Math.max(this.#revision, revision);
     const job = this.#jobs.get(name);
     if (job?.unconfirmed === undefined || record === undefined) return;
@@ -282,7 +319,10 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     if (news !== undefined) this.#reporter.news(news);
   }
 
-  /** It has no async context, because a step serves all jobs, whichever call has caused it. */
+  /**
+   * Steps the machine, unless a step is in progress and will pick up the new inputs itself. A step serves all jobs, so
+   * it must not inherit the async context of the call that happened to trigger it.
+   */
   #step(): void {
     if (!this.#isStepping && !this.#closed.signal.aborted) detached(() => this.#runStep());
   }
@@ -290,15 +330,17 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   #runStep(): void {
     this.#isStepping = true;
     try {
+      // Performing an effect can add inputs synchronously, so repeat until the inbox is empty.
       do for (const effect of this.#machine.step(this.#inbox.splice(0), this.#time())) this.#perform(effect);
       while (this.#inbox.length > 0);
     } finally {
       this.#isStepping = false;
     }
     for (const name of this.#machine.takeFinished()) {
+      // If the job's next attempt has already begun, `#run` replaces the renewal itself.
       if (this.#machine.hasAttempt(name)) continue;
-      this.#releases.get(name)?.();
-      this.#releases.delete(name);
+      this.#threadRenewals.get(name)?.();
+      this.#threadRenewals.delete(name);
     }
     const time = this.#time();
     this.#cancelTimer();
@@ -321,14 +363,14 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
         (view) => {
           const hasTakenEffect = view.record?.value === write.record;
           if (hasTakenEffect) this.#report(write);
-          this.#isAway = false;
+          this.#isStoreFailing = false;
           this.#push({ type: 'written', view });
         },
-        // Whether it took effect is not known. The state tells.
+        // The write may or may not have taken effect, so read the job again to find out.
         (cause: unknown) => {
           const job = this.#jobs.get(write.name) as Scheduled;
           if (write.news !== undefined) job.unconfirmed = [...(job.unconfirmed ?? []), write].slice(-unconfirmedMax);
-          void this.#pause(cause).then(() => this.#read(write.name, 'written'));
+          void this.#backOff(cause).then(() => this.#read(write.name, 'written'));
         },
       );
     }
@@ -342,36 +384,37 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     return anySignal([this.#closed.signal]);
   }
 
-  /** Reads the state of a job until the store responds. */
+  /** Reads a job's state, retrying until the store responds, and passes it to the machine as an input of `type`. */
   async #read(name: string, type: 'view' | 'written'): Promise<void> {
-    await this.#keep(async () => {
+    await this.#retry(async () => {
       const view: JobView = await records.readJob(this.#store, name, { signal: this.#newSignal() });
       this.#push({ type, view });
       return true;
     });
   }
 
-  /** Undefined: there is none, or the jobs were closed. */
+  /** Reads a job's record, retrying until the store responds. Returns undefined if there is none or the jobs close. */
   async #readRecord(name: string): Promise<JobRecord | undefined> {
     let record: JobRecord | undefined;
-    await this.#keep(async () => {
+    await this.#retry(async () => {
       record = (await records.readJob(this.#store, name, { signal: this.#newSignal() })).record?.value;
       return true;
     });
     return record;
   }
 
+  /** Makes one attempt: calls the job's function, and tells the machine how it ended. */
   async #run(name: string, run: JobRun, token: number): Promise<void> {
     const job = this.#jobs.get(name) as Scheduled;
     const abort = new AbortController();
     const { signal } = abort;
     job.abort = abort;
-    const cancelLimits = this.#limit(name, job.timeLimitMs, abort);
+    const cancelLimits = this.#enforceLimits(name, job.timeLimitMs, abort);
     let end: AttemptEnd = { result: 'ok' };
     try {
-      this.#releases.get(name)?.();
-      this.#releases.set(name, await this.#keepWhileBlocked(name));
-      // Right after a pause of the process, the lease may be over before its timer runs.
+      this.#threadRenewals.get(name)?.();
+      this.#threadRenewals.set(name, await this.#keepWhileBlocked(name));
+      // If the process was just suspended, the lease may have expired without its timer having fired yet.
       if (this.#lease?.isLost !== false) abort.abort(jobError('JOB_LOST', { context: { name } }));
       signal.throwIfAborted();
       this.#reporter.started(name, run);
@@ -383,7 +426,8 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
         },
         run: { ...run, name, token },
       });
-      // A function that has the signal may have returned early. One that never took it has done all its work.
+      // If the signal has aborted, a function that read it may have returned early, so its work is unfinished. A
+      // function that never read it has done all its work, and fails only if it exceeded the time limit.
       if (hasSignal || codeOf(signal.reason) === 'JOB_TIMEOUT') signal.throwIfAborted();
       if (typeof output === 'string') end = { result: 'ok', output: output.slice(-outputMax) };
     } catch (error) {
@@ -396,13 +440,17 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     this.#push({ type: 'ended', name, end });
   }
 
+  /** Has a worker thread renew the lease if the job blocks the event loop. Returns a function that stops this. */
   async #keepWhileBlocked(name: string): Promise<Cancel | undefined> {
     const limitMs = this.#options.blockLimitMs;
     return limitMs === 0 ? undefined : this.#lease?.keepWhileBlocked?.({ name: `the job ${name}`, limitMs });
   }
 
-  /** Aborts an attempt at its time limit, and reports it if it does not end after any abort. */
-  #limit(name: string, limitMs: Millis | undefined, abort: AbortController): Cancel {
+  /**
+   * Aborts an attempt at its time limit, and reports it as stuck if it is still running `stuckSeconds` after an abort
+   * for any reason. Returns a function that cancels both timers.
+   */
+  #enforceLimits(name: string, limitMs: Millis | undefined, abort: AbortController): Cancel {
     const after = (delayMs: Millis, action: () => void): Cancel =>
       this.#clock.wakeAt(this.#clock.now() + delayMs, action);
     const reportStuck = (): void => {
@@ -422,29 +470,33 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     };
   }
 
-  /** Repeats the work until it returns true or the jobs are closed. */
-  async #keep(work: () => Promise<boolean>): Promise<void> {
+  /** Calls `work` repeatedly until it returns true or the jobs are closed. Backs off if it throws. */
+  async #retry(work: () => Promise<boolean>): Promise<void> {
     const { signal } = this.#closed;
     while (!signal.aborted) {
       try {
         if (await work()) return;
-        this.#isAway = false;
+        this.#isStoreFailing = false;
       } catch (error) {
-        await this.#pause(error);
+        await this.#backOff(error);
       }
     }
   }
 
-  /** The store has refused a request or does not respond. This is reported once. */
-  async #pause(error: unknown): Promise<void> {
+  /** Waits after a request to the store has failed. Reports the error if it is the first of an outage. */
+  async #backOff(error: unknown): Promise<void> {
     const { signal } = this.#closed;
-    if (!this.#endWith(error) && !signal.aborted && !this.#isAway) this.#reporter.error(error, undefined);
-    this.#isAway = true;
+    if (!this.#endIfStoreClosed(error) && !signal.aborted && !this.#isStoreFailing)
+      this.#reporter.error(error, undefined);
+    this.#isStoreFailing = true;
     await sleep(this.#clock, retryMs, this.#newSignal());
   }
 
-  /** If the program has closed its store, this process may be about to end. */
-  #endWith(reason: unknown): boolean {
+  /**
+   * If `reason` says that the application has closed the store, closes the jobs too and returns true. The process may
+   * be about to exit, and retrying would keep it alive.
+   */
+  #endIfStoreClosed(reason: unknown): boolean {
     if (codeOf(reason) !== 'KV_CLOSED') return false;
     this.#isStoreClosed = true;
     void this.#end(0, reason as Error);
@@ -452,41 +504,50 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     return true;
   }
 
+  /**
+   * Acquires a lease, and publishes this host's clock under it until the lease is lost or the jobs are closed. Returns
+   * true if they are closed. Otherwise `#retry` calls it again for a new lease.
+   */
   async #holdLease(): Promise<boolean> {
     const { signal } = this.#closed;
     const lease = await this.#store.lease(this.#options.ttlMs / 1_000, { signal });
-    if (signal.aborted) void lease.revoke(); // the response came too late for `close`
+    // If the lease was granted after `close` had looked for one, it must be revoked here.
+    if (signal.aborted) void lease.revoke();
     const session = lease.id.toString(16);
-    // The last lease may have ended because the store was restored or replaced.
+    // The previous lease may have ended because the store was restored or replaced, so read everything again.
     if (this.#lease !== undefined) this.#following.abort();
     this.#lease = lease;
-    this.#isAway = false;
+    this.#isStoreFailing = false;
     const over = anySignal([signal, lease.signal]);
     const end = (): void => {
-      if (!this.#endWith(lease.signal.reason)) this.#push({ type: 'session', session: undefined });
+      if (!this.#endIfStoreClosed(lease.signal.reason)) this.#push({ type: 'session', session: undefined });
     };
     over.addEventListener('abort', end, { once: true });
     this.#push({ type: 'session', session });
     for (let beat = 0; !over.aborted; beat++) {
       const put = { put: records.clockKey(session), value: String(this.#clock.wallMs()), lease: lease.id };
       await this.#store.txn({ do: [put] }, { signal: over }).catch(() => {});
-      // An hour after the start, and then every hour.
+      // Clean up once an hour (360 beats of 10 s), starting an hour after the lease was granted.
       if (beat % 360 === 359) {
         const now = this.#machine.clusterTime(this.#time());
         await records.removeForgotten(this.#store, now, { signal: over }).catch(() => {});
       }
-      await sleep(this.#clock, clockMs, over);
+      await sleep(this.#clock, publishClockMs, over);
     }
     return signal.aborted;
   }
 
-  /** Reads all jobs, and passes the later changes to the machine, until it may have missed some. */
+  /**
+   * Reads all clocks and jobs, and then passes each later change to the machine until the watch ends. Returns true if
+   * the jobs are closed. Otherwise changes may have been missed, and `#retry` calls it again.
+   */
   async #follow(): Promise<boolean> {
     const closed = this.#closed.signal;
     this.#following = new AbortController();
     const signal = anySignal([closed, this.#following.signal]);
     const seen = this.#revision;
     const { revision, walls } = await records.readClocks(this.#store, { signal: closed });
+    // Revisions go back only if the store was restored from a backup or replaced.
     if (revision < seen) {
       this.#revision = revision;
       this.#inbox.push({ type: 'went-back' });
@@ -499,7 +560,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
         this.#revision = Math.max(this.#revision, at);
         for (const change of list) {
           const input = records.changeOf(change.key, change.type === 'put' ? change.entry : undefined, at);
-          if (input?.type === 'view') this.#see(input.view);
+          if (input?.type === 'view') this.#noteView(input.view);
           if (input !== undefined) this.#inbox.push(input);
         }
         this.#step();
@@ -514,6 +575,10 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
 
 const codeOf = (reason: unknown): string | undefined => (reason instanceof GrpError ? reason.code : undefined);
 
+/**
+ * Describes an attempt that has thrown. If its signal has aborted, the reason for that decides the result, whatever was
+ * thrown. An error can carry an `output`, as that of a failed command does.
+ */
 function endOf(error: unknown, signal: AbortSignal): AttemptEnd {
   const code = codeOf(signal.reason);
   const message = causeText(error);

@@ -1,3 +1,23 @@
+// `JobsMachine` decides what one host does for its jobs. It performs no I/O and reads no clock. `Jobs` (jobs.ts) passes
+// it inputs and the time, and carries out the effects that it returns.
+//
+// Hosts coordinate only through the store, which has two keys per job (see records.ts). The "record" contains the
+// schedule and the latest run. The "hold" names the host that is running the job, by its "session", which is the id of
+// its lease. An "attempt" is one call of the job's function. A run normally goes like this:
+//
+// 1. The run becomes due. Every host that may run the job sends a conditional write, which puts the run into the record
+//    and takes the hold. The store accepts only the first of these writes.
+// 2. The winner sees that it has the hold, and returns the effect `run`.
+// 3. The input `ended` reports that the function has returned. The host writes the result and releases the hold.
+//
+// If the holder crashes, its lease expires and the store deletes the hold. The other hosts then see an "open"
+// (unfinished) run without a holder, and compete for its next attempt. rules.ts has the rules for these transitions.
+//
+// The machine reconciles: it runs whatever the store says that this host holds, and aborts everything else. So a lost
+// response or a restart needs no special handling. It schedules by the "cluster time", the median of all hosts' clocks.
+//
+// A job is defined either by `jobs.schedule`, for all future runs, or by `jobs.once`, in a program that cron has
+// started for one scheduled time. We call such a program a "start" (see crontab.ts).
 import { Deadlines, invariant, type Millis } from '@grp/core';
 import { isRunOfStart } from './crontab.ts';
 import { changeOfTimes } from './earlier-rules.ts';
@@ -22,22 +42,25 @@ import { isOpen, overdueMs, throughOf, type JobPolicy, type JobRecord, type JobR
 /** A job as its program defines it. */
 export interface JobDefinition extends JobPolicy, Required<ScheduleText> {
   readonly name: string;
-  /** Whether this host may run it. */
+  /** Whether this host has all the tags in `on`. */
   readonly mayRun: boolean;
-  /** The tags that a host needs for it. */
+  /** The tags that a host needs in order to run the job. */
   readonly on?: Readonly<Record<string, string>> | undefined;
-  /** This host is only there for the run of this time (default: for all runs from now on). */
+  /** Set by `jobs.once`: the scheduled time that this program was started for. */
   readonly only?: Millis | undefined;
 }
 
-/** Who works on a job. The store deletes this when the lease of the host ends. */
+/** A host's claim to run a job. The store deletes it when that host's lease ends. */
 export interface JobHold {
   readonly session: string;
-  /** The revision of the store that began the attempt. It is greater for each attempt: the fencing token. */
+  /** The fencing token: the revision of the store at which the hold was taken. It increases with each attempt. */
   readonly token: number;
 }
 
-/** What the store had at a revision. A part that is left out was not read. */
+/**
+ * The stored state of a job at one revision. If `record` or `hold` is absent, that key was not read. If only its
+ * `value` is undefined, the key does not exist or is not valid.
+ */
 export interface JobView {
   readonly name: string;
   readonly revision: number;
@@ -47,60 +70,60 @@ export interface JobView {
 
 export type JobsInput =
   | { readonly type: 'define'; readonly job: JobDefinition }
-  /** The lease with which this host holds its runs. Undefined: it is lost. */
+  /** This host has a new lease, or has lost its lease if `session` is undefined. */
   | { readonly type: 'session'; readonly session: string | undefined }
   | { readonly type: 'view'; readonly view: JobView }
-  /** The response to a write: the state after it, whether or not it took effect. */
+  /** A write has finished. `view` is the state after it, whether or not it took effect. */
   | { readonly type: 'written'; readonly view: JobView }
   | { readonly type: 'ended'; readonly name: string; readonly end: AttemptEnd }
-  /** The function does not return, although its signal has aborted. */
+  /** The job's function has not returned, although its signal aborted some time ago. */
   | { readonly type: 'stuck'; readonly name: string; readonly problem: string }
-  /** The clocks of all hosts, as the store has them. Before the first ones arrive, no run begins here. */
+  /** The wall clocks of all hosts, as read from the store. No run begins here until this input has arrived. */
   | { readonly type: 'clocks'; readonly walls: readonly (readonly [session: string, wall: Millis])[] }
-  /** Another host's clock at this moment. Undefined: the host has gone. */
+  /** A host has just published its wall clock, or its lease has ended if `wall` is undefined. */
   | { readonly type: 'clock'; readonly session: string; readonly wall: Millis | undefined }
-  /** The store was restored or replaced, and its revisions have gone back. Views of any revision count again. */
+  /** The store was restored or replaced, so its revision has gone back. The machine forgets the views it has seen. */
   | { readonly type: 'went-back' }
-  /** No further attempt begins here. */
+  /** Begin no more attempts on this host. */
   | { readonly type: 'drain' }
-  /** The same, and those that work are stopped. */
+  /** Begin no more attempts on this host, and abort those that are running. */
   | { readonly type: 'close' };
 
-/** A change of a job's record. It takes effect only if nothing of the job has changed since. */
+/** A conditional write of a job's record. It takes effect only if `revision` and `held` are still current. */
 export interface JobWrite {
   readonly name: string;
-  /** The revision of the replaced record; 0: there is none. */
+  /** The revision of the record that is being replaced, or 0 if there is none. */
   readonly revision: number;
-  /** The current holder; undefined: there is none. */
+  /** The hold that the store is expected to have, or undefined if it should have none. */
   readonly held: JobHold | undefined;
-  /** Whether this host becomes the holder, or ceases to be it. */
+  /** Whether the write takes the hold for this host, releases it, or leaves it as it is. */
   readonly hold: 'take' | 'release' | 'keep';
   readonly session: string;
   readonly record: JobRecord;
-  /** Whether `record.run` is new or has changed, so that the history needs it. */
+  /** Whether `record.run` is new or has changed, and so must also be written to the job's history. */
   readonly changesRun: boolean;
-  /** What people have to know once this has taken effect. */
+  /** `news` and `notices` are reported to the application only if the write takes effect. */
   readonly news: JobNews | undefined;
   readonly notices: readonly JobNotice[];
 }
 
-/** Something that no job's function reports. */
+/** A condition that the machine has detected and the operator should know about. reporter.ts turns it into text. */
 export type JobNotice =
   | { readonly type: 'times-changed'; readonly name: string; readonly change: string }
   | { readonly type: 'no-host'; readonly name: string; readonly problem: string }
-  /** This host continues a run that `host` has lost. */
+  /** This host is taking over a run that `host` has lost. */
   | { readonly type: 'taken-over'; readonly name: string; readonly host: string }
-  /** The run of this host still works, and the next one has been waiting for long. */
+  /** An attempt is still running on this host, and the next run has been waiting for `overdueMs`. */
   | { readonly type: 'overdue'; readonly name: string }
   /** The clocks have gone back, so the scheduled times until `through` come again. */
   | { readonly type: 'set-back'; readonly name: string; readonly through: Millis }
   | { readonly type: 'clock-unset'; readonly wall: Millis };
 
-/** A job begins to fail, or works again. */
+/** The argument of `onChange`: a job has started failing, or works again. */
 export interface JobNews {
   readonly name: string;
   readonly state: 'failing' | 'working';
-  /** The run that has ended. Without `endedAt`, it cannot begin or does not end, and `error` says why. */
+  /** The run that has ended. If it has no `endedAt`, the run cannot begin or does not end, and `error` says why. */
   readonly run: JobRun;
 }
 
@@ -110,86 +133,99 @@ export type JobsEffect =
   | { readonly type: 'abort'; readonly name: string; readonly reason: 'lost' | 'stopped' }
   | { readonly type: 'notice'; readonly notice: JobNotice };
 
-/** A clock that shows an earlier time has not been set since the host started. */
+/** We assume that a clock that shows an earlier time has not been set since its host booted. */
 // oxlint-disable-next-line no-restricted-globals -- reads no clock
 const clockMinMs = Date.UTC(2026, 0);
-/** Scheduled times of other hosts that are further in the future come from a wrong clock. */
+/** If a record's `through` is further in the future than this, we assume that a wrong clock has produced it. */
 const clockErrorMaxMs = 3_600_000;
-/** A job that is ahead of the clocks waits this long before it goes back, because a newer clock may not be known here yet. */
+/**
+ * How long a job must appear to be ahead of the clocks before its `through` is moved back. The delay allows for clock
+ * readings from other hosts that have not arrived here yet.
+ */
 const setBackMs = 15_000;
-/** A stored clock shows when it was written, which is at most this long ago. */
-const storedMs = 30_000;
-/** A job fails if no host has begun its run after this time. A host that restarts is back sooner. */
+/** How old we expect a clock reading in the store to be, at most. Each host publishes a reading every 10 s. */
+const storedClockAgeMaxMs = 30_000;
+/** A job is marked as failing if no host has begun its run for this long. This is enough for a host to restart. */
 const noHostMs = 30_000;
-/** The hosts that wait for a run begin its next attempt at once. If none has after this time, they have all gone. */
+/** Hosts that stand by for a run begin its next attempt immediately. If none has after this long, all are gone. */
 const abandonedMs = 5_000;
-/** A job whose run waits for a host is looked at this often. */
+/** How often a job is checked while its run is waiting for a host. */
 const checkIntervalMs = 5_000;
-/** If the clocks have moved by more than this against the monotonic one, all jobs are looked at. */
+/** If a wall clock shifts by more than this relative to the monotonic clock, all jobs are checked again. */
 const jumpMs = 1_000;
-/** The value of `rules` in a record. */
+/** The value that this release writes to `JobRecord.rules`. */
 const rulesVersion = 2;
+/** The inputs that affect every job. */
 const inputsForAll: readonly JobsInput['type'][] = ['session', 'clocks', 'went-back', 'drain', 'close'];
 
+/** An attempt on this host. It is kept until its end has been recorded in the store, or no longer can be. */
 interface Attempt {
   readonly token: number;
   readonly run: JobRun;
   aborted?: 'lost' | 'stopped';
-  /** Why it does not end. */
+  /** Set when the function has been reported as stuck. */
   problem?: string;
   isOverdue?: true;
+  /** Set when the function has returned or thrown. */
   end?: AttemptEnd;
 }
 
+/** What this host knows about one job. */
 interface Job {
   readonly definition: JobDefinition;
   readonly schedule: Schedule;
-  /** How its times differ from those of an earlier release. Calculated when it is first needed. */
+  /** Caches the result of `changeOfTimes`, which is calculated when it is first needed. */
   change: { readonly text: string | undefined } | undefined;
-  /** Whether the store has had this program's schedule. */
+  /**
+   * Whether the record has ever had this program's schedule. From then on, a program that starts later may replace it.
+   */
   isScheduleStored: boolean;
+  /** Whether a write is in flight. A job has at most one. */
   isWriting: boolean;
+  /**
+   * The latest known record, or undefined until it has been read. `revision` is that of its last change. `seenAt`, here
+   * and in `hold`, is the revision of the view that it came from.
+   */
   record: { readonly value: JobRecord | undefined; readonly revision: number; readonly seenAt: number } | undefined;
   hold: { readonly value: JobHold | undefined; readonly seenAt: number };
-  /** The times of `record`, if another program has changed them. */
+  /** Caches the parsed schedule of `record`, if it differs from this program's schedule. */
   stored: { readonly text: string; readonly schedule: Schedule } | undefined;
-  /** What this host runs now. */
   attempt: Attempt | undefined;
-  /** When its last attempt on this host began. */
+  /** The `startedAt` of this host's latest attempt. It keeps the host from reporting a takeover from itself. */
   lastStart: Millis | undefined;
-  /** Since when this host has seen that an attempt could begin, but no host begins it. */
+  /** Since when an attempt could have begun, although not on this host, and no other host has begun it. */
   needsHostSince: Millis | undefined;
-  /** Whether the last attempt on this host was overdue. A job that is always slow warns once. */
+  /** Whether the previous attempt on this host was overdue. Used to warn only once about a job that is always slow. */
   wasOverdue: boolean;
-  /** Since when its last scheduled time is far ahead of the clocks. */
+  /** Since when the record's `through` has been well ahead of the clocks. See `wouldPause`. */
   aheadSince: Millis | undefined;
-  /** When to check again, in wall-clock time. */
+  /** When to check the job again if no input arrives, in cluster time. */
   until: Millis;
 }
 
-/** The time of a host: monotonic, and of its wall clock. */
+/** A reading of this host's clocks. `now` is the monotonic clock, and `wall` is the wall clock. */
 export interface HostTime {
   readonly now: Millis;
   readonly wall: Millis;
 }
 
-/** The time of the cluster, and the later one of this and the host's own. */
+/** `now` is the cluster time. `latest` is the later of `now` and this host's wall clock. */
 interface ClusterTime {
   readonly now: Millis;
   readonly latest: Millis;
 }
 
 /**
- * The jobs of one host. It compares the stored state with what this host runs, so a lost response or a restart needs no
- * special case: whatever the store says this host holds is run here, and nothing else.
+ * The state machine for all jobs of one host.
  *
- * Invariant: a job that is neither changed nor due would do nothing in a step, so a step passes over it. What concerns
- * all jobs, such as a new session or a clock that is set back, changes them all.
+ * A host can have thousands of jobs, so a step visits only those that have changed or reached their deadline. This
+ * relies on an invariant: any other job would do nothing. So whatever affects all jobs, such as a new session or a
+ * clock that is set back, must mark them all as changed.
  */
 export class JobsMachine {
   readonly #host: string;
   readonly #jobs = new Map<string, Job>();
-  /** Session → by how much that host's wall clock is ahead of this host's monotonic one. */
+  /** For each other host's session, that host's wall clock minus this host's monotonic clock. */
   #clocks: Map<string, Millis> | undefined;
   #session: string | undefined;
   #phase: 'open' | 'draining' | 'closing' = 'open';
@@ -197,26 +233,30 @@ export class JobsMachine {
   /** The jobs that the next step checks. */
   #changed = new Set<Job>();
   readonly #deadlines = new Deadlines<Job>();
-  /** The jobs with an attempt or a write. */
+  /** The jobs that have an attempt on this host or a write in flight. */
   readonly #active = new Set<Job>();
   /** The jobs whose function has not returned yet. */
   readonly #working = new Set<Job>();
+  /** The jobs that are not known to have a record in the store. */
   readonly #unregistered = new Set<Job>();
   /** The names that the next `takeFinished` returns. */
   #finished = new Set<string>();
-  /** By how much the clocks were ahead of the monotonic one when all jobs were last looked at. */
+  /**
+   * The offsets of the cluster time and of this host's wall clock from the monotonic clock, as of the last jump.
+   * `isSet` says whether the cluster time had reached `clockMinMs`.
+   */
   #ahead = { cluster: NaN, own: NaN, isSet: false };
 
   constructor(host: string) {
     this.#host = host;
   }
 
-  /** Whether a function of this host has not returned yet. */
+  /** Whether the function of any job is still running on this host. */
   get isWorking(): boolean {
     return this.#working.size > 0;
   }
 
-  /** Whether nothing of this host is running or being written. */
+  /** Whether this host has no attempts and no writes in flight. */
   get isIdle(): boolean {
     return this.#active.size === 0;
   }
@@ -233,13 +273,14 @@ export class JobsMachine {
     return finished;
   }
 
-  /** Whether the store has all jobs of this host. */
+  /** Whether every job that was defined here has a record in the store. */
   get isRegistered(): boolean {
     return this.#unregistered.size === 0;
   }
 
+  /** Applies the inputs, checks the jobs that have changed or are due, and returns the effects to perform. */
   step(inputs: readonly JobsInput[], time: HostTime): readonly JobsEffect[] {
-    for (const input of inputs) this.#take(input, time);
+    for (const input of inputs) this.#handleInput(input, time);
     const effects: JobsEffect[] = [];
     const wall = this.clusterTime(time);
     if (this.#clocks !== undefined && wall < clockMinMs && !this.#hasReportedClock) {
@@ -252,14 +293,16 @@ export class JobsMachine {
     this.#changed = new Set();
     for (let job = this.#deadlines.takeDue(wall); job !== undefined; job = this.#deadlines.takeDue(wall)) jobs.add(job);
     for (const job of jobs) {
-      const own = this.#settle(job, { now: wall, latest: Math.max(wall, time.wall) });
-      effects.push(...own);
-      if (own.length > 0) this.#changed.add(job);
-      this.#file(job);
+      const jobEffects = this.#reconcile(job, { now: wall, latest: Math.max(wall, time.wall) });
+      effects.push(...jobEffects);
+      // `#reconcile` takes one action at a time, so a job that has acted may have more to do in the next step.
+      if (jobEffects.length > 0) this.#changed.add(job);
+      this.#reindex(job);
     }
     return effects;
   }
 
+  /** Marks all jobs as changed if a clock has jumped, because their deadlines may then be wrong. */
   #noteClocks(wall: Millis, time: HostTime): void {
     const ahead = { cluster: wall - time.now, own: time.wall - time.now, isSet: wall >= clockMinMs };
     const isSame = (clock: 'cluster' | 'own'): boolean => Math.abs(ahead[clock] - this.#ahead[clock]) <= jumpMs;
@@ -272,8 +315,8 @@ export class JobsMachine {
     this.#changed = new Set(this.#jobs.values());
   }
 
-  /** Notes where a job stands after its step. */
-  #file(job: Job): void {
+  /** Updates the job's deadline, and its membership in the sets of jobs, after it has been checked. */
+  #reindex(job: Job): void {
     if (job.until === Infinity) this.#deadlines.delete(job);
     else this.#deadlines.set(job, job.until);
     if (job.attempt !== undefined || job.isWriting) this.#active.add(job);
@@ -285,7 +328,8 @@ export class JobsMachine {
   }
 
   /**
-   * Whether the run of this time has ended, on any host, or will not take place. It has not if the job is unknown here.
+   * Tells `jobs.once` when to stop waiting. Returns true if the run for `at` has ended, on any host, or will not take
+   * place. Returns false as long as the job's record is unknown.
    */
   isOver(name: string, at: Millis, time: HostTime): boolean {
     const job = this.#jobs.get(name);
@@ -294,10 +338,12 @@ export class JobsMachine {
 
     const { run } = record;
     const now = this.clusterTime(time);
-    if (isOpen(run) && run.at <= at) return isOverBeside(job, record, run, { at, now });
+    if (isOpen(run) && run.at <= at) return isOverDespiteOpenRun(job, record, run, { at, now });
 
     if (throughOf(record) >= at) return true;
+    // A paused job performs no scheduled run, so wait only if this host can begin a run that somebody has requested.
     if (record.paused === true) return !takesRequest(job, record) || isOpen(run);
+    // The run has not begun. It will not take place if the job's policy says that it is already too late.
     return now >= at && dueRun(job.schedule, withSchedule(record, job, at - 1), now, job.definition).at === undefined;
   }
 
@@ -306,14 +352,14 @@ export class JobsMachine {
     return this.#jobs.get(name)?.record?.value?.run;
   }
 
-  /** How long nothing happens without an input. */
+  /** Returns how long the caller may wait before the next step, unless an input arrives. */
   idleMs(time: HostTime): Millis {
     return Math.max(0, (this.#deadlines.earliest() ?? Infinity) - this.clusterTime(time));
   }
 
   /**
-   * The median of the hosts' clocks, so that one wrong clock starts no run too early. Of two clocks, the later one
-   * counts: a host without a battery starts in 1970.
+   * Returns the median of the hosts' wall clocks, so that a single wrong clock cannot start a run too early. With an
+   * even number of clocks, the later of the middle two wins, because a host without a clock battery boots in 1970.
    */
   clusterTime({ now, wall }: HostTime): Millis {
     const others = Array.from(this.#clocks?.values() ?? [], (ahead) => now + ahead);
@@ -321,7 +367,7 @@ export class JobsMachine {
     return all[Math.floor(all.length / 2)] as Millis;
   }
 
-  #take(input: JobsInput, { now, wall }: HostTime): void {
+  #handleInput(input: JobsInput, { now, wall }: HostTime): void {
     if (inputsForAll.includes(input.type)) this.#changeAll();
     switch (input.type) {
       case 'define': {
@@ -347,8 +393,9 @@ export class JobsMachine {
         return;
       case 'clocks': {
         const others = input.walls.filter(([session]) => session !== this.#session);
-        // If this host's clock may be right, it counts, because it is newer.
-        const isLikeOwn = (other: Millis): boolean => other <= wall && wall - other < storedMs;
+        // A stored reading is some seconds old. If its age could explain why it is behind our clock, assume that the
+        // two clocks agree.
+        const isLikeOwn = (other: Millis): boolean => other <= wall && wall - other < storedClockAgeMaxMs;
         this.#clocks = new Map(others.map(([session, other]) => [session, (isLikeOwn(other) ? wall : other) - now]));
         return;
       }
@@ -370,19 +417,23 @@ export class JobsMachine {
         const job = this.#jobs.get(input.view.name);
         if (job === undefined) return;
         if (input.type === 'written') job.isWriting = false;
-        see(job, input.view);
+        applyView(job, input.view);
         this.#changed.add(job);
       }
     }
   }
 
-  /** Brings one job closer to what the store says: ends or begins the attempt of this host, or takes the next step. */
-  #settle(job: Job, time: ClusterTime): readonly JobsEffect[] {
+  /**
+   * Takes the next action for one job, based on its stored state. If this host has the hold, that is to begin the
+   * attempt or record its end. Otherwise `#next` decides. Also sets `job.until`.
+   */
+  #reconcile(job: Job, time: ClusterTime): readonly JobsEffect[] {
     const { attempt, hold } = job;
     const { now } = time;
     job.until = Infinity;
     // No other attempt begins here before the function has returned, even if it ignores the signal.
     if (attempt !== undefined && attempt.end === undefined) return this.#whileWorking(job, attempt, now);
+    // The attempt has ended. Forget it once its result has been recorded, or no longer can be.
     if (attempt !== undefined && !this.#canRecord(job, attempt)) {
       job.attempt = undefined;
       this.#finished.add(job.definition.name);
@@ -391,8 +442,9 @@ export class JobsMachine {
     const record = job.record?.value;
     if (record !== undefined && (job.attempt !== undefined || this.#isHolder(job))) {
       const { run } = record;
-      // Somebody has removed the job during its run.
+      // The job was removed and created again during the attempt, so there is no run to record a result for.
       if (run === undefined) return [this.#write(job, record, 'release')];
+      // If the hold arrives after this host has started closing, hand the run back without calling the function.
       const end = job.attempt?.end ?? (this.#phase === 'open' ? undefined : { result: 'stopped' as const });
       const rules = { schedule: parseTimes(job, record), now, policy: job.definition };
       if (end !== undefined) return [this.#write(job, recordEnd(record, run, end, rules), 'release')];
@@ -404,7 +456,7 @@ export class JobsMachine {
     if (this.#phase !== 'open') return [];
     const step = this.#next(job, record, time);
     if (step.type === 'write') return [this.#write(job, step.record, step.takes ? 'take' : 'keep')];
-    // A run that waits for a host may become too late.
+    // Keep checking a run that is waiting for a host, because it may become too late to begin at all.
     job.until = job.needsHostSince === undefined ? step.until : Math.min(step.until, now + checkIntervalMs);
     return [];
   }
@@ -422,7 +474,10 @@ export class JobsMachine {
     return isReady && job.record !== undefined && !job.isWriting;
   }
 
-  /** Work that was done to its end counts even after the lease has ended, unless another attempt has begun. */
+  /**
+   * Whether this host may still record the end of the attempt. This normally requires the hold. But a success is
+   * recorded even after the lease has ended, unless another attempt has begun, so that finished work is not repeated.
+   */
   #canRecord(job: Job, attempt: Attempt): boolean {
     if (this.#holds(job, attempt)) return true;
     const run = job.record?.value?.run;
@@ -431,7 +486,7 @@ export class JobsMachine {
     return attempt.end?.result === 'ok' && isCurrent && run.result === undefined && isFree;
   }
 
-  /** The function of this host has not returned yet. */
+  /** Supervises an attempt whose function is still running here: aborts it, or reports it as stuck or overdue. */
   #whileWorking(job: Job, attempt: Attempt, now: Millis): readonly JobsEffect[] {
     const { name, only } = job.definition;
     const record = job.record?.value;
@@ -462,6 +517,7 @@ export class JobsMachine {
     return this.#phase === 'closing' || job.record?.value?.run?.stop === true ? 'stopped' : undefined;
   }
 
+  /** Builds the effect that stores `wanted`, with the news and notices that it implies, and marks it as in flight. */
   #write(job: Job, wanted: JobRecord, hold: JobWrite['hold']): JobsEffect {
     const { name } = job.definition;
     const session = this.#session;
@@ -484,12 +540,14 @@ export class JobsMachine {
     };
   }
 
+  /** Returns the news for `onChange` if replacing `old` with `record` makes the job start or stop failing. */
   #newsOf(job: Job, old: JobRecord | undefined, record: JobRecord): JobNews | undefined {
     const { failingSince, problem, run } = record;
     if ((failingSince === undefined) === (old?.failingSince === undefined)) return undefined;
     const { name } = job.definition;
     if (failingSince === undefined) return { name, state: 'working', run: run as JobRun };
     if (problem === undefined) return { name, state: 'failing', run: run as JobRun };
+    // The job is failing although no run has ended. If none is open either, describe the run that should have begun.
     const unbegun: JobRun = {
       at: record.asked ?? parseTimes(job, record).next(throughOf(record)) ?? failingSince,
       by: record.asked === undefined ? 'schedule' : 'hand',
@@ -502,9 +560,10 @@ export class JobsMachine {
     return { name, state: 'failing', run: { ...(isOpen(run) ? run : unbegun), error: problem } };
   }
 
-  /** The next step for a job that this host does not run. */
+  /** Decides the next step for a job that this host is not running. */
   #next(job: Job, record: JobRecord | undefined, { now, latest }: ClusterTime): JobStep {
     const { cron, timeZone, only } = job.definition;
+    // Create the record. A new job has no missed runs, but for a start, the run for `only` must still be due.
     if (record === undefined) {
       return replaceWith({
         cron,
@@ -514,8 +573,9 @@ export class JobsMachine {
         rules: rulesVersion,
       });
     }
-    // A clock was far ahead when this was stored. Without this, the job would pause until then.
+    // `through` was stored by a clock that was far ahead. Reset it, or the job would not run until that time.
     if (record.through > latest + clockErrorMaxMs) return replaceWith({ ...record, through: now });
+    // After a smaller step back of the clocks, reset it only for a frequent job, and only after `setBackMs`.
     const isAhead = only === undefined && wouldPause(parseTimes(job, record), record, latest);
     job.aheadSince = isAhead ? Math.min(job.aheadSince ?? now, now) : undefined;
     if (job.aheadSince !== undefined) {
@@ -526,11 +586,15 @@ export class JobsMachine {
     const step =
       only === undefined ? this.#nextOfSchedule(job, record, now) : this.#nextOfStart(job, record, only, now);
     if (step.type === 'write') return step;
+    // Rewrite the record even though it is unchanged, so that `#write` attaches the warning and marks it as given.
     if (unannouncedChange(job, record, record) !== undefined) return replaceWith(record);
     return watchHosts(job, record, step, now);
   }
 
-  /** The schedule of the program that started last counts from now on. A run that is due by the old one begins first. */
+  /**
+   * The next step for a job of `jobs.schedule`. Each program stores its schedule once, so the program that started last
+   * wins. If a run is already due under the old schedule, that run begins first.
+   */
   #nextOfSchedule(job: Job, record: JobRecord, now: Millis): JobStep {
     const schedule = parseTimes(job, record);
     const step = this.#apply(job, { record, schedule, now, mayRun: job.definition.mayRun });
@@ -540,10 +604,15 @@ export class JobsMachine {
     return isDue ? step : replaceWith(withSchedule(record, job, now));
   }
 
-  /** This host was started for the run of `at`, and does no other. So its own schedule counts at once. */
+  /**
+   * The next step for a job of `jobs.once`, in a program that cron has started for the time `at`. Unlike in
+   * `#nextOfSchedule`, the program's own schedule applies immediately.
+   */
   #nextOfStart(job: Job, stored: JobRecord, at: Millis, now: Millis): JobStep {
     const { definition, schedule } = job;
     const { run } = stored;
+    // Another host has begun our run under a different time zone. Stand by while it is open, and then mark `at` as
+    // done.
     if (isRunOfStart(stored, definition, schedule, at) && throughOf(stored) < at) {
       if (!isOpen(run)) return replaceWith(withSchedule(stored, job, at));
       return this.#apply(job, { record: stored, schedule, now, mayRun: definition.mayRun });
@@ -551,14 +620,16 @@ export class JobsMachine {
     const own = withSchedule(stored, job, at - 1);
     const isPending = throughOf(own) < at;
     const isDue = isPending && own.paused !== true;
-    // The scheduled run also fulfils a request for one.
+    // If somebody has requested a run, the scheduled run also satisfies that request.
     const record = isDue && !isOpen(run) ? { ...own, asked: undefined } : own;
+    // An open run from an earlier start is continued only if our own run is not due, or if the job wants all missed
+    // runs. Otherwise `watchHosts` gives it up, unless another host continues it.
     const takesOlder = !isDue || definition.missed === 'all';
     const isWanted = isOpen(run) ? run.at === at || (run.at < at && takesOlder) : isPending;
     const step = this.#apply(job, { record, schedule, now, mayRun: definition.mayRun && isWanted });
     if (step.type === 'write') return step;
     if (!job.isScheduleStored && !isPending) return replaceWith(own);
-    // A later run is for the hosts that cron starts later.
+    // Later runs belong to later starts, so drop `needsHost`: it is not this program's job to watch over them.
     return isPending || isWanted ? step : { type: 'wait', until: step.until };
   }
 
@@ -567,27 +638,33 @@ export class JobsMachine {
   }
 }
 
-/** Whether somebody has asked for a run that this host can begin. */
+/** Whether somebody has requested a run that this host can begin. */
 function takesRequest({ definition, hold }: Job, { asked }: JobRecord): boolean {
   return asked !== undefined && definition.mayRun && hold.value === undefined;
 }
 
 /**
- * Whether a start for the time `at` has nothing left to do, although a run is open. The starts of that run stand by for its
- * attempt. Later ones must not pile up behind it.
+ * Whether the start for `at` can stop waiting although `run`, which is not later than `at`, is still open. The starts
+ * that belong to that run stand by, in case it needs another attempt. Later starts must not pile up behind it if the
+ * job is paused or has `overlap: 'skip'`.
  */
-function isOverBeside(job: Job, record: JobRecord, run: JobRun, { at, now }: Record<'at' | 'now', Millis>): boolean {
+function isOverDespiteOpenRun(
+  job: Job,
+  record: JobRecord,
+  run: JobRun,
+  { at, now }: Record<'at' | 'now', Millis>,
+): boolean {
   const isHeld = job.hold.value !== undefined;
   const isOwn = run.at === at || isRunOfStart(record, job.definition, job.schedule, at);
   if (record.paused === true) return !(isOwn && isHeld) && !takesRequest(job, record);
 
-  // A start of this time may have begun a missed run instead of its own.
+  // Also stand by for an older run that began after `at`. Another start for our time may be making up a missed run.
   if (isOwn || run.startedAt >= at) return false;
   if (job.definition.overlap !== 'skip' || now < at) return false;
   return isHeld || awaitsRetry(run, now);
 }
 
-/** Reports an attempt that still works when the next run is overdue, unless the one before was overdue, too. */
+/** Warns when an attempt has held up the next run for `overdueMs`, unless the previous attempt did so too. */
 function watchOverdue(job: Job, attempt: Attempt, record: JobRecord, now: Millis): readonly JobsEffect[] {
   if (attempt.isOverdue === true) return [];
   const nextAt = parseTimes(job, record).next(throughOf(record)) ?? Infinity;
@@ -600,7 +677,10 @@ function watchOverdue(job: Job, attempt: Attempt, record: JobRecord, now: Millis
   return job.wasOverdue ? [] : [{ type: 'notice', notice: { type: 'overdue', name: job.definition.name } }];
 }
 
-/** Ends the wait for a run that no host begins. */
+/**
+ * Puts a time limit on a run that needs a host and that no host begins. If this host lacks the job's tags, it marks the
+ * job as failing after `noHostMs`. If it has them, it gives up the abandoned run after `abandonedMs`.
+ */
 function watchHosts(job: Job, record: JobRecord, step: Extract<JobStep, { type: 'wait' }>, now: Millis): JobStep {
   const { mayRun, on = {} } = job.definition;
   job.needsHostSince = step.needsHost === true ? (job.needsHostSince ?? now) : undefined;
@@ -608,14 +688,14 @@ function watchHosts(job: Job, record: JobRecord, step: Extract<JobStep, { type: 
   const deadline = job.needsHostSince + (mayRun ? abandonedMs : noHostMs);
   if (now < deadline) return { type: 'wait', until: Math.min(step.until, deadline) };
 
-  // This host may run the job, but the open run is that of an earlier start.
+  // This host has the tags, so it is a start that has declined the open run of an earlier start.
   if (mayRun) return isOpen(record.run) ? giveUp(record, record.run, now) : step;
   const tags = Object.entries(on).map(([tag, value]) => `${tag}=${value}`);
   const problem = `no host with ${tags.length === 1 ? 'the tag' : 'the tags'} ${tags.join(', ')} begins its run`;
   return record.problem === undefined ? replaceWith(recordProblem(record, problem, now)) : step;
 }
 
-/** What the operator should know if `record` replaces the stored one. */
+/** Returns the notices to report if `record` replaces the stored record. */
 function noticesOf(job: Job, record: JobRecord, hold: JobWrite['hold']): readonly JobNotice[] {
   const { name } = job.definition;
   const old = job.record?.value;
@@ -653,13 +733,15 @@ function hasSchedule(record: JobRecord, { definition }: Job): boolean {
   return record.cron === definition.cron && record.timeZone === definition.timeZone;
 }
 
-/** The record with the schedule of this host, whose runs begin after `since`. */
+/** Returns the record with this program's schedule, which applies to the times after `since`. */
 function withSchedule(record: JobRecord, job: Job, since: Millis): JobRecord {
   if (hasSchedule(record, job)) return record;
   const { cron, timeZone, only } = job.definition;
   if (since <= record.through) return { ...record, cron, timeZone };
 
-  // Nobody knows when a crontab was changed. If a daily line moves from 2:00 to 3:00, it must not run twice that day.
+  // The runs that were due under the old schedule normally become owed (see owed.ts). A start leaves them out instead,
+  // because it cannot know when the crontab was edited: a daily line that moves from 2:00 to 3:00 must not run twice
+  // that day.
   const former = parseTimes(job, record);
   const passed =
     only === undefined
@@ -668,7 +750,10 @@ function withSchedule(record: JobRecord, job: Job, since: Millis): JobRecord {
   return { ...passed, cron, timeZone, through: since };
 }
 
-/** How the times of a job that an earlier release has stored are different now, unless people have been warned. */
+/**
+ * If a release before 0.1.0 stored the job and it now runs at different times, describes the difference (see
+ * earlier-rules.ts). Returns undefined if there is no difference, or if the warning has already been given.
+ */
 function unannouncedChange(job: Job, old: JobRecord, next: JobRecord): string | undefined {
   if (old.rules !== undefined || old.cron !== next.cron || !hasSchedule(next, job)) return undefined;
   if (job.definition.only !== undefined && old.timeZone !== next.timeZone) {
@@ -678,11 +763,13 @@ function unannouncedChange(job: Job, old: JobRecord, next: JobRecord): string | 
   return job.change.text;
 }
 
-function see(job: Job, { revision, record, hold }: JobView): void {
+/** Copies a view into the job. Reads, writes and the watch can respond out of order, so stale parts are ignored. */
+function applyView(job: Job, { revision, record, hold }: JobView): void {
   if (record !== undefined && revision >= (job.record?.seenAt ?? 0)) job.record = { ...record, seenAt: revision };
   if (hold !== undefined && revision >= job.hold.seenAt) job.hold = { ...hold, seenAt: revision };
 }
 
+/** Returns the parsed schedule of `record`, which may be that of another program. */
 function parseTimes(job: Job, record: JobRecord): Schedule {
   if (hasSchedule(record, job)) return job.schedule;
   const text = `${record.timeZone} ${record.cron}`;

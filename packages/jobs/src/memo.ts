@@ -1,4 +1,4 @@
-/** Keeps the results of a pure function for up to `max` arguments. Then it forgets all, which only costs time. */
+/** Caches the results of a pure function for up to `max` arguments. When the cache is full, it is cleared entirely. */
 export function memo<Key, Value>(max: number, calculate: (key: Key) => Value): (key: Key) => Value {
   const known = new Map<Key, Value>();
   return (key) => {

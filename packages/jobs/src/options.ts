@@ -1,5 +1,7 @@
-// The options of `openJobs`, of a job and of `close`, with their checks and defaults. Each duration has a name for ms, such
-// as `ttlMs`, and a deprecated one for seconds, such as `ttl`.
+// The options of `openJobs`, of a job and of `close`, with their validation and defaults.
+//
+// Each duration can be given under two names: one in milliseconds, such as `ttlMs`, and a deprecated one in seconds,
+// such as `ttl`. Giving both is an error. `millisOf` reads a duration under either name.
 import type { AnyLogger, Clock, Millis } from '@grp/core';
 import { checkOptions, checkValue, is, openChecks, warnOnce, type Check, type OptionChecks } from '@grp/core/edge';
 import { jobError } from './errors.ts';
@@ -11,34 +13,40 @@ import { scheduleWarnings } from './unclear.ts';
 
 /** The options of `openJobs`. */
 export interface JobsOptions {
-  /** The name of this host in lists (default: the name of the computer). */
+  /** The name under which this host appears in lists of jobs and runs (default: the computer's host name). */
   readonly host?: string | undefined;
-  /** Properties of this host, for the job option `on`. */
+  /** Properties of this host, such as `{ disk: 'large' }`. A job can require them with its option `on`. */
   readonly tags?: Readonly<Record<string, string>> | undefined;
-  /** After this time, another host takes over if this one crashes (default 10 s). It is rounded up to whole seconds. */
+  /**
+   * The time to live of this host's lease. If this host crashes, another host takes over its runs after this long
+   * (default 10 s). It is rounded up to whole seconds.
+   */
   readonly ttlMs?: number | undefined;
   /** @deprecated Use `ttlMs`. This one is in seconds. */
   readonly ttl?: number | undefined;
   /**
-   * How long a job may block the event loop, as with `execSync`, without losing its run (default 120 s). A thread
-   * renews the lease meanwhile. 0: no thread.
+   * How long a job may block the event loop, for example with `execSync`, without losing its run (default 120 s). A
+   * worker thread renews the lease in the meantime. Use 0 to turn that thread off.
    */
   readonly blockLimitMs?: number | undefined;
   /** @deprecated Use `blockLimitMs`. This one is in seconds. */
   readonly blockLimit?: number | undefined;
-  /** Gets the start and end of each attempt, warnings, and errors unless there is `onError`. It can be pino's, or `console`. */
+  /**
+   * Logs warnings and the start and end of each attempt. It also logs errors, unless `onError` is given. You can pass a
+   * pino logger or `console`.
+   */
   readonly logger?: AnyLogger | undefined;
   /**
-   * Called when a job fails, is lost, does not return or has no host, or the store cannot be reached (default: a line
-   * of `logger`, or else a warning of the process).
+   * Called when a job fails, loses its run, does not return or has no host, and when the store cannot be reached. By
+   * default, the error goes to `logger` or, without a logger, becomes a process warning.
    */
   readonly onError?: ((error: unknown, job: string | undefined) => void) | undefined;
   /**
-   * Called when a job begins to fail, after all its retries, and when it works again. Only the host that notes the end
-   * of the run calls it.
+   * Called when a job starts failing, after its retries are used up, and when it works again. It is called on only one
+   * host: the one that records the change in the store.
    */
   readonly onChange?: ((news: JobNews) => void) | undefined;
-  /** If it has aborted, `openJobs` throws its reason. It has no effect on jobs that are open. */
+  /** If this signal is already aborted, `openJobs` throws its reason. Aborting it later has no effect. */
   readonly signal?: AbortSignal | undefined;
   readonly clock?: Clock | undefined;
 }
@@ -46,25 +54,33 @@ export interface JobsOptions {
 /** The options of a job. */
 export interface JobOptions extends ScheduleText {
   /**
-   * A run is due while the last one still works. `wait` (default): it begins after that one; if several are due, only
-   * the last. `skip`: it is left out. `stop`: the old one is stopped.
+   * What to do when a run becomes due while the previous run is still in progress:
+   * - `wait` (default): begin it afterwards. If several runs are due by then, `missed` decides which take place.
+   * - `skip`: leave out the new run.
+   * - `stop`: stop the previous run.
    */
   readonly overlap?: JobPolicy['overlap'] | undefined;
-  /** Runs that were due while no host was running: do the `last` one (default), `all` of them in order, or `none`. */
+  /**
+   * Which runs to make up if they became due while no host could begin them: the `last` one (default), `all` of them in
+   * order, or `none`. With `none`, a run still begins if it is at most a minute late.
+   */
   readonly missed?: JobPolicy['missed'] | undefined;
-  /** Leave out a run that is later than this (default: no limit). */
+  /** A run is left out if it cannot begin within this long after its scheduled time (default: no limit). */
   readonly notLaterThanMs?: number | undefined;
   /** @deprecated Use `notLaterThanMs`. This one is in seconds. */
   readonly notLaterThan?: number | undefined;
-  /** How often a run that fails is tried again, on any host (default 0). */
+  /** How many times a failed run is retried, on any host (default 0). */
   readonly retries?: number | undefined;
   /** The pause before the first retry (default 10 s). It doubles each time, up to an hour. */
   readonly retryPauseMs?: number | undefined;
   /** @deprecated Use `retryPauseMs`. This one is in seconds. */
   readonly retryPause?: number | undefined;
-  /** The host crashes during a run. `again` (default): another host begins it anew. `report`: it counts as crashed. */
+  /**
+   * What to do when a host crashes during a run. With `again` (default), another host restarts the run from the
+   * beginning, until it has crashed three times. With `report`, the run ends with the result `crashed`.
+   */
   readonly afterCrash?: JobPolicy['afterCrash'] | undefined;
-  /** `signal` aborts after this time, and the run has failed (default: no limit). */
+  /** If an attempt takes longer than this, its `signal` aborts and the attempt fails (default: no limit). */
   readonly timeLimitMs?: number | undefined;
   /** @deprecated Use `timeLimitMs`. This one is in seconds. */
   readonly timeLimit?: number | undefined;
@@ -72,18 +88,21 @@ export interface JobOptions extends ScheduleText {
   readonly on?: Readonly<Record<string, string>> | undefined;
 }
 
-/** What a job's function gets. */
+/** The argument of a job's function. */
 export interface JobContext {
-  /** Aborts when this host may no longer run the job. Stop the work then: the run is not done, even if you return. */
+  /**
+   * Aborts when this host may no longer run the job, and the function should then stop its work. If the function has
+   * read this property, an aborted attempt is treated as unfinished even if the function returns normally.
+   */
   readonly signal: AbortSignal;
   readonly run: JobRun & {
     readonly name: string;
-    /** Greater for each attempt. Send it to other systems, so that they can refuse an older attempt. */
+    /** A fencing token, which increases with each attempt. Other systems can use it to refuse an older attempt. */
     readonly token: number;
   };
 }
 
-/** A job's function. A text that it returns is kept as the output of the run. */
+/** A job's function. If it returns a string, the last 4,000 characters are stored as the output of the run. */
 export type JobFunction = (context: JobContext) => unknown;
 
 /** The options of `close`. */
@@ -94,7 +113,7 @@ export interface CloseOptions {
   readonly wait?: number | undefined;
 }
 
-/** Options with a duration under both of its names. */
+/** An options object that may contain the duration `Name` in seconds, or `NameMs` in milliseconds. */
 type Duration<Name extends string> = { readonly [Option in Name | `${Name}Ms`]?: number | undefined };
 
 const choices = {
@@ -103,9 +122,17 @@ const choices = {
   afterCrash: ['again', 'report'],
 } as const;
 const durations = ['notLaterThan', 'retryPause', 'timeLimit'] as const;
+/** The upper limit of a job's `retries`, and of its durations in seconds (about 23 days). */
 const amountMax = 2_000_000;
-/** All options of a job. With a misspelled `timeZone`, it would run at a wrong time. */
-const known = ['cron', 'timeZone', ...Object.keys(choices), ...durations.map((name) => `${name}Ms`), 'retries', 'on'];
+/** Any other option is rejected, because a job with a misspelled `timeZone` would silently run at the wrong time. */
+const jobOptionNames = [
+  'cron',
+  'timeZone',
+  ...Object.keys(choices),
+  ...durations.map((name) => `${name}Ms`),
+  'retries',
+  'on',
+];
 
 const tagsCheck = is.recordOf(is.anything);
 const onCheck = is.such("tags with their values, such as { disk: 'large' }", (value) => tagsCheck.holds(value ?? {}));
@@ -115,8 +142,8 @@ const amountCheck = (max: number): Check =>
   is.such(`a number from 0 to ${max}`, (value) => value === null || (isAmount(value) && Number(value) <= max));
 
 /**
- * Checks a job as `schedule` does, without a store. If grp may read the schedule differently from what you mean, as with
- * the time zone `BST`, the process gets a warning.
+ * Validates a job as `schedule` does, but needs no store. Emits a process warning if grp may read the schedule
+ * differently from what you mean, as with the time zone `BST`.
  * @throws GrpError JOB_NAME_INVALID, JOB_SCHEDULE_INVALID, JOB_TIME_ZONE_INVALID, JOB_OPTION_INVALID
  */
 export function checkJob(name: string, options: JobOptions): void {
@@ -124,7 +151,10 @@ export function checkJob(name: string, options: JobOptions): void {
   for (const warning of scheduleWarnings(options)) warnOnce(warning, warning.hint ?? '');
 }
 
-/** Like `checkJob`, but without the warnings. It is for a job that will be scheduled, because its logger gets them then. */
+/**
+ * Like `checkJob`, but emits no warnings. Use it for a job that will be scheduled, because scheduling sends the same
+ * warnings to the logger.
+ */
 export function validateJob(name: string, options: JobOptions): void {
   checkName(name);
   checkValue('A job', 'its options', options, is.recordOf(is.anything));
@@ -132,17 +162,23 @@ export function validateJob(name: string, options: JobOptions): void {
   parseSchedule(options);
 }
 
-/** @throws GrpError JOB_OPTION_INVALID */
+/**
+ * Validates a job's options and returns its policy, with the defaults filled in.
+ * @throws GrpError JOB_OPTION_INVALID
+ */
 export function resolvePolicy(name: string, options: JobOptions): JobPolicy {
   checkJobOptions(name, options);
   const { overlap = 'wait', missed = 'last', afterCrash = 'again', retries = 0 } = options;
   const notLaterThan = millisOf(options, 'notLaterThan') ?? Infinity;
-  // `null` means no pause.
+  // Elsewhere `null` selects the default, but for the deprecated `retryPause` it means no pause.
   const retryPause = millisOf(options, 'retryPause') ?? (options.retryPause === null ? 0 : 10_000);
   return { overlap, missed, afterCrash, retries, retryPause, notLaterThan };
 }
 
-/** Unlike `checkOptions`, it throws JOB_OPTION_INVALID, which names the job, and takes numeric strings without a warning. */
+/**
+ * Validates a job's options other than its schedule. Unlike the shared `checkOptions`, it throws JOB_OPTION_INVALID,
+ * which names the job, and accepts numeric strings without a warning.
+ */
 function checkJobOptions(name: string, options: JobOptions): void {
   const invalid = (option: string, problem: string): Error =>
     jobError('JOB_OPTION_INVALID', { context: { option, name, problem } });
@@ -152,8 +188,10 @@ function checkJobOptions(name: string, options: JobOptions): void {
   };
 
   for (const [option, allowed] of Object.entries(choices)) check(option, choiceCheck(allowed));
-  const unknown = Object.keys(options).find((option) => !known.includes(option) && !known.includes(`${option}Ms`));
-  if (unknown !== undefined) throw invalid(unknown, `there is no such option; use ${known.join(', ')}`);
+  const unknown = Object.keys(options).find(
+    (option) => !jobOptionNames.includes(option) && !jobOptionNames.includes(`${option}Ms`),
+  );
+  if (unknown !== undefined) throw invalid(unknown, `there is no such option; use ${jobOptionNames.join(', ')}`);
   check('retries', amountCheck(amountMax));
   for (const option of durations) {
     check(option, amountCheck(amountMax));
@@ -164,23 +202,24 @@ function checkJobOptions(name: string, options: JobOptions): void {
   check('on', onCheck);
 }
 
-/** A checked duration in ms, under either of its names. */
+/** Returns a validated duration in milliseconds, whichever name it was given under, or undefined if it is absent. */
 export function millisOf<Name extends string>(options: Duration<NoInfer<Name>>, name: Name): Millis | undefined {
   const option = givenName(options, name);
   if (option === undefined) return undefined;
   return Number(options[option]) * (option === name ? 1_000 : 1);
 }
 
-/** The name under which a duration is given. `null` counts as not given. */
+/** Returns the name under which a duration was given. A value of `null` is treated as absent. */
 function givenName<Name extends string>(options: Duration<NoInfer<Name>>, name: Name): Name | `${Name}Ms` | undefined {
   return ([`${name}Ms`, name] as const).find((option) => options[option] !== undefined && options[option] !== null);
 }
 
-/** Programs also pass numbers as they get them from the environment. */
+/** Whether the value is a number of at least 0. Strings are accepted, because values often come from `process.env`. */
 function isAmount(value: unknown): boolean {
   return (typeof value === 'number' || typeof value === 'string') && Number(value) >= 0;
 }
 
+/** The durations pass here unchecked, because `checkDuration` validates them. */
 const jobsChecks: OptionChecks<JobsOptions> = {
   ...openChecks,
   host: is.either(is.string, is.number()),
@@ -193,7 +232,10 @@ const jobsChecks: OptionChecks<JobsOptions> = {
   clock: is.objectWith('now', 'wallMs', 'wakeAt'),
 };
 
-/** The options of `openJobs`, checked and with their defaults. @throws GrpError ARGUMENT_INVALID, JOB_TIME_INVALID */
+/**
+ * Validates the options of `openJobs` and fills in the defaults.
+ * @throws GrpError ARGUMENT_INVALID, JOB_TIME_INVALID
+ */
 export function resolveOptions(
   given: JobsOptions,
 ): JobsOptions & { readonly ttlMs: Millis; readonly blockLimitMs: Millis } {
@@ -208,16 +250,22 @@ export function resolveOptions(
   return { ...options, tags: { ...options.tags }, ttlMs, blockLimitMs };
 }
 
-/** @throws GrpError ARGUMENT_INVALID, JOB_TIME_INVALID */
+/**
+ * Validates the options of `close`, and returns how long running jobs may continue.
+ * @throws GrpError ARGUMENT_INVALID, JOB_TIME_INVALID
+ */
 export function closeWaitMs(given: CloseOptions | undefined): Millis {
-  // As a listener for a signal of the process, `close` gets its name.
+  // If `close` is used as the listener for a process signal, its argument is the signal's name, such as 'SIGTERM'.
   if (typeof given === 'string') return 0;
   const options = checkOptions('jobs.close', given, { waitMs: is.anything, wait: is.anything });
   checkDuration(options, 'wait');
   return millisOf(options, 'wait') ?? 0;
 }
 
-/** For the durations of `openJobs` and `close`, which have no upper limit. @throws GrpError JOB_TIME_INVALID */
+/**
+ * Validates a duration of `openJobs` or `close`. Unlike those of a job, these durations have no upper limit.
+ * @throws GrpError JOB_TIME_INVALID
+ */
 function checkDuration<Name extends string>(options: Duration<NoInfer<Name>>, name: Name): void {
   const option = givenName(options, name);
   if (option === undefined) return;

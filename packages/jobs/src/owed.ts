@@ -1,16 +1,28 @@
-// The runs that `through` passes without beginning them: at the end of a pause, with a new schedule, or when they are skipped.
+// Keeps track of scheduled runs that were passed over.
 //
-// Invariant: each such run is either owed or counted. For example, a job is three runs behind when it is paused, and two
-// more become due in the pause. With `missed: 'all'`, the three take place afterwards, and the first has `missed: 2`.
+// `JobRecord.through` is the time up to which a job's schedule has been dealt with. It sometimes moves past runs that
+// never began: when a paused job is resumed, when the schedule changes, and when runs are skipped. Each such run
+// becomes one of two things:
+// - "Owed": it is listed in `JobRecord.owed`, and a job with `missed: 'all'` still performs it.
+// - "Left out": it will not take place. It is counted in `JobRecord.leftOut`, which the next scheduled run reports as
+//   `missed`.
+//
+// For example, a job is three runs behind when it is paused, and two more become due during the pause. With
+// `missed: 'all'`, the three take place after the pause, and the first of them has `missed: 2`.
 import type { Millis } from '@grp/core';
 import { parseSchedule, type Schedule, type ScheduleText } from './schedule.ts';
 import { throughOf, type JobRecord, type OwedRuns } from './state.ts';
 
 const missedCountMax = 100;
-/** The runs of further pauses and schedules are counted as missed. */
+/**
+ * The maximum length of `JobRecord.owed`. Once it is full, further pauses and schedule changes leave their runs out.
+ */
 export const owedMax = 16;
 
-/** The times of a stored schedule. A later release may know more kinds, whose runs only its hosts begin. */
+/**
+ * Parses a schedule that was read from the store. A newer release may have stored a syntax that we don't know. Such a
+ * schedule is treated as having no times, which leaves its runs to the newer hosts.
+ */
 export function storedSchedule({ cron, timeZone }: ScheduleText): Schedule {
   try {
     return parseSchedule({ cron, timeZone });
@@ -19,7 +31,7 @@ export function storedSchedule({ cron, timeZone }: ScheduleText): Schedule {
   }
 }
 
-/** The number of scheduled times after one time and up to another, at most `missedCountMax`. */
+/** Counts the scheduled times in the interval (`after`, `until`], but stops at `missedCountMax`. */
 export function countRuns(schedule: Schedule, after: Millis, until: Millis): number {
   let count = 0;
   for (
@@ -32,12 +44,15 @@ export function countRuns(schedule: Schedule, after: Millis, until: Millis): num
   return count;
 }
 
-/** Adds to the number that the next scheduled run gets as `missed`. */
+/** Returns the record with `count` more runs counted as left out. */
 export function withLeftOut(record: JobRecord, count: number): JobRecord {
   return count === 0 ? record : { ...record, leftOut: Math.min((record.leftOut ?? 0) + count, missedCountMax) };
 }
 
-/** Call this before `through` moves to `until`. The runs before a pause are owed, and those during it are counted. */
+/**
+ * Accounts for the runs between `through` and `until`. Call it before moving `through` to `until`. The runs become
+ * owed, except for those that became due during a pause, which are left out.
+ */
 export function withOwed(record: JobRecord, schedule: Schedule, until: Millis): JobRecord {
   const { cron, timeZone, owed = [] } = record;
   const after = throughOf(record);
@@ -50,7 +65,7 @@ export function withOwed(record: JobRecord, schedule: Schedule, until: Millis): 
   return withLeftOut(next, countRuns(schedule, owedUntil, until));
 }
 
-/** The first owed run after one time and up to another; undefined: there is none. */
+/** Returns the time of the first owed run in the interval (`after`, `until`], or undefined if there is none. */
 export function firstOwed({ owed = [] }: JobRecord, after: Millis, until: Millis): Millis | undefined {
   for (const runs of owed) {
     const at = storedSchedule(runs).next(Math.max(runs.after, after)) ?? Infinity;
@@ -59,7 +74,10 @@ export function firstOwed({ owed = [] }: JobRecord, after: Millis, until: Millis
   return undefined;
 }
 
-/** Removes the owed run of this time, and counts those before it. Default: counts all. */
+/**
+ * Removes the owed runs up to and including `at`. The caller begins the run for `at`, and the earlier runs are counted
+ * as left out. Without `at`, all owed runs are left out.
+ */
 export function withoutOwed(record: JobRecord, at: Millis = Infinity): JobRecord {
   if (record.owed === undefined) return record;
 

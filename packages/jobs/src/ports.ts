@@ -1,23 +1,25 @@
-/** A key with its value, in the store. */
+/** A key in the store, with its value. */
 export interface JobStoreEntry {
   readonly key: string;
   readonly value: string;
-  /** The revision of its last change. */
+  /** The revision of the store at which the key was last changed. */
   readonly revision: number;
 }
 
 /** A lease that this process renews. */
 export interface JobStoreLease {
   readonly id: bigint;
-  /** Aborts before the store ends the lease. */
+  /** Aborts when the lease is lost, before the store lets it expire. */
   readonly signal: AbortSignal;
   readonly isLost: boolean;
-  /** Keeps the lease while the event loop is blocked for up to `limitMs`, until the result is called. */
+  /**
+   * Renews the lease while the event loop is blocked, for up to `limitMs`. Resolves with a function that stops this.
+   */
   keepWhileBlocked?(work: { readonly name: string; readonly limitMs: number }): Promise<() => void>;
   revoke(): Promise<void>;
 }
 
-/** A condition for a transaction. */
+/** A condition of a transaction: that the key exists or does not, or that it was last changed at `revision`. */
 export interface JobStoreCondition {
   readonly key: string;
   readonly exists?: boolean;
@@ -38,6 +40,7 @@ export interface JobStoreOptions {
 
 /** The key-value store that jobs need. `openKv` of `@grp/kv-server` and `connectKv` of `@grp/kv` return one. */
 export interface JobStore {
+  /** Atomically performs `do` if all conditions hold, and `else` otherwise. There is one result per operation. */
   txn(
     transaction: {
       readonly if?: readonly JobStoreCondition[];
@@ -50,7 +53,7 @@ export interface JobStore {
     readonly revision: number;
     readonly results: readonly { readonly entries: readonly JobStoreEntry[] }[];
   }>;
-  /** Reports all changes from this revision on, those of one revision together. */
+  /** Yields all changes from `fromRevision` on, grouped by revision. */
   watch(
     keys: { readonly prefix: string },
     options: JobStoreOptions & { readonly fromRevision: number },
@@ -61,5 +64,6 @@ export interface JobStore {
       | { readonly type: 'delete'; readonly key: string }
     )[];
   }>;
+  /** Creates a lease with a time to live of `ttl` seconds. Keys that are put with it are deleted when it ends. */
   lease(ttl: number, options?: JobStoreOptions): Promise<JobStoreLease>;
 }

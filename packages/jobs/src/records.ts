@@ -1,3 +1,16 @@
+// How jobs are laid out in the key-value store. `Jobs` reads and writes its state through this file, which also has the
+// public functions that inspect and control jobs: `listJobs`, `listRuns` and `changeJob`.
+//
+// All keys begin with `grp.jobs/`:
+//
+//   state/job/NAME       The job's `JobRecord`, as JSON.
+//   state/held/NAME      The "hold": the session of the host that is running the job. Absent if no host is.
+//   state/clock/SESSION  A recent reading of that host's wall clock.
+//   runs/NAME/NN         The history: a ring of the last 100 `JobRun`s, as JSON.
+//
+// A session is the id of a host's lease, in hexadecimal. Holds and clocks are attached to that lease, so the store
+// deletes them if the host crashes. Every host watches the keys under `state/`. A record is only changed by
+// compare-and-swap on its revision, so if several hosts try to begin the same run, only one succeeds.
 import { isRecord, type Millis } from '@grp/core';
 import { checkOptions, checkValue, is, waitChecks } from '@grp/core/edge';
 import { jobError } from './errors.ts';
@@ -7,15 +20,14 @@ import { storedSchedule, withOwed } from './owed.ts';
 import type { JobStore, JobStoreEntry, JobStoreOperation, JobStoreOptions } from './ports.ts';
 import { isOpen, overdueMs, throughOf, type JobRecord, type JobRun } from './state.ts';
 
-/** All keys of jobs begin with this. */
 const root = 'grp.jobs/';
 export const statePrefix = `${root}state/`;
 const heldPrefix = `${statePrefix}held/`;
 const clockPrefix = `${statePrefix}clock/`;
-/** This many runs of each job are kept. */
+/** The number of runs that the history keeps for each job. */
 const runsMax = 100;
 const changeTriesMax = 20;
-/** The next times that `listJobs` keeps. They take about 150 bytes each. */
+/** The size of the cache in `nextTime`. An entry takes about 150 bytes. */
 const nextTimesMax = 50_000;
 
 const stateKey = (name: string): string => `${statePrefix}job/${name}`;
@@ -46,12 +58,15 @@ async function readEntries(
   return (await store.txn({ do: [{ get: keys }] }, options)).results[0]?.entries ?? [];
 }
 
-/** A change of a key below `statePrefix`. */
+/** A change of a key under `statePrefix`, in the form of an input for `JobsMachine`. */
 export type StateChange =
   | { readonly type: 'view'; readonly view: JobView }
   | { readonly type: 'clock'; readonly session: string; readonly wall: Millis | undefined };
 
-/** Undefined: the key does not belong to this version of the package. */
+/**
+ * Decodes an event of the watch. `entry` is undefined if the key was deleted. Returns undefined for a kind of key that
+ * this release does not know.
+ */
 export function changeOf(key: string, entry: JobStoreEntry | undefined, revision: number): StateChange | undefined {
   const [kind, name = ''] = key.slice(statePrefix.length).split('/');
   if (kind === 'clock') return { type: 'clock', session: name, wall: entry && timeOf(entry) };
@@ -64,17 +79,17 @@ export function changeOf(key: string, entry: JobStoreEntry | undefined, revision
   return { type: 'view', view: { name, revision, record } };
 }
 
-/** 0: somebody has written something else with this key. */
+/** Parses the value of a clock key. Returns 0 if somebody has stored something other than a number there. */
 const timeOf = ({ value }: JobStoreEntry): Millis => Number(value) || 0;
 
-/** Reads the clocks of all hosts. @throws as the store */
+/** Reads the stored clocks of all hosts, and the store's current revision. @throws the errors of the store */
 export async function readClocks(store: JobStore, options?: JobStoreOptions) {
   const { revision, results } = await store.txn({ do: [{ get: { prefix: clockPrefix } }] }, options);
   const entries = results[0]?.entries ?? [];
   return { revision, walls: entries.map((entry) => [entry.key.slice(clockPrefix.length), timeOf(entry)] as const) };
 }
 
-/** Somebody may have written something else with this key. Then the job begins anew. */
+/** Returns undefined if the text is not a valid record. The job is then treated as new, and the key is overwritten. */
 function parseJobRecord(text: string): JobRecord | undefined {
   try {
     const value: unknown = JSON.parse(text);
@@ -104,12 +119,16 @@ function viewOf(
   return { name, revision, record, hold: { value: held && { session: held.value, token: held.revision } } };
 }
 
-/** Reads what the store has about a job. @throws as the store */
+/** Reads a job's record and its hold, both at the same revision. @throws the errors of the store */
 export async function readJob(store: JobStore, name: string, options?: JobStoreOptions): Promise<JobView> {
   return viewOf(name, await store.txn({ do: readOf(name) }, options));
 }
 
-/** Executes a write, unless the job has changed. Returns the state after it. @throws as the store */
+/**
+ * Performs a write in one transaction, unless the job's record or hold has changed since the machine saw it. Returns
+ * the job's current state in either case. If the write took effect, the result contains the very object `record`.
+ * @throws the errors of the store
+ */
 export async function writeJob(
   store: JobStore,
   { name, revision, held, hold, session, record, changesRun }: JobWrite,
@@ -117,7 +136,7 @@ export async function writeJob(
 ): Promise<JobView> {
   const { run } = record;
   const lease = BigInt(`0x${session}`);
-  // The output is only in the history, because every host reads the record after each change.
+  // Store the output only in the history, because every change of the record is sent to every host.
   const stored = run === undefined ? record : { ...record, run: { ...run, output: undefined } };
   const steps: JobStoreOperation[] = [{ put: stateKey(name), value: JSON.stringify(stored) }];
   if (run !== undefined && changesRun) steps.push({ put: runKey(name, run.number), value: JSON.stringify(run) });
@@ -138,17 +157,21 @@ export async function writeJob(
   return { name, revision: response.revision, record: next, hold: { value: after[hold] } };
 }
 
-/** A job, for people. */
+/** The state of a job, as `listJobs` returns it. */
 export interface JobStatus extends Omit<JobRecord, 'shifted' | 'rules' | 'owed' | 'leftOut' | 'pausedAt'> {
   readonly name: string;
-  /** The next scheduled time; undefined: there is none, or the job is paused. */
+  /** The next scheduled time. It is undefined if there is none or if the job is paused. */
   readonly next?: Millis | undefined;
   readonly isRunning: boolean;
-  /** True: `next` is more than a minute ago. No host begins that run, or the run before it has not ended. */
+  /** True if `next` is more than a minute ago, because no host begins that run or the previous run has not ended. */
   readonly isOverdue?: boolean | undefined;
 }
 
-/** Lists all jobs that a host has ever scheduled, sorted by name. @throws as the store */
+/**
+ * Lists all jobs in the store, sorted by name. This includes jobs that no host schedules any more, until they are
+ * removed.
+ * @throws the errors of the store
+ */
 export async function listJobs(
   store: Pick<JobStore, 'txn'>,
   given: JobStoreOptions & { readonly now?: Millis | undefined } = {},
@@ -177,13 +200,19 @@ function nextOf(record: JobRecord): Millis | undefined {
     : nextTime(JSON.stringify([record.cron, record.timeZone, throughOf(record)]));
 }
 
-/** Each scrape lists all jobs, and few of them have run since the last one. */
+/**
+ * Calculates a job's next time. The result is cached, because every scrape of the metrics lists all jobs, and few of
+ * them have run since the previous scrape.
+ */
 const nextTime = memo(nextTimesMax, (key: string): Millis | undefined => {
   const [cron, timeZone, through] = JSON.parse(key) as [string, string, Millis];
   return storedSchedule({ cron, timeZone }).next(through);
 });
 
-/** The last runs of a job, the newest first. At most 100 are kept. @throws GrpError JOB_NOT_FOUND; as the store */
+/**
+ * Lists the most recent runs of a job, the newest first. The store keeps at most 100.
+ * @throws GrpError JOB_NOT_FOUND, and the errors of the store
+ */
 export async function listRuns(
   store: Pick<JobStore, 'txn'>,
   name: string,
@@ -200,9 +229,11 @@ export async function listRuns(
 }
 
 /**
- * Changes a job for all hosts. `run`: run it now, once. `pause`: begin no runs until `resume`. `remove`: forget it and
- * its runs; a host that still schedules the job creates it again.
- * @throws GrpError JOB_NOT_FOUND, JOB_BUSY; as the store
+ * Controls a job on all hosts. The actions are:
+ * - `run`: request one extra run, which begins as soon as possible.
+ * - `pause`: begin no scheduled runs or retries until `resume`.
+ * - `remove`: delete the job and its history. A host that still schedules the job creates it again.
+ * @throws GrpError JOB_NOT_FOUND, JOB_BUSY, and the errors of the store
  */
 export async function changeJob(
   store: JobStore,
@@ -225,30 +256,35 @@ export async function changeJob(
             { delete: stateKey(name) },
             ...Array.from({ length: runsMax }, (_, index) => ({ delete: runKey(name, index) })),
           ]
-        : [{ put: stateKey(name), value: JSON.stringify(changed(old, action, now)) }];
+        : [{ put: stateKey(name), value: JSON.stringify(applyAction(old, action, now)) }];
     if ((await store.txn({ if: [{ key: stateKey(name), revision }], do: steps }, options)).succeeded) return;
   }
   throw jobError('JOB_BUSY', { context: { name } });
 }
 
-function changed(old: JobRecord, action: 'run' | 'pause' | 'resume', now: Millis): JobRecord {
+function applyAction(old: JobRecord, action: 'run' | 'pause' | 'resume', now: Millis): JobRecord {
   if (action === 'run') return { ...old, asked: now };
   if (action === 'pause') return old.paused === true ? old : { ...old, paused: true, pausedAt: now };
   if (old.paused !== true) return old;
 
+  // Move `through` past the pause, so that the runs that became due during it are not made up.
   const resumed = now > old.through ? { ...withOwed(old, storedSchedule(old), now), through: now } : old;
   return { ...resumed, paused: undefined, pausedAt: undefined };
 }
 
-/** A job that nobody has run for so long although it was due, and again since then, is removed. */
+/** How long a job must be overdue before `removeForgotten` may remove it. */
 const forgottenMs = 30 * 864e5;
 
-/** Removes the jobs that no program knows any more. @throws as the store */
+/**
+ * Removes the jobs that apparently no program schedules any more: those that are more than 30 days overdue and have
+ * missed at least two runs. Paused jobs and jobs with an unfinished run are kept.
+ * @throws the errors of the store
+ */
 export async function removeForgotten(store: JobStore, now: Millis, options?: JobStoreOptions): Promise<void> {
   for (const job of await listJobs(store, options)) {
     const { name, next, run, isRunning } = job;
     if (isRunning || isOpen(run) || next === undefined || next >= now - forgottenMs) continue;
-    // A program can leave out a run of a job that is rarely due.
+    // One missed run is not enough, because a job that is rarely due, such as a yearly one, may still be in use.
     if ((nextOf({ ...job, through: next }) ?? Infinity) < now) {
       await changeJob(store, name, 'remove', { ...options, now });
     }

@@ -1,3 +1,8 @@
+// Tells the application what happens to its jobs, through events, the logger and the callbacks `onError` and
+// `onChange`. `Jobs` calls it for every attempt, error and warning.
+//
+// An error goes to the first of these that exists: `onError`, the logger, or a process warning. A warning goes to the
+// logger, or else also becomes a process warning.
 import { causeText, Events, GrpError, type Logger } from '@grp/core';
 import { callbackError, guarded, guardedLogger, warn as warnOf, warnOnce } from '@grp/core/edge';
 import { jobError } from './errors.ts';
@@ -5,15 +10,18 @@ import type { JobNews, JobNotice } from './machine.ts';
 import type { JobsOptions } from './options.ts';
 import type { JobRun, RunResult } from './state.ts';
 
-/** The messages of these errors name the job and say what has happened, so a stack would add nothing. */
-const explained: ReadonlySet<string> = new Set(['JOB_LOST', 'JOB_STUCK', 'JOB_NO_HOST', 'JOB_TIMEOUT']);
+/** The messages of these errors name the job and say what has happened, so they are printed without a stack trace. */
+const selfExplanatoryCodes: ReadonlySet<string> = new Set(['JOB_LOST', 'JOB_STUCK', 'JOB_NO_HOST', 'JOB_TIMEOUT']);
 
-/** What happens to the jobs of this process. `failing` and `working` come on one host, as for `onChange`. */
+/**
+ * An event of the jobs in this process. `started` and `ended` are emitted for each attempt on this host. Like
+ * `onChange`, `failing` and `working` are emitted only on the host that records the change.
+ */
 export type JobEvent =
   | { readonly type: 'started' | 'failing' | 'working'; readonly name: string; readonly run: JobRun }
   | { readonly type: 'ended'; readonly name: string; readonly run: JobRun; readonly result: RunResult };
 
-/** Tells the program what happens to its jobs. A callback or logger that fails never stops them. */
+/** Catches the errors of the application's callbacks, listeners and logger, so that they cannot stop the jobs. */
 export class Reporter {
   readonly events: Events<JobEvent>;
   readonly #options: JobsOptions;
@@ -36,6 +44,7 @@ export class Reporter {
     this.events.emit({ type: 'ended', name: job, run: { ...run }, result });
   }
 
+  /** Reports that a job has started failing, or works again. */
   news(news: JobNews): void {
     const { name, state, run } = news;
     const { onChange } = this.#options;
@@ -64,14 +73,14 @@ export class Reporter {
     }
   }
 
-  /** Warns about a schedule. Without a logger, the warning is not repeated if `checkJob` has already given it. */
+  /** Warns about an ambiguous schedule. Without a logger, it does not repeat a warning that `checkJob` has emitted. */
   unclear(job: string, warning: GrpError): void {
     const { message, hint = '' } = warning;
     if (this.#options.logger === undefined) warnOnce(warning, hint);
     else this.#logger.log('warn', 'job.schedule-unclear', { job, text: `${message} ${hint}` });
   }
 
-  /** `job` is undefined if the store cannot be reached. */
+  /** Reports an error. `job` is undefined if the error comes from the store or from an event listener. */
   error(error: unknown, job: string | undefined): void {
     const { onError, logger } = this.#options;
     const code = (error as Partial<GrpError> | null | undefined)?.code;
@@ -105,6 +114,6 @@ function warn(text: string, code?: unknown): void {
 
 function errorText(error: unknown, job: string | undefined): string {
   if (job === undefined) return `No job can start here now. ${causeText(error)}`;
-  if (error instanceof GrpError && explained.has(error.code)) return `${error.message} ${error.hint ?? ''}`;
+  if (error instanceof GrpError && selfExplanatoryCodes.has(error.code)) return `${error.message} ${error.hint ?? ''}`;
   return `The job ${job} has failed: ${(error instanceof Error ? error.stack : undefined) ?? causeText(error)}`;
 }

@@ -1,12 +1,21 @@
-// The states of a run. Every host applies these rules to the same record, and the store accepts the first write.
+// The rules that decide when a run begins, is retried, is stopped or is given up. They are pure functions from a job's
+// stored record to its next record. `JobsMachine` calls them, mainly `nextStep` and `recordEnd`.
 //
-//            due, or asked for             ok; failed without retries
-//   (none) ---------------------> working -----------------------------> ended
-//                                  |   ^                                   ^
-//          failed, stopped,        v   | another attempt                   | given up
-//          or its host has crashed  waiting -------------------------------+
+// There is no leader. Every host applies these rules to the same record, and the store accepts only the first write.
 //
-// A run is open while it works or waits. A job has at most one open run, and a host holds it while it works.
+// A run consists of one or more attempts, each of which calls the job's function on one host. It has these states:
+//
+//              due, or requested             succeeded, or no retry follows
+//     (none) ---------------------> working --------------------------------> ended
+//                                    |   ^                                      ^
+//            failed, stopped,        v   | another attempt                      | given up
+//            or its host crashed    waiting ------------------------------------+
+//
+// A run is "open" while it is working or waiting, and a job has at most one open run. A working run is "held" by the
+// host of its attempt, through a key that disappears with that host's lease. So if a run has neither a result nor a
+// holder, its host has crashed or lost its lease.
+//
+// See state.ts for the record, and owed.ts for runs that are "owed" or "left out".
 import { invariant, type Millis } from '@grp/core';
 import { countRuns, firstOwed, withLeftOut, withoutOwed } from './owed.ts';
 import { hasFixedTimes, lastTime, type Schedule } from './schedule.ts';
@@ -20,27 +29,27 @@ import {
   type RunResult,
 } from './state.ts';
 
-/** With `missed: none`, a run may still be this late. A take-over takes up to 10 s, and clocks differ. */
+/** With `missed: 'none'`, a run may still begin this late, because a failover takes time and clocks differ. */
 const onTimeMs = 60_000;
 const retryPauseMaxMs = 3_600_000;
-/** A later retry was planned by a clock that was far ahead. Without this, the job would pause until then. */
+/** A retry that is further away than this was planned by a clock that was far ahead, so we don't wait for it. */
 const retryWaitMaxMs = 2 * retryPauseMaxMs;
-/** A run that has ended its host so often is given up, because it may end all hosts one after another. */
+/** A run is given up after this many crashes, because it may be what kills its hosts, one after another. */
 const crashesMax = 3;
 
 /** What to do for a job now. */
 export type JobStep =
-  /** `needsHost`: an attempt could begin, but not on this host. */
+  /** Do nothing until `until`. `needsHost` means that an attempt could begin now, but not on this host. */
   | { readonly type: 'wait'; readonly until: Millis; readonly needsHost?: true }
-  /** Replace the record. `takes`: this host then begins the attempt `record.run`. */
+  /** Replace the stored record. If `takes` is true, this host also takes the hold and begins `record.run`. */
   | { readonly type: 'write'; readonly record: JobRecord; readonly takes: boolean };
 
 /** The current situation of a job, as one host sees it. */
 export interface JobSituation {
   readonly record: JobRecord;
-  /** The times of `record`. */
+  /** The parsed schedule of `record`. */
   readonly schedule: Schedule;
-  /** Whether a living host works on `record.run`. */
+  /** Whether a host with a live lease holds the job. */
   readonly isHeld: boolean;
   readonly now: Millis;
   readonly host: string;
@@ -50,10 +59,13 @@ export interface JobSituation {
 
 const waitUntil = (until: Millis): JobStep => ({ type: 'wait', until });
 const waitForChange = waitUntil(Infinity);
-/** The step that writes a record, and begins no attempt. */
+/** Returns the step that writes a record without beginning an attempt. */
 export const replaceWith = (record: JobRecord): JobStep => ({ type: 'write', record, takes: false });
 
-/** Decides what a host does for a job that it is not running itself. */
+/**
+ * Decides what a host does next for a job that it is not running itself. An open run comes first, then a run that
+ * somebody has requested, then an owed run, and finally a run that is due by the schedule.
+ */
 export function nextStep(policy: JobPolicy, situation: JobSituation): JobStep {
   const { record, schedule, isHeld, now } = situation;
   const { run } = record;
@@ -62,7 +74,7 @@ export function nextStep(policy: JobPolicy, situation: JobSituation): JobStep {
     if (isHeld) return whileWorking(run, policy, situation);
     return whileWaiting(run, stopTime(run, policy, situation), policy, situation);
   }
-  // The job was removed during a run, which still works.
+  // A hold without an open run means that the job was removed and created again while its function was running.
   if (isHeld) return waitForChange;
   if (record.asked !== undefined) return beginRequestedRun(record.asked, situation);
 
@@ -72,13 +84,16 @@ export function nextStep(policy: JobPolicy, situation: JobSituation): JobStep {
   return due.at === undefined ? waitUntil(due.next) : beginScheduledRun(due.at, situation);
 }
 
-/** `next` is the first scheduled time that is neither done nor too late. If it has come, `at` is the run to begin. */
 interface Due {
+  /** The first scheduled time that has not been dealt with and is not too late. Infinity if there is none. */
   readonly next: Millis;
+  /**
+   * The run to begin now, if any. Of several due runs, it is the first with `missed: 'all'`, and otherwise the last.
+   */
   readonly at?: Millis;
 }
 
-/** The run that is due now, or the time of the next one. */
+/** Finds the scheduled run that should begin now according to `missed` and `notLaterThan`, or else the next time. */
 export function dueRun(
   schedule: Schedule,
   record: JobRecord,
@@ -92,8 +107,9 @@ export function dueRun(
 }
 
 /**
- * Whether the clocks have gone back so far that a frequent job would pause for several runs. It then follows the clocks,
- * as with cron. A job at fixed times does not, because people expect it once.
+ * Whether the clocks have been set back so far that the job would sit out several runs, and more than a minute, until
+ * they reach `through` again. The caller then moves `through` back, so that the job follows the clocks as it would
+ * under cron. This does not apply to a job at fixed times of the day, which people expect to run only once at each.
  */
 export function wouldPause(schedule: Schedule, record: JobRecord, now: Millis): boolean {
   const through = throughOf(record);
@@ -102,15 +118,16 @@ export function wouldPause(schedule: Schedule, record: JobRecord, now: Millis): 
 
 type JobTimes = Pick<JobSituation, 'record' | 'schedule' | 'now'>;
 
-/** With `overlap: 'stop'`, an open run ends when a further one becomes due. */
+/** Returns when an open run must yield to the next run under `overlap: 'stop'`, or Infinity if it need not. */
 function stopTime(run: JobRun, policy: JobPolicy, { record, schedule, now }: JobTimes): Millis {
   if (policy.overlap !== 'stop' || record.paused === true) return Infinity;
 
-  // A job that catches up has due runs all the time. They would stop each run at its start.
+  // Only a time after the start of this attempt can stop it. A job that is catching up always has further runs due,
+  // which would otherwise stop each run as soon as it began.
   return Math.max(dueRun(schedule, record, now, policy).next, schedule.next(Math.min(run.startedAt, now)) ?? Infinity);
 }
 
-/** This host or another works on the run. */
+/** The next step for a run that this or another host is working on. Sets `stop` when the run must yield. */
 export function whileWorking(run: JobRun, policy: JobPolicy, times: JobTimes): JobStep {
   if (run.stop === true) return waitForChange;
 
@@ -120,7 +137,10 @@ export function whileWorking(run: JobRun, policy: JobPolicy, times: JobTimes): J
   return waitUntil(stopAt);
 }
 
-/** Nobody works on the run. Its last attempt has failed, was stopped, or has no result because its host has crashed. */
+/**
+ * The next step for an open run that no host holds: give it up, wait, or begin another attempt. Its last attempt has
+ * failed, was stopped, or has no result because its host crashed.
+ */
 function whileWaiting(run: JobRun, stopAt: Millis, { afterCrash }: JobPolicy, situation: JobSituation): JobStep {
   const { record, now, mayRun } = situation;
   const hasCrashed = run.result === undefined;
@@ -129,7 +149,8 @@ function whileWaiting(run: JobRun, stopAt: Millis, { afterCrash }: JobPolicy, si
   const isSuperseded = stopAt <= now || run.stop === true;
   if (isTooDangerous || isSuperseded) return giveUp(record, run, now);
 
-  // In a pause, a request cannot wait for the end of this run. So it gets the next attempt.
+  // A requested run normally waits for the open run to end. While the job is paused, that would not happen, so the
+  // request triggers the next attempt of the open run instead.
   const isAsked = record.paused === true && record.asked !== undefined;
   if (record.paused === true && !isAsked) return waitForChange;
   if (!isAsked && awaitsRetry(run, now)) return waitUntil(Math.min(run.retryAt ?? now, stopAt));
@@ -138,12 +159,12 @@ function whileWaiting(run: JobRun, stopAt: Millis, { afterCrash }: JobPolicy, si
   return beginAttempt(isAsked ? { ...record, asked: undefined } : record, next, situation);
 }
 
-/** Whether the next attempt of a run may not begin yet. */
+/** Whether the run is still in the pause before its next attempt. */
 export function awaitsRetry({ retryAt = -Infinity }: JobRun, now: Millis): boolean {
   return retryAt > now && retryAt <= now + retryWaitMaxMs;
 }
 
-/** Ends a run that nobody works on, without another attempt. */
+/** Ends a waiting run without another attempt. This marks the job as failing, unless the run was merely stopped. */
 export function giveUp(record: JobRecord, run: JobRun, now: Millis): JobStep {
   invariant(isOpen(run), 'only an open run is given up');
   const result = run.result ?? 'crashed';
@@ -156,6 +177,7 @@ function beginRequestedRun(at: Millis, situation: JobSituation): JobStep {
   return beginRun({ ...situation.record, asked: undefined }, { at, by: 'hand' }, situation);
 }
 
+/** Begins the run for `at` and moves `through` up to it. All earlier runs that have not begun are left out. */
 function beginScheduledRun(at: Millis, situation: JobSituation): JobStep {
   const { record, schedule, now } = situation;
   invariant(at > throughOf(record), 'a scheduled run begins once');
@@ -164,6 +186,7 @@ function beginScheduledRun(at: Millis, situation: JobSituation): JobStep {
   return beginCountingRun(withThrough(counted, at), at, situation);
 }
 
+/** Begins a scheduled or owed run, and moves the record's count of left-out runs into that run's `missed`. */
 function beginCountingRun({ leftOut: missed, ...record }: JobRecord, at: Millis, situation: JobSituation): JobStep {
   return beginRun(record, { at, by: 'schedule', missed }, situation);
 }
@@ -177,7 +200,7 @@ function beginRun(record: JobRecord, run: Pick<JobRun, 'at' | 'by' | 'missed'>, 
 
 function beginAttempt(record: JobRecord, run: Omit<JobRun, 'host' | 'startedAt'>, situation: JobSituation): JobStep {
   invariant(!situation.isHeld, 'attempts do not overlap');
-  // The end of the attempt before is left behind.
+  // Copy the fields one by one, to drop the outcome of the previous attempt, such as `result` and `retryAt`.
   const attempt: JobRun = {
     at: run.at,
     by: run.by,
@@ -192,14 +215,17 @@ function beginAttempt(record: JobRecord, run: Omit<JobRun, 'host' | 'startedAt'>
   return { type: 'write', record: { ...record, run: attempt, problem: undefined }, takes: true };
 }
 
-/** The end of an attempt. */
+/** The outcome of an attempt, as reported by the host that made it. */
 export interface AttemptEnd {
   readonly result: Exclude<RunResult, 'crashed'>;
   readonly error?: string | undefined;
   readonly output?: string | undefined;
 }
 
-/** The record after the end of its current attempt. */
+/**
+ * Returns the record after the current attempt has ended. The run stays open if another attempt follows. Otherwise its
+ * result also decides whether the job is failing.
+ */
 export function recordEnd(
   record: JobRecord,
   run: JobRun,
@@ -223,23 +249,23 @@ export function recordEnd(
   return hasFailed ? { ...next, failingSince: record.failingSince ?? now } : next;
 }
 
-/** When the next attempt of a run may begin; undefined: the run has ended. */
+/** Returns when the run's next attempt may begin, or undefined if there will be none. */
 function retryTime({ result, failures, stop }: JobRun, now: Millis, policy: JobPolicy): Millis | undefined {
   if (result === 'ok') return undefined;
-  // Its host was closed, or the next run takes its place.
+  // If `stop` is set, the next run replaces this one. Otherwise the host was closed, and another continues immediately.
   if (result === 'stopped') return stop === true ? undefined : now;
   if (failures > policy.retries) return undefined;
   return now + Math.min(policy.retryPause * 2 ** (failures - 1), retryPauseMaxMs);
 }
 
-/** Leaves out the runs that have become due. */
+/** Implements `overlap: 'skip'`: leaves out all runs that are owed or due by `now`. */
 function withoutDueRuns(record: JobRecord, schedule: Schedule, now: Millis): JobRecord {
   const first = schedule.next(throughOf(record)) ?? Infinity;
   const counted = withLeftOut(withoutOwed(record), countRuns(schedule, throughOf(record), now));
   return first > now ? counted : withThrough(counted, lastTime(schedule, first, now));
 }
 
-/** The record of a job that fails although no run has ended. */
+/** Marks the job as failing although no run has ended. See `JobRecord.problem`. */
 export function recordProblem(record: JobRecord, problem: string, now: Millis): JobRecord {
   return { ...record, problem, failingSince: record.failingSince ?? now };
 }

@@ -1,3 +1,14 @@
+// Parses schedules and calculates their times. A schedule is either a period, such as `every 10 minutes`, which counts
+// from 1970 in UTC, or a cron expression, which is evaluated in a time zone.
+//
+// For cron expressions, this file distinguishes two kinds of numbers:
+// - A "time" is an instant, in ms since 1970.
+// - A "date" is what the clocks of a zone show, including the time of day, encoded as if it were UTC. So a date is a
+//   time plus the zone's offset.
+//
+// The library croner finds the dates that match an expression, and is never told the zone. `inZone` converts those
+// dates to times, one span of constant offset after another (see zones.ts). This keeps the rules for daylight saving
+// time in one place, where they follow Debian's cron(8).
 import type { Millis } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { Cron } from 'croner';
@@ -14,7 +25,7 @@ export interface ScheduleText {
 
 /** The times of a schedule. All times are in ms since 1970. */
 export interface Schedule {
-  /** The first scheduled time after this one; undefined: there is none. */
+  /** Returns the first scheduled time after `after`, or undefined if there is none. */
   readonly next: (after: Millis) => Millis | undefined;
 }
 
@@ -22,12 +33,12 @@ const unitsMs: Readonly<Record<string, Millis>> = { second: 1e3, minute: 6e4, ho
 const dayMs = 864e5;
 
 /**
- * Reads a schedule. Its times are those at which Debian's cron starts a line with the same five fields.
+ * Parses a schedule. A cron expression has the same times as a crontab line with those fields has in Debian's cron.
  * @throws GrpError JOB_SCHEDULE_INVALID, JOB_TIME_ZONE_INVALID
  */
 export function parseSchedule(text: ScheduleText): Schedule {
   checkValue('parseSchedule', 'the schedule', text, is.recordOf(is.anything));
-  if (typeof text.cron !== 'string') throw wrong(typeof text.cron, 'the option cron must be a string');
+  if (typeof text.cron !== 'string') throw invalidSchedule(typeof text.cron, 'the option cron must be a string');
   const zone = zoneOf(text.timeZone ?? 'UTC');
   const periodMs = parsePeriod(text.cron);
   const schedule: Schedule =
@@ -45,12 +56,15 @@ export function parseSchedule(text: ScheduleText): Schedule {
 /** The range of `Date`. Beyond it, the search for the next run would not end. */
 const timeCheck = is.number({ min: -8.64e15, max: 8.64e15 });
 
-/** The period of `every 10 minutes`; undefined: the text has another form. @throws GrpError JOB_SCHEDULE_INVALID */
+/**
+ * Returns the period of a schedule such as `every 10 minutes`, or undefined if the text has a different form.
+ * @throws GrpError JOB_SCHEDULE_INVALID
+ */
 export function parsePeriod(cron: string): Millis | undefined {
   const every = /^every (?:(\d{1,6}) )?(second|minute|hour|day)s?$/.exec(cron.trim().toLowerCase());
   if (every === null) return undefined;
   const periodMs = Number(every[1] ?? 1) * (unitsMs[every[2] as string] as Millis);
-  if (periodMs === 0) throw wrong(cron, 'the time between two runs is 0');
+  if (periodMs === 0) throw invalidSchedule(cron, 'the time between two runs is 0');
   return periodMs;
 }
 
@@ -59,35 +73,35 @@ export function hasFixedTimes(cron: string): boolean {
   return parsePeriod(cron) === undefined && readCalendar(cron).isFixed;
 }
 
-/** The dates of a cron expression. A date is what the clocks of a zone show, counted as if it were UTC. */
+/** The dates that match a cron expression, independent of any time zone. */
 export interface Calendar {
-  /** The first date after this one; Infinity: there is none. */
+  /** Returns the first matching date after `after`, or Infinity if there is none. */
   readonly nextDate: (after: Millis) => Millis;
-  /** Whether the job runs at fixed times of the day. For cron, it does unless its minute or hour begins with `*`. */
+  /**
+   * Whether the job runs at fixed times of the day, which decides how it behaves when the clocks change. As in cron, it
+   * does unless it is `@hourly` or its minute or hour begins with `*`.
+   */
   readonly isFixed: boolean;
-  /** The fields, the weekday last. Empty for a name such as `@daily`. */
+  /** The five fields, or six if the second comes first. Empty for a name such as `@daily`. */
   readonly fields: readonly string[];
 }
 
-/**
- * The library calculates only with dates, and `inZone` converts them to points in time. So the rules for daylight saving
- * time are in one place.
- * @throws GrpError JOB_SCHEDULE_INVALID
- */
+/** Parses a cron expression. @throws GrpError JOB_SCHEDULE_INVALID */
 export function readCalendar(cron: string): Calendar {
   const text = cron.trim().toLowerCase();
-  if (!/^@[a-z]+$|^\S+(\s+\S+){4,5}$/.test(text)) throw wrong(cron, 'it does not have five fields');
+  if (!/^@[a-z]+$|^\S+(\s+\S+){4,5}$/.test(text)) throw invalidSchedule(cron, 'it does not have five fields');
   const fields = text.startsWith('@') ? [] : text.split(/\s+/);
   const [minute = '', hour = '', day = '', , weekday = ''] = fields.slice(-5);
-  // crontab(5): one of the two fields for days is enough, unless one of them begins with `*`.
+  // As in crontab(5), a day matches if either the day of the month or the weekday does. But if one of these fields
+  // begins with `*`, both must match.
   const domAndDow = day.startsWith('*') || weekday.startsWith('*');
   let dates: Cron;
   try {
     dates = new Cron(text, { utcOffset: 0, paused: true, domAndDow });
   } catch (cause) {
-    throw wrong(cron, (cause as Error).message.replace(/^CronPattern: /, '').replace(/\.$/, ''), cause);
+    throw invalidSchedule(cron, (cause as Error).message.replace(/^CronPattern: /, '').replace(/\.$/, ''), cause);
   }
-  // The search for a distant date asks for it once in each span on the way.
+  // Cache the last result, because `inZone` asks for a distant date again in each span on the way to it.
   let last = { after: Infinity, date: Infinity };
   const nextDate = (after: Millis): Millis => {
     if (after >= last.after && after < last.date) return last.date;
@@ -95,17 +109,18 @@ export function readCalendar(cron: string): Calendar {
     last = { after, date: dates.nextRun(new Date(Math.floor(after / 1e3) * 1e3))?.getTime() ?? Infinity };
     return last.date;
   };
-  if (nextDate(0) === Infinity) throw wrong(cron, 'there is no such date');
+  if (nextDate(0) === Infinity) throw invalidSchedule(cron, 'there is no such date');
   return { nextDate, isFixed: text !== '@hourly' && !minute.startsWith('*') && !hour.startsWith('*'), fields };
 }
 
-function wrong(schedule: string, problem: string, cause?: unknown): Error {
+function invalidSchedule(schedule: string, problem: string, cause?: unknown): Error {
   return jobError('JOB_SCHEDULE_INVALID', { context: { schedule: JSON.stringify(schedule), problem }, cause });
 }
 
 /**
- * Converts dates to points in time, as cron(8) does. If the clocks skip a fixed time, the job runs at the moment of the
- * change. If they show it twice, the first one counts. Other jobs follow the clocks.
+ * Converts a calendar's dates to times, as cron(8) does. If the clocks skip a fixed time, the job runs at the moment of
+ * the change. If they show a fixed time twice, the job runs only the first time. A job without fixed times simply
+ * follows the clocks, so it loses the skipped runs and performs the repeated runs twice.
  */
 function inZone(calendar: Calendar, { spanAt }: Zone): Schedule {
   return {
@@ -121,29 +136,31 @@ function inZone(calendar: Calendar, { spanAt }: Zone): Schedule {
   };
 }
 
-/** The Gregorian calendar repeats after 400 years, but a date such as 29 February comes at least every 8 years. */
+/** How far ahead `inZone` searches. Even a rare date such as 29 February comes at least every 8 years. */
 const searchMaxMs = 30 * 366 * dayMs;
 
-/** The first scheduled time after `since` in a span. A date is a time plus the offset of its zone. */
+/** Returns the first scheduled time after `since` within the span, or undefined if the span has none. */
 function firstIn(
   { from, to, offset, before }: Span,
   since: Millis,
   { nextDate, isFixed }: Calendar,
 ): Millis | undefined {
-  // At `from`, the clocks jump from one of these dates to the other.
+  // At `from`, the clocks jump from `lastDateBefore` to `firstDate`, for example from 01:59:59.999 to 03:00.
   const lastDateBefore = from - 1 + before;
   const firstDate = from + offset;
   const hasSkippedDate = isFixed && since < from && offset > before && nextDate(lastDateBefore) < firstDate;
   if (hasSkippedDate) return from;
   const sinceDate = Math.max(since + offset, firstDate - 1);
+  // If the clocks went back, the fixed times up to `lastDateBefore` have already occurred in the previous span.
   const repeatsDates = isFixed && offset < before;
   const first = nextDate(repeatsDates ? Math.max(sinceDate, lastDateBefore) : sinceDate) - offset;
   return first < to ? first : undefined;
 }
 
-/** The last scheduled time from `first` until `now`. `first` is a scheduled time. */
+/** Returns the latest scheduled time up to `now`. `first` must be a scheduled time that is not after `now`. */
 export function lastTime(schedule: Schedule, first: Millis, now: Millis): Millis {
-  // Looks back in growing steps, because there may be years of runs since `first`.
+  // Walking forward from `first` could visit years of runs. So look back from `now` in growing steps until there is a
+  // scheduled time, and walk forward from that.
   let last = first;
   for (let backMs = 1_000; now - backMs > first; backMs *= 4) {
     const found = schedule.next(now - backMs) ?? Infinity;
@@ -155,7 +172,7 @@ export function lastTime(schedule: Schedule, first: Millis, now: Millis): Millis
   return last;
 }
 
-/** The last scheduled time until `now`; undefined: there was none. */
+/** Returns the latest scheduled time up to `now`, or undefined if there has been none. */
 export function lastDue(schedule: Schedule, now: Millis): Millis | undefined {
   const first = schedule.next(0) ?? Infinity;
   return first > now ? undefined : lastTime(schedule, first, now);

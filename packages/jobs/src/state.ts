@@ -1,41 +1,51 @@
+// The state of a job that all hosts share through the store: its `JobRecord`, which contains its latest `JobRun`.
+//
+// A "run" is one occurrence of a job, such as last night's report. It consists of one or more "attempts", each of which
+// calls the job's function on one host. rules.ts decides how a record changes, and records.ts stores it as JSON. Hosts
+// of different releases read the same records, so the field names are part of the stored format.
 import type { Millis } from '@grp/core';
 import { earlierThrough } from './earlier-rules.ts';
 import type { ScheduleText } from './schedule.ts';
 
-/** How an attempt ended. `stopped`: its host was closed, or the next run was due. `crashed`: its host lost the run. */
+/**
+ * How an attempt ended. `stopped` means that its host was closed or that it had to yield to the next run. `crashed`
+ * means that its host lost the run without recording a result.
+ */
 export type RunResult = 'ok' | 'failed' | 'timeout' | 'stopped' | 'crashed';
 
 /** One run of a job. The name of the job and `at` identify it. All times are in ms since 1970. */
 export interface JobRun {
   /** The scheduled time, or the time at which somebody asked for the run. */
   readonly at: Millis;
+  /** Whether the run was scheduled, or requested by hand. */
   readonly by: 'schedule' | 'hand';
-  /** Counts the runs of the job, from 1. */
+  /** The sequence number of this run within the job, starting at 1. */
   readonly number: number;
-  /** Counts the attempts of this run, from 1. */
+  /** The number of the latest attempt of this run, starting at 1. */
   readonly attempt: number;
-  /** The host of the last attempt. */
+  /** The host of the latest attempt. */
   readonly host: string;
+  /** When the latest attempt began. */
   readonly startedAt: Millis;
-  /** When the last attempt ended; undefined: it is still running. */
+  /** When the latest attempt ended. It is undefined while the attempt is running. */
   readonly endedAt?: Millis | undefined;
   readonly result?: RunResult | undefined;
-  /** When the next attempt can begin; undefined: there will be none. */
+  /** When the next attempt may begin. It is undefined if no further attempt is planned. */
   readonly retryAt?: Millis | undefined;
-  /** The attempts that failed, without those whose host was closed or crashed. */
+  /** How many attempts have failed or timed out. Attempts that were stopped or crashed are not included. */
   readonly failures: number;
-  /** The attempts whose host crashed. */
+  /** How many attempts were lost because their host crashed. */
   readonly crashes?: number | undefined;
   readonly error?: string | undefined;
-  /** The end of what the command printed. */
+  /** The end of the attempt's output, such as what a command printed. Use `listRuns` to read it. */
   readonly output?: string | undefined;
   /** How many scheduled runs before this one were left out (at most 100 are counted). */
   readonly missed?: number | undefined;
-  /** True: the holder has to stop, because the next run is due. */
+  /** True if the host that is working on this run must stop, because the next run is due (`overlap: 'stop'`). */
   readonly stop?: boolean | undefined;
 }
 
-/** The times of a schedule after `after`, up to `until`. */
+/** Runs that a job may still make up: the times of this schedule in the interval (`after`, `until`]. */
 export interface OwedRuns extends Required<ScheduleText> {
   readonly after: Millis;
   readonly until: Millis;
@@ -43,32 +53,44 @@ export interface OwedRuns extends Required<ScheduleText> {
 
 /** What the store keeps about a job. */
 export interface JobRecord extends Required<ScheduleText> {
-  /** Every run that was scheduled until then has been started or left out, or is in `owed`. */
+  /**
+   * The time up to which the schedule has been dealt with. Every run that was scheduled up to and including this time
+   * has been started or left out, or is in `owed`.
+   */
   readonly through: Millis;
-  /** The runs that were due before a pause or a new schedule, the oldest first. Hosts up to 0.5.0 only keep this field. */
+  /**
+   * The runs that were already due when the job was paused or its schedule changed, the oldest first. A job with
+   * `missed: 'all'` still performs them. Hosts up to 0.5.0 preserve this field, but do not act on it.
+   */
   readonly owed?: readonly OwedRuns[] | undefined;
-  /** How many runs were left out that no run counts as `missed` yet. */
+  /** How many runs have been left out and not yet reported. The next scheduled run takes this over as its `missed`. */
   readonly leftOut?: number | undefined;
-  /** `through` was set to `stored` for hosts of an earlier release, and means `exact`. */
+  /**
+   * Set if `through` was moved ahead to `stored`, to keep hosts older than 0.1.0 from repeating a run that daylight
+   * saving time has moved. As long as `through` equals `stored`, its true value is `exact`.
+   */
   readonly shifted?: { readonly stored: Millis; readonly exact: Millis } | undefined;
-  /** 2: nobody has to be warned that the times of the job differ from those of an earlier release. */
+  /**
+   * The version of the rules for scheduled times, currently 2. It is absent if a host older than 0.1.0 created the
+   * record and nobody has been warned since that the job's times have changed.
+   */
   readonly rules?: number | undefined;
   /** The number of runs so far. */
   readonly number: number;
   readonly paused?: boolean | undefined;
   readonly pausedAt?: Millis | undefined;
-  /** When somebody asked for a run. */
+  /** When somebody requested an extra run. It is cleared when that run begins. */
   readonly asked?: Millis | undefined;
-  /** The last run. */
+  /** The latest run, which may still be in progress. */
   readonly run?: JobRun | undefined;
   readonly succeededAt?: Millis | undefined;
-  /** When the first run failed after the last one that succeeded. */
+  /** When the job started failing. It is cleared when a run succeeds. */
   readonly failingSince?: Millis | undefined;
-  /** Why the job fails although no run has ended: no host begins it, or its function does not return. */
+  /** Why the job is failing although no run has ended: no host begins its run, or its function does not return. */
   readonly problem?: string | undefined;
 }
 
-/** What a host does in special cases. Times are in ms. */
+/** How a job handles overlapping, missed, failed and crashed runs. See `JobOptions`. Durations are in ms. */
 export interface JobPolicy {
   readonly overlap: 'wait' | 'skip' | 'stop';
   readonly missed: 'last' | 'all' | 'none';
@@ -78,20 +100,20 @@ export interface JobPolicy {
   readonly afterCrash: 'again' | 'report';
 }
 
-/** A job is overdue if a run has not begun so long after its time. */
+/** A job is overdue if a run has not begun this long after its scheduled time. */
 export const overdueMs = 60_000;
 
-/** Whether the run works, or will have another attempt. */
+/** Whether the run is unfinished: its latest attempt has no result yet, or another attempt will follow. */
 export function isOpen(run: JobRun | undefined): run is JobRun {
   return run !== undefined && (run.result === undefined || run.retryAt !== undefined);
 }
 
-/** The time until which every scheduled run has been started or left out. */
+/** Returns the true value of `through`, without the shift for older hosts (see `JobRecord.shifted`). */
 export function throughOf({ through, shifted }: JobRecord): Millis {
   return shifted?.stored === through ? shifted.exact : through;
 }
 
-/** The record in which every run until `at` has been started or left out, also for hosts of an earlier release. */
+/** Advances `through` to `at`, and shifts it further if older hosts need that (see `JobRecord.shifted`). */
 export function withThrough(record: JobRecord, at: Millis): JobRecord {
   if (at <= throughOf(record)) return record;
   const through = Math.max(record.through, earlierThrough(record, at));
