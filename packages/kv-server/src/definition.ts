@@ -5,7 +5,7 @@ import { kvHelp, type KvRoleOptions } from './options.ts';
 
 /**
  * The role kv, which makes a node one of the servers of a replicated key-value store. Its service is a `Kv`, which is
- * ready for requests once `ready()` of the host has resolved.
+ * ready for requests once the host's `ready()` has resolved.
  */
 export const kv = defineRole<KvRoleOptions, Kv>({
   ...kvHelp,

@@ -20,8 +20,8 @@ interface KvLogOptions {
 }
 
 /**
- * A leader that has sent nothing for this long is considered unreachable. While it is receiving bytes from a follower,
- * it sends at least a keep-alive about every 600 ms.
+ * While a forwarded command is unanswered, a leader that has sent nothing on the forwarding stream for this long is
+ * considered unreachable. A leader that is receiving bytes sends at least a keep-alive about every 600 ms.
  */
 const leaderSilentMs: Millis = 1_000;
 
@@ -39,7 +39,7 @@ export class KvLog implements ReplicatedLog {
   readonly #forwarding: Forwarding;
   /**
    * The most recently forwarded command, until the leader accepts it or refuses its position. It stays set after any
-   * other failure, so that `reachesLeader` keeps demanding evidence.
+   * other failure, so that `reachesLeader` still requires recent bytes from the leader.
    */
   #unanswered: Promise<Uint8Array> | undefined;
   /** When bytes last arrived on a forwarding stream, and from which server. */
@@ -51,9 +51,9 @@ export class KvLog implements ReplicatedLog {
     const { group, clock, level } = options;
     this.levels = {
       risen: () => level.required,
-      // The store's snapshots do not record the format level. After a restore, only the marker in the data directory
-      // tells it, so rely on `level.required`, which includes that marker, and not on the level that the log has
-      // reached.
+      // The store's snapshots do not record the format level. On a server that has started from a snapshot,
+      // `level.obtain` would therefore wait for a level that the group already has. So check `level.required` first,
+      // which also reflects the marker in the data directory.
       obtain: async (wanted) =>
         level.required >= wanted ? level.follow(wanted) : (await level.obtain(wanted)) === undefined,
     };
@@ -196,15 +196,15 @@ function observeStreams(
 
 /**
  * Returns the time within which a live server is expected to have responded to a poll. It is longer for a learner in a
- * large group, because such learners poll each other less often.
+ * large group, because servers other than the leader poll such learners less often.
  */
 function pollIntervalMs(isVoter: boolean, serverCount: number): number {
   return isVoter ? 10_000 : 5_000 * Math.max(2, serverCount - 6);
 }
 
 /**
- * Lists the servers of the store, in the order of `group.servers()`. If the node runs SWIM, that decides which servers
- * are alive. Otherwise, a server is alive if it has responded recently.
+ * Lists the servers of the store, in the order of `group.servers()`. If the node runs SWIM, its membership decides
+ * which servers are alive. Otherwise, a server is alive if it has responded recently.
  */
 function membersOf({
   group,

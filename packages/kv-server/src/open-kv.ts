@@ -12,8 +12,8 @@ export interface OpenKvOptions extends ServerOptions {
    */
   readonly thread?: boolean | URL | undefined;
   /**
-   * Called if the server stops because of an error, which is the error that `closed` resolves with. The handler should
-   * open the store again or exit the process.
+   * Called if an error stops the server. `closed` resolves with the same error. The handler should open the store again
+   * or exit the process.
    */
   readonly onFault?: ((error: GrpError) => unknown) | undefined;
 }

@@ -1,5 +1,5 @@
-// Opens a server of the store on the calling thread. `openKv` calls this file directly, or through serve-thread.ts if
-// it has the option `thread`.
+// Opens a server of the store on the calling thread. `openKv` calls `openServer` directly, or through
+// serve-thread.ts if the option `thread` is set.
 //
 // A server is a host of `@grp/host` with the roles swim and kv. Opening it takes two steps: `buildServer` locks the
 // data directory and opens the ports, and `start` joins the cluster and waits until the store responds. With the option
@@ -22,7 +22,7 @@ export interface ServerOptions
   readonly config?: (HostOptions['config'] & KvRoleOptions['config']) | undefined;
   /**
    * Additional roles to run (default: none). Add `httpApi()` so that the command line and `connectKv` can reach this
-   * server, or `swim()` to pass options to it.
+   * server. The role swim always runs, so add `swim()` only to give it options.
    */
   readonly roles?: readonly Role[] | undefined;
   /** The directory for this server's replica. Only one process can use it at a time, unless all set `share`. */

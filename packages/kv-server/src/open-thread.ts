@@ -22,7 +22,10 @@ import { ThreadBackend } from './thread-backend.ts';
 import { errorOfData, send, type News, type Reply, type RoleData, type ThreadData } from './thread-messages.ts';
 
 const mebibyte = 1_048_576;
-/** The size of the thread's young generation, the same as in a busy `grp node`. V8's default would use up to 96 MiB. */
+/**
+ * The size of the thread's young generation. It is the same as in the busy nodes that `grp cluster` starts. V8's
+ * default would use up to 96 MiB.
+ */
 const youngMiB = 24;
 /** The limit on the nesting of options. Real options are shallow, so this only stops an object that contains itself. */
 const depthMax = 16;

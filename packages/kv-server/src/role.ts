@@ -41,7 +41,7 @@ function leaseTarget(
   { keyring, handshakes: { oldHandshake } }: RoleContext['options'],
 ): LeaseTarget | undefined {
   const servers = group.servers();
-  // In a group that was forked from copies of disks, a server has no address until its copy has started.
+  // After `grp raft fork`, the address of a server is unknown until that server has started.
   const others = servers.filter(({ node, peer }) => node !== group.nodeName && peer !== '');
   const voterCount = servers.filter(({ voter }) => voter).length;
   if (voterCount > 0 && others.filter(({ voter }) => voter).length <= voterCount / 2) return undefined;
@@ -81,14 +81,14 @@ class LimitedLog extends KvLog {
   }
 }
 
-/** How long a node that is leaving waits for its own program's calls, but at most half of the timeout for stopping. */
+/** A leaving node waits this long for its own program's calls, but at most half of the time it has left to stop. */
 const finishMs: Millis = 1_000;
 
 /**
  * Creates the `Kv` for the program that runs the node, and a function `leave` for a graceful shutdown.
  *
- * `leave` hands over the leadership, closes the `Kv`, and gives calls in flight time to finish. Closing withdraws the
- * program's waiters from the queues of locks. Their keys would otherwise block the next waiters until their leases
+ * `leave` hands over the leadership, closes the `Kv`, and waits briefly for pending calls to finish. Closing withdraws
+ * the program's waiters from the lock queues. Their keys would otherwise block the next waiters until their leases
  * expire.
  */
 function createClient(
@@ -201,7 +201,7 @@ export async function openKvRole(
 /** Returns the store's state machine for commands that work without a running node, such as `grp raft restore`. */
 export function offlineStore(): OfflineState {
   const machine = new KvMachine();
-  // A restored state lacks the latest revisions, which lock holders may still be using as fencing tokens. `rewrite`
+  // A restored state may lack the latest revisions, which lock holders may still be using as fencing tokens. `rewrite`
   // skips past them, so that new tokens are greater.
   return {
     stateMachine: new LimitedState({ machine, table: kvConfig }),

@@ -31,7 +31,7 @@ const fullHint = 'Free some space on its disk, or enlarge it. An unanswered writ
 const diskCheckMs = 1_000;
 /** The maximum size of a request body. It allows for the overhead of base64 in keys and values. */
 const bodyLimit = 2_000_000;
-/** The requests that a token with only the right `read` may make. */
+/** The requests in `kvRequestNames` that need only the `read` right. */
 const readRequests: readonly string[] = ['range', 'lease-time-to-live', 'leases'];
 const summaries: Readonly<Record<string, string>> = {
   range: 'Read a key or a range of keys',

@@ -247,12 +247,13 @@ class SharedServer {
       );
     });
     const stop = async (leave: boolean): Promise<void> => {
-      // Remove the file while we still hold the lock. Later, we might delete the file of the next owner.
+      // Remove the file while we still hold the lock. Otherwise, we might delete the next owner's file.
       await rm(this.#file, { force: true }).catch(() => {});
       server.close();
       await own.stop({ leave }).finally(() => server.closeAllConnections());
     };
-    // `close` waits for a takeover in progress. If the server is still waiting for its Raft group by then, stop it.
+    // `close` waits for a takeover in progress, and a server that is waiting for its Raft group could hold it up for a
+    // long time. So stop the server if it still has not started `failedMs` after `close`.
     const giveUp = (): void => void (this.#stopOwn === undefined && own.stop({ leave: false }).catch(() => {}));
     const cancel = this.#afterClose(failedMs, giveUp);
     try {

@@ -16,8 +16,8 @@ export function checkedStore(machine: KvMachine): Required<Pick<CheckedState, 'i
     *digests() {
       const { store, leases } = machine.state;
       const keys = store.live();
-      // Start the iterator before the first `yield`, which freezes its view of the keys. The caller reads the remaining
-      // digests while later commands are being applied.
+      // The first `next` freezes the iterator's view of the keys. It must precede the first `yield`, because the caller
+      // reads the remaining digests while later commands are being applied.
       let next = keys.next();
       yield digestOf([store.revision, new Set(leases.all().map(({ id, ttl }) => [id, ttl]))], true);
       for (; next.done !== true; next = keys.next()) {
@@ -30,7 +30,7 @@ export function checkedStore(machine: KvMachine): Required<Pick<CheckedState, 'i
 
 /**
  * Reports the usage of keys and leases. For keys, it reports the store's limit or the memory limit, whichever is
- * nearer.
+ * closer to being reached.
  */
 export function storeCapacities({ state }: KvMachine, { budget }: HostedGroup): readonly Capacity[] {
   const { store, leases, config } = state;

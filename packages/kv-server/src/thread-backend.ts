@@ -2,8 +2,8 @@
 // each call of a `KvBackend` into a message with a new id, and settles the call when the reply with that id arrives.
 // The server end is `callListener` in serve-thread.ts.
 //
-// There is no flow control here. The server limits the number of pending requests, and a watch requests one batch of
-// changes at a time, so nothing piles up behind a slow reader.
+// This end needs no queue of its own. The server limits the number of pending requests, and a watch requests one batch
+// of changes at a time, so nothing piles up behind a slow reader.
 import { sharedAbortController, shareSignal } from '@grp/core/compat';
 import {
   kvError,

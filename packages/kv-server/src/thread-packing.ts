@@ -18,8 +18,8 @@ interface Packing<Value, Packed> {
 }
 
 /**
- * Returns a deep copy of a message in which no byte array is a view into a larger buffer. For such a view,
- * `postMessage` would copy the whole buffer.
+ * Copies a message, giving each byte array that is a view into a larger buffer its own buffer. Otherwise, `postMessage`
+ * would copy the whole larger buffer. Other byte arrays are shared with the original.
  */
 export function withOwnBuffers<Value>(value: Value): Value {
   if (typeof value !== 'object' || value === null) return value;

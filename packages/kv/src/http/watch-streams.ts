@@ -1,8 +1,8 @@
-// Multiplexes the watches of a `KvHttpClient` over a few "streams", which are long-lived responses to `POST
-// /v1/kv/watch`. A program may have 100,000 watches, so they cannot each have a connection.
+// Multiplexes the watches of a `KvHttpClient` over a few "streams", which are long-lived responses to
+// `POST /v1/kv/watch`. A program may have 100,000 watches, so they cannot each have a connection.
 //
 // A stream's list of watches is fixed by its request. We cannot add to it later, because nginx forwards a request's
-// body only once it is complete, and a load balancer would send a second request to a different server. So new watches
+// body only once it is complete, and a load balancer may send a second request to a different server. So new watches
 // get a new stream. To keep the number of streams low, the new stream also takes over the watches of small existing
 // streams. Such a watch leaves its old stream only after the server has accepted it on the new one.
 //
@@ -81,6 +81,7 @@ interface Watch {
    * `next - 1` would not do, because a watch may start at a future revision.
    */
   seen: number;
+  /** Whether a server has accepted the watch before, so that its next start is reported as a resumption. */
   hasBegun: boolean;
   stream: Stream | undefined;
   /** The index of this watch in its stream's request, by which the server's lines refer to it. */
@@ -133,15 +134,15 @@ const abortDelayMs: Millis = 1_000;
 const requestBytesMax = 900_000;
 const revisionBytes = ',"fromRevision":9007199254740991,'.length;
 /**
- * A new stream takes over streams that have up to this many times as many watches as it has. The number of streams thus
- * grows logarithmically: 10,000 watches need about five.
+ * A new stream with n watches takes over existing streams with up to `mergeFactor * n` watches. The number of streams
+ * thus grows logarithmically: 10,000 watches need about five.
  */
 const mergeFactor = 8;
 /** Above this number of streams, small streams are merged even if no watch is waiting or they have not caught up. */
 const streamsWanted = 6;
 /**
  * Each check adds this much to `wastedBytes` for every watch that has left the stream. A quiet watch causes no traffic,
- * but it still occupies a slot on the server.
+ * but it still occupies one of the server's limited slots for watches.
  */
 const leftWatchBytes = 1_000;
 /** Limits on the queued changes of one watch and of all watches together. See `#deliver`. */
@@ -157,7 +158,7 @@ const aloneStreamsMax = 32;
  */
 const fullMs: Millis = 10_000;
 
-/** Whether an error is how a server of release 0.3.0 or earlier refuses a request with a list of watches. */
+/** Whether `cause` is an error with which a server of release 0.3.0 or earlier refuses a list of watches. */
 export function refusesLists(cause: unknown): boolean {
   return codeOf(cause) === 'KV_REQUEST_INVALID' || codeOf(cause) === 'NODE_BODY_TOO_LARGE';
 }
@@ -178,7 +179,7 @@ export class WatchStreams {
   #isRequesting = false;
   /** Cancels the delayed abort that `#stopOpening` has scheduled. */
   #cancelAbort: Cancel | undefined;
-  /** Makes `#openAll` run even if no watch is waiting, because streams are too many or wasteful. */
+  /** Makes `#openAll` run even if no watch is waiting, because there are too many streams or one is wasteful. */
   #isMergeDue = false;
   /** The delay before the next request. */
   #pauseMs: Millis = 0;
@@ -203,7 +204,7 @@ export class WatchStreams {
 
   /**
    * Yields the changes in `range` until `signal` is aborted or the client is closed. It survives broken connections.
-   * @param newest the highest revision that the client has seen in any response
+   * @param newest the highest revision that the client has seen
    */
   async *watch(range: WatchedRange, newest: number, signal?: AbortSignal): AsyncGenerator<WatchedEvents, void, void> {
     if (this.#options.closed.aborted || signal?.aborted === true) return;
@@ -288,7 +289,7 @@ export class WatchStreams {
     if (this.#opening === undefined) detached(() => void this.#openAll());
   }
 
-  /** Gives up a stream. Its watches get a new stream after a short delay. */
+  /** Abandons a stream. Its watches get a new stream after a short delay. */
   #break(stream: Stream): void {
     if (stream.watches.size === 0) return;
     this.#pauseMs ||= failoverDefaults.backoffMinMs;
@@ -501,8 +502,8 @@ export class WatchStreams {
   }
 
   /**
-   * Schedules the periodic check, which gives up streams whose server has gone silent, and starts a round of `#openAll`
-   * if streams are too many or wasteful.
+   * Schedules the periodic check, which abandons streams whose server has gone silent, and starts a round of `#openAll`
+   * if there are too many streams or one is wasteful.
    */
   #scheduleCheck(): void {
     const { clock } = this.#options;
@@ -580,7 +581,7 @@ function nextRequest(waiting: ReadonlySet<Watch>, streams: readonly Stream[]): r
   const replaced: Stream[] = [];
   for (const stream of streams.toSorted((one, other) => one.watches.size - other.watches.size)) {
     // Moving a watch discards the lines in flight, so a watch with a backlog would never catch up if it kept moving. A
-    // stream that has not caught up is therefore merged only if there are too many streams.
+    // stream that has not caught up is therefore replaced only if it is wasteful or there are too many streams.
     const mayMove = streams.length > (stream.hasCaughtUp ? 1 : streamsWanted);
     const isSmall = stream.watches.size <= mergeFactor * Math.max(1, watches.length);
     if (!(isWasteful(stream) || (mayMove && isSmall)) || !fits(stream.watches.size, stream.bytes)) continue;
