@@ -42,9 +42,7 @@ interface Counts {
   messages: number;
 }
 
-/**
- * The longest message that an import accepts. It is well above the highest limit that a server can be given (64 KiB).
- */
+/** The longest message that an import accepts. It is well above the highest limit that a server can have (64 KiB). */
 const textBytesMax = 524_288;
 /** The latest time that a `Date` can represent. */
 const wallMsMax = 8.64e15;

@@ -34,7 +34,8 @@ export class ChatMachine {
   /** Tells the log to pass snapshots to `restore` piece by piece, so that a whole snapshot is never in memory. */
   readonly inPieces = true;
   /**
-   * Reports how much memory the chat uses and each command would add, so that a leader can refuse what does not fit.
+   * Reports how much memory the chat uses and how much a command would add, so that the log's leader can refuse
+   * commands that would not fit into the memory of its servers.
    */
   readonly sized: SizedState = sizedChat(() => this.#state);
   #state: ChatState;

@@ -17,7 +17,8 @@ export const stateConfig = defineConfig({
   /** The maximum number of open invitations of one account. Creating one beyond this limit revokes the oldest. */
   invitationsPerAccountMax: setting(32, 'count', [1, 1_024]),
   /**
-   * The memory limit for all messages, accounts, rooms and invitations. A full chat refuses new messages and accounts.
+   * The memory limit for all messages, accounts, rooms and invitations. A full chat refuses new messages, accounts,
+   * private rooms and invitations.
    */
   stateBytesMax: setting(1_073_741_824, 'bytes', [1_024, 1_099_511_627_776]),
   /**
@@ -74,8 +75,8 @@ export const serverConfig = defineConfig(
     /** The maximum number of open streams. Each needs about 20 KiB. */
     streamsMax: setting(10_000, 'count', [1, 1_000_000]),
     /**
-     * The maximum number of open streams from one IP address. The default is as much as a quarter of streamsMax,
-     * because a whole office may share one address.
+     * The maximum number of open streams from one IP address. The default is generous, a quarter of the default
+     * streamsMax, because a whole office may share one address.
      */
     streamsPerAddressMax: setting(2_500, 'count', [1, 1_000_000]),
     /** The maximum number of registrations per hour from one IP address. */
@@ -85,8 +86,8 @@ export const serverConfig = defineConfig(
     /** How many wrong passwords one IP address may try for one account name within loginWindowMs. */
     loginFailuresMax: setting(10, 'count', [1, 10_000]),
     /**
-     * How many wrong passwords are allowed within loginWindowMs from one IP address for all names, and for one name
-     * from all addresses.
+     * How many wrong passwords are allowed within loginWindowMs. The limit applies both to each IP address, across all
+     * account names, and to each account name, across all addresses.
      */
     loginFailuresTotalMax: setting(200, 'count', [1, 1_000_000]),
     /**

@@ -1,6 +1,6 @@
 // The error codes of the chat, with their messages and hints. Both servers and clients use this file.
 //
-// A server sends only an error's code and message over gRPC. The client then looks up the kind and the hint here, with
+// A server sends an error's code and message over gRPC, but not its kind or hint. The client looks those up here, with
 // `knownError` and `specialHint`. The state machine does not throw these errors. It returns short strings such as
 // `name-taken`, which the server translates with `outcomeCodes`.
 import { defineErrors, type ErrorText } from '@grp/core';

@@ -216,9 +216,9 @@ function digit(value: number): number {
 }
 
 /**
- * Reads fields in the order in which the caller asks for them. It never throws. If a required field is missing or
- * malformed, the reader is "broken", and that read and all later ones return zero or an empty value. So read all fields
- * first, and check `isWhole` before using any of them.
+ * Reads fields in the order in which the caller asks for them. It never throws. If a field is malformed or a
+ * required field is missing, the reader is "broken", and all later reads return zero or an empty value. So read all
+ * fields first, and check `isWhole` before using any of them.
  */
 export class FieldReader {
   readonly #bytes: Uint8Array;
@@ -293,7 +293,7 @@ export class FieldReader {
     return true;
   }
 
-  /** Reads a varint. One that is truncated or exceeds `Number.MAX_SAFE_INTEGER` breaks the reader. */
+  /** Reads a varint. Marks the reader as broken if the varint is truncated or exceeds `Number.MAX_SAFE_INTEGER`. */
   #varint(): number {
     let value = 0;
     for (let scale = 1; scale < Number.MAX_SAFE_INTEGER && this.#at < this.#end; scale *= 0x80) {

@@ -28,13 +28,13 @@ const recordHeapBytes = 1_000;
 export function sizedChat(view: () => ChatView): SizedState {
   return {
     usedBytes: () => view().sizeBytes,
-    // Messages are stored in buffers outside the heap. Only their offsets and page objects are on the heap, which is
-    // estimated at an eighth of the total size.
+    // Messages are stored in buffers outside the heap. Only their offsets and page objects are on the heap, and these
+    // are estimated at an eighth of the chat's total size.
     heapBytes() {
       const { sizeBytes, accountCount, roomCount } = view();
       return Math.min(sizeBytes, (accountCount + roomCount) * recordHeapBytes + Math.ceil(sizeBytes / 8));
     },
-    // Undefined admits the command. An empty shortfall makes the proposal fail with RAFT_FULL.
+    // Returning undefined admits the command. Returning `{}` makes the proposal fail with RAFT_FULL.
     admit: (command, { take }) => (take(growthOf(view(), decodeCommand(command)?.change)) ? undefined : {}),
     isRepeated: (command) => view().hasTakenEffect(decodeCommand(command)?.requestId ?? ''),
   };

@@ -110,9 +110,7 @@ export function decodeSent(bytes: Uint8Array): Extract<Outcome, { ok: true }> | 
   return reader.isWhole ? { ok: true, index, sequence, room, atMs } : undefined;
 }
 
-/**
- * Decodes a `ConverseRequest` with a `send`. Returns undefined for other requests, and if there is an `incarnation`.
- */
+/** Decodes a `ConverseRequest` with a `send`. Returns undefined for other requests, or if `incarnation` is set. */
 export function decodeAskedSend(bytes: Uint8Array): AskedSend | undefined {
   const reader = new FieldReader(bytes).enter(field(2));
   const requestId = reader.bytes(field(1));

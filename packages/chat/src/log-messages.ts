@@ -116,7 +116,7 @@ export function outcomeOf({ error, index, atMs, sequence, room }: OutcomeRecord)
   return { ok: true, index, atMs, ...(sequence > 0 && { sequence }), ...(room !== '' && { room }) };
 }
 
-/** Decodes the output of `encodeOutcome`. The bytes come from this cluster, so it throws on invalid bytes as a bug. */
+/** Decodes the output of `encodeOutcome`. Throws if the bytes are invalid, which is a bug: this cluster wrote them. */
 export function decodeOutcome(bytes: Uint8Array): Outcome {
   const sent = decodeSent(bytes);
   if (sent !== undefined) return sent;

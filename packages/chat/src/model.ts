@@ -69,8 +69,8 @@ export interface Room {
   /** Whether the room is private, which means that only its members can read and write. */
   readonly invitedOnly: boolean;
   /**
-   * Maps each member's account index to the highest sequence that it has read. The order matters: members are listed in
-   * the order in which they joined, which decides who owns the room.
+   * Maps each member's account index to the highest sequence that it has read. Members are in the order in which they
+   * joined, which matters because the longest-standing member owns the room.
    */
   readonly members: Map<number, number>;
 }
@@ -116,7 +116,7 @@ export interface Invitation {
 
 /**
  * Returns the rights of an account in a room. A conversation is treated like a public room here. It is still private,
- * because a client can only address it as `@bob`, which always resolves to one of the caller's own conversations.
+ * because a name such as `@bob` always resolves to one of the caller's own conversations.
  */
 export function grantsIn({ invitedOnly, members }: Room, { index }: Account): Grants {
   if (!invitedOnly) return { everybody: 'write' };

@@ -17,8 +17,7 @@ const slack = 1_000;
 export class RecentRooms {
   /**
    * The heads in log order, or undefined until the next reader builds the list. A new message appends a head, which
-   * makes the room's earlier heads stale. The array is only ever appended to, so readers can iterate without copying
-   * it.
+   * makes the room's earlier heads stale. The array is append-only, so readers can iterate without copying it.
    */
   #heads: Head[] | undefined;
   #headsMax = 0;

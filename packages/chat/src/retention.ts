@@ -42,10 +42,7 @@ export function followClock(timeMs: number, clockMs: number, elapsedMs: number):
 export class Retention {
   readonly #ages = new Map<string, number>();
   readonly #floors: Floor[] = [];
-  /**
-   * The retention clock, against which the age of messages is measured. It follows the log time at a limited speed, so
-   * that a clock that is briefly a year ahead does not expire a year's messages.
-   */
+  /** The reading of the retention clock, against which the age of messages is measured. */
   nowMs = 0;
 
   /** The maximum age of messages in milliseconds, by room name or `allRooms`. */
@@ -53,10 +50,7 @@ export class Retention {
     return this.#ages;
   }
 
-  /**
-   * The floors in log order. They keep messages from expiring early because they were stamped by a clock that was
-   * behind.
-   */
+  /** The floors in log order. They prevent the early expiry of messages that a lagging clock has stamped. */
   get floors(): readonly Floor[] {
     return this.#floors;
   }
