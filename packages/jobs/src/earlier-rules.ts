@@ -1,9 +1,9 @@
 // Compatibility with the "earlier release", that is, the previews before 0.1.0. Its hosts may share the store with ours
-// during an upgrade, and they calculate different times from cron in three cases:
+// during an upgrade, and their scheduled times differ from ours in three cases:
 // - They run a job if either the day of the month or the weekday matches, even if one of the two fields begins with
 //   `*`.
 // - When the clocks skip a time, they shift it by the length of the gap, so 02:30 becomes 03:30.
-// - When the clocks repeat an hour, they run a job with several fixed times in that hour again.
+// - When the clocks repeat an hour in which a job has several fixed times, they run the job again in the repeated hour.
 //
 // `earlierThrough` keeps those hosts from repeating a run, and `changeOfTimes` finds the jobs whose owners should be
 // warned. See schedule.ts for the terms "date" and "fixed times", and zones.ts for "span".
@@ -56,7 +56,7 @@ function changeAtStartOf(span: Span, calendar: Calendar): string | undefined {
   const { from, offset, before } = span;
   const dates = changedDates(calendar, span);
   if (offset < before) {
-    // The clocks go back. The fields before the last four are the minute and, if there is one, the second.
+    // The clocks go back. The slice contains the minute field, and the seconds field if there is one.
     const hasSeveralPerHour = calendar.fields.slice(0, -4).some((field) => !/^\d+$/.test(field));
     const isChanged = calendar.isFixed && hasSeveralPerHour && dates.length > 0;
     return isChanged ? 'when the clocks repeat an hour, its runs are not repeated' : undefined;

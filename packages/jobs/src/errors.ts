@@ -1,5 +1,5 @@
-// The errors and warnings of @grp/jobs, each with its kind, message and hint. A `$name` in a message is replaced with
-// that property of the error's context.
+// The errors and warnings of @grp/jobs, each with its kind, message and hint. A placeholder such as `$name` is
+// replaced with that property of the error's context.
 import { defineErrors, type ErrorText } from '@grp/core';
 
 const texts = {

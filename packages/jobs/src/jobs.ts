@@ -73,8 +73,8 @@ interface Scheduled {
 }
 
 /**
- * A function is reported as stuck if it has not returned this long after its signal aborted. This is longer than the 10
- * s after which the CLI kills a job's command.
+ * A function is reported as stuck if it has not returned this long after its signal aborted. This is longer than the
+ * 10 s after which the CLI kills a job's command.
  */
 const stuckSeconds = 12;
 /** The machine is stepped at least this often, so that it notices when the wall clock is changed. */
@@ -486,8 +486,9 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   /** Waits after a request to the store has failed. Reports the error if it is the first of an outage. */
   async #backOff(error: unknown): Promise<void> {
     const { signal } = this.#closed;
-    if (!this.#endIfStoreClosed(error) && !signal.aborted && !this.#isStoreFailing)
+    if (!this.#endIfStoreClosed(error) && !signal.aborted && !this.#isStoreFailing) {
       this.#reporter.error(error, undefined);
+    }
     this.#isStoreFailing = true;
     await sleep(this.#clock, retryMs, this.#newSignal());
   }
@@ -511,7 +512,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   async #holdLease(): Promise<boolean> {
     const { signal } = this.#closed;
     const lease = await this.#store.lease(this.#options.ttlMs / 1_000, { signal });
-    // If the lease was granted after `close` had looked for one, it must be revoked here.
+    // A lease that is granted too late for `close` to revoke it must be revoked here.
     if (signal.aborted) void lease.revoke();
     const session = lease.id.toString(16);
     // The previous lease may have ended because the store was restored or replaced, so read everything again.

@@ -177,7 +177,8 @@ interface Job {
   /** Caches the result of `changeOfTimes`, which is calculated when it is first needed. */
   change: { readonly text: string | undefined } | undefined;
   /**
-   * Whether the record has ever had this program's schedule. From then on, a program that starts later may replace it.
+   * Whether the record has ever had this program's schedule. After that, a job of `jobs.schedule` accepts any schedule
+   * that another program stores, so that two programs don't keep overwriting each other's.
    */
   isScheduleStored: boolean;
   /** Whether a write is in flight. A job has at most one. */
@@ -193,7 +194,7 @@ interface Job {
   attempt: Attempt | undefined;
   /** The `startedAt` of this host's latest attempt. It keeps the host from reporting a takeover from itself. */
   lastStart: Millis | undefined;
-  /** Since when an attempt could have begun, although not on this host, and no other host has begun it. */
+  /** Since when this host has been waiting for another host to begin an attempt that it may not begin itself. */
   needsHostSince: Millis | undefined;
   /** Whether the previous attempt on this host was overdue. Used to warn only once about a job that is always slow. */
   wasOverdue: boolean;
@@ -358,8 +359,9 @@ export class JobsMachine {
   }
 
   /**
-   * Returns the median of the hosts' wall clocks, so that a single wrong clock cannot start a run too early. With an
-   * even number of clocks, the later of the middle two wins, because a host without a clock battery boots in 1970.
+   * Returns the median of the hosts' wall clocks, so that one wrong clock among three or more cannot start a run too
+   * early. With an even number of clocks, the later of the middle two wins, because a host without a clock battery
+   * boots in 1970.
    */
   clusterTime({ now, wall }: HostTime): Millis {
     const others = Array.from(this.#clocks?.values() ?? [], (ahead) => now + ahead);
@@ -575,7 +577,7 @@ export class JobsMachine {
     }
     // `through` was stored by a clock that was far ahead. Reset it, or the job would not run until that time.
     if (record.through > latest + clockErrorMaxMs) return replaceWith({ ...record, through: now });
-    // After a smaller step back of the clocks, reset it only for a frequent job, and only after `setBackMs`.
+    // If `through` is less far ahead, reset it only for a frequent job, and only after `setBackMs`.
     const isAhead = only === undefined && wouldPause(parseTimes(job, record), record, latest);
     job.aheadSince = isAhead ? Math.min(job.aheadSince ?? now, now) : undefined;
     if (job.aheadSince !== undefined) {
@@ -611,8 +613,7 @@ export class JobsMachine {
   #nextOfStart(job: Job, stored: JobRecord, at: Millis, now: Millis): JobStep {
     const { definition, schedule } = job;
     const { run } = stored;
-    // Another host has begun our run under a different time zone. Stand by while it is open, and then mark `at` as
-    // done.
+    // Another host has begun our run under a different time zone. Stand by until it ends, then mark `at` as done.
     if (isRunOfStart(stored, definition, schedule, at) && throughOf(stored) < at) {
       if (!isOpen(run)) return replaceWith(withSchedule(stored, job, at));
       return this.#apply(job, { record: stored, schedule, now, mayRun: definition.mayRun });
@@ -688,7 +689,7 @@ function watchHosts(job: Job, record: JobRecord, step: Extract<JobStep, { type: 
   const deadline = job.needsHostSince + (mayRun ? abandonedMs : noHostMs);
   if (now < deadline) return { type: 'wait', until: Math.min(step.until, deadline) };
 
-  // This host has the tags, so it is a start that has declined the open run of an earlier start.
+  // A host with the tags gets here only as a start (`jobs.once`) that has declined another start's open run.
   if (mayRun) return isOpen(record.run) ? giveUp(record, record.run, now) : step;
   const tags = Object.entries(on).map(([tag, value]) => `${tag}=${value}`);
   const problem = `no host with ${tags.length === 1 ? 'the tag' : 'the tags'} ${tags.join(', ')} begins its run`;

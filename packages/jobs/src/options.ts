@@ -77,7 +77,7 @@ export interface JobOptions extends ScheduleText {
   readonly retryPause?: number | undefined;
   /**
    * What to do when a host crashes during a run. With `again` (default), another host restarts the run from the
-   * beginning, until it has crashed three times. With `report`, the run ends with the result `crashed`.
+   * beginning, but the run is given up after its third crash. With `report`, it ends with the result `crashed`.
    */
   readonly afterCrash?: JobPolicy['afterCrash'] | undefined;
   /** If an attempt takes longer than this, its `signal` aborts and the attempt fails (default: no limit). */
@@ -170,7 +170,7 @@ export function resolvePolicy(name: string, options: JobOptions): JobPolicy {
   checkJobOptions(name, options);
   const { overlap = 'wait', missed = 'last', afterCrash = 'again', retries = 0 } = options;
   const notLaterThan = millisOf(options, 'notLaterThan') ?? Infinity;
-  // Elsewhere `null` selects the default, but for the deprecated `retryPause` it means no pause.
+  // For the other durations, `null` selects the default. For the deprecated `retryPause`, it means no pause.
   const retryPause = millisOf(options, 'retryPause') ?? (options.retryPause === null ? 0 : 10_000);
   return { overlap, missed, afterCrash, retries, retryPause, notLaterThan };
 }

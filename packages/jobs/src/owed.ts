@@ -14,9 +14,7 @@ import { parseSchedule, type Schedule, type ScheduleText } from './schedule.ts';
 import { throughOf, type JobRecord, type OwedRuns } from './state.ts';
 
 const missedCountMax = 100;
-/**
- * The maximum length of `JobRecord.owed`. Once it is full, further pauses and schedule changes leave their runs out.
- */
+/** The maximum length of `JobRecord.owed`. Once it is full, runs that would become owed are left out instead. */
 export const owedMax = 16;
 
 /**

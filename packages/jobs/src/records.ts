@@ -126,7 +126,8 @@ export async function readJob(store: JobStore, name: string, options?: JobStoreO
 
 /**
  * Performs a write in one transaction, unless the job's record or hold has changed since the machine saw it. Returns
- * the job's current state in either case. If the write took effect, the result contains the very object `record`.
+ * the job's current state in either case. If the write took effect, the result's `record.value` is the same object as
+ * the write's `record`, which is how the caller can tell.
  * @throws the errors of the store
  */
 export async function writeJob(

@@ -96,6 +96,7 @@ export class Reporter {
     }
   }
 
+  /** Unlike other errors, that of an event listener skips the logger: without `onError`, it is a process warning. */
   #listenerFailed(error: GrpError): void {
     if (this.#options.onError === undefined) warnOf(error);
     else this.error(error, undefined);

@@ -87,9 +87,7 @@ export function nextStep(policy: JobPolicy, situation: JobSituation): JobStep {
 interface Due {
   /** The first scheduled time that has not been dealt with and is not too late. Infinity if there is none. */
   readonly next: Millis;
-  /**
-   * The run to begin now, if any. Of several due runs, it is the first with `missed: 'all'`, and otherwise the last.
-   */
+  /** The run to begin now, if any. If several are due, this is the newest, or the oldest with `missed: 'all'`. */
   readonly at?: Millis;
 }
 
@@ -109,7 +107,7 @@ export function dueRun(
 /**
  * Whether the clocks have been set back so far that the job would sit out several runs, and more than a minute, until
  * they reach `through` again. The caller then moves `through` back, so that the job follows the clocks as it would
- * under cron. This does not apply to a job at fixed times of the day, which people expect to run only once at each.
+ * under cron. A job at fixed times of the day is exempt, because people expect each of its times to run only once.
  */
 export function wouldPause(schedule: Schedule, record: JobRecord, now: Millis): boolean {
   const through = throughOf(record);

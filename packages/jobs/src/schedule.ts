@@ -33,7 +33,7 @@ const unitsMs: Readonly<Record<string, Millis>> = { second: 1e3, minute: 6e4, ho
 const dayMs = 864e5;
 
 /**
- * Parses a schedule. A cron expression has the same times as a crontab line with those fields has in Debian's cron.
+ * Parses a schedule. The times of a cron expression are those at which Debian's cron would run it.
  * @throws GrpError JOB_SCHEDULE_INVALID, JOB_TIME_ZONE_INVALID
  */
 export function parseSchedule(text: ScheduleText): Schedule {
@@ -82,7 +82,7 @@ export interface Calendar {
    * does unless it is `@hourly` or its minute or hour begins with `*`.
    */
   readonly isFixed: boolean;
-  /** The five fields, or six if the second comes first. Empty for a name such as `@daily`. */
+  /** The five fields of a crontab line, optionally preceded by a seconds field. Empty for a name such as `@daily`. */
   readonly fields: readonly string[];
 }
 

@@ -9,7 +9,8 @@ import type { ScheduleText } from './schedule.ts';
 
 /**
  * How an attempt ended. `stopped` means that its host was closed or that it had to yield to the next run. `crashed`
- * means that its host lost the run without recording a result.
+ * means that its host lost the run without recording a result. If that host is still alive, its own `ended` event
+ * reports the aborted attempt as `stopped`.
  */
 export type RunResult = 'ok' | 'failed' | 'timeout' | 'stopped' | 'crashed';
 
@@ -63,7 +64,7 @@ export interface JobRecord extends Required<ScheduleText> {
    * `missed: 'all'` still performs them. Hosts up to 0.5.0 preserve this field, but do not act on it.
    */
   readonly owed?: readonly OwedRuns[] | undefined;
-  /** How many runs have been left out and not yet reported. The next scheduled run takes this over as its `missed`. */
+  /** How many runs have been left out and not yet reported. The next scheduled run reports them as `missed`. */
   readonly leftOut?: number | undefined;
   /**
    * Set if `through` was moved ahead to `stored`, to keep hosts older than 0.1.0 from repeating a run that daylight
