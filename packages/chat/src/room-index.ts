@@ -1,8 +1,9 @@
-// Finds the rooms that one account can read, without visiting other people's conversations and private rooms. Every
-// open page asks for this list every few seconds.
+// Finds the rooms that one account can read, without visiting other people's private rooms and conversations (direct
+// messages between two accounts). This has to be cheap, because every open web page asks for the list every few
+// seconds.
 //
-// `ChatState` reports each new room, each deleted room and each change of members, also while it restores a snapshot.
-// The index itself is in no snapshot, and no outcome of a log entry depends on it.
+// `ChatState` reports each new room, each deleted room and each change of members, even while it restores a snapshot.
+// The index is therefore not stored in snapshots. It serves only reads: no outcome of a log entry depends on it.
 import type { Room } from './model.ts';
 import { sidesOf } from './names.ts';
 import { lowerBound } from './sorted-names.ts';
@@ -30,7 +31,7 @@ export class RoomIndex {
   readonly #byAccount = new Map<number, number[]>();
   #nextSerial = 0;
 
-  /** @param rooms in the order of their creation */
+  /** @param rooms the initial rooms, in the order of their creation */
   constructor(rooms: Iterable<Room> = []) {
     for (const room of rooms) this.add(room);
   }
@@ -54,7 +55,10 @@ export class RoomIndex {
     for (const account of readersOf(room)) this.#hide(account, serial);
   }
 
-  /** Call it after an account has joined or left a room. Only in a private room does that change who can read it. */
+  /**
+   * Call this after an account has joined or left a room. It has an effect only for private rooms, because membership
+   * does not decide who can read the others.
+   */
   noteMembership(room: Room, account: number): void {
     const serial = this.#serials.get(room);
     if (serial === undefined || !room.invitedOnly || room.name.startsWith('@')) return;
@@ -63,12 +67,13 @@ export class RoomIndex {
   }
 
   /**
-   * Yields the public rooms and the account's own rooms in the order of their creation, starting at the position `from`.
-   * The state must not change during the iteration.
+   * Yields the public rooms and the account's own rooms in the order of their creation, starting at the position
+   * `from`. The state must not change during the iteration.
    */
   *readableBy(account: number, from = 0): Generator<PlacedRoom, void, void> {
     const first = this.#all[Math.max(0, from)] ?? Infinity;
     const own = this.#byAccount.get(account) ?? [];
+    // Merge the two sorted lists. No room is in both.
     let publicAt = lowerBound(this.#public, first);
     let ownAt = lowerBound(own, first);
     for (;;) {
@@ -95,7 +100,10 @@ export class RoomIndex {
   }
 }
 
-/** The accounts that can read a room that is not public. Both sides can read a conversation, even after leaving it. */
+/**
+ * Returns the accounts that can read a private room or a conversation, and none for a public room. Both participants
+ * can read a conversation, even after leaving it.
+ */
 function readersOf({ name, invitedOnly, members }: Room): Iterable<number> {
   if (name.startsWith('@')) return sidesOf(name);
   return invitedOnly ? members.keys() : [];

@@ -1,3 +1,17 @@
+// Writes the chat's state to a snapshot, and restores it from one. `ChatMachine` calls this code for the replicated
+// log.
+//
+// A snapshot is a series of length-prefixed `SnapshotRecord`s. Their order matters, because the restorer resolves each
+// reference as soon as it reads it:
+// - The head comes first, with the format version.
+// - Accounts come before the sessions, memberships and messages that name them.
+// - Deleted rooms come before rooms, because a room continues the sequence numbers of a deleted room of the same name.
+// - Each room is followed by its members and its messages.
+//
+// The log keeps applying commands while a snapshot is being written, yet the snapshot must show the state at its start.
+// Copying the whole state would be too slow, so `captureState` only collects references. That is enough for sessions,
+// invitations and the bytes of stored messages, which are replaced rather than modified. Passwords and the members of
+// rooms do change in place, so `OldValues` copies them just before their first change.
 import { defineErrors } from '@grp/core';
 import { chunksOf, decodeShape, encodeShape, FrameReader, frameOf } from '@grp/core/wire';
 import { ByteRange, bytesOfKey, isText, keyOf, decodeText, utf8 } from './fields.ts';
@@ -20,20 +34,21 @@ type ContentOf<Case extends Content['case']> = Extract<Content, { case: Case }>[
 const idBytes = 16;
 
 /**
- * Returns the current state in chunks of about 64 KiB, which can be read while later commands are applied. The call
- * itself only stores references. If something changes before it is written, its old value is written.
+ * Returns a snapshot of the current state, in chunks of up to 64 KiB. The chunks are encoded lazily, but later commands
+ * do not affect their content.
  */
 export function captureState(state: ChatState): Iterable<Uint8Array> {
-  const before = new Before();
+  const before = new OldValues();
   const cancel = state.onChange(before);
   return chunksOf(recordsOf(state, before), cancel);
 }
 
-/** The old values of everything that has changed since the start of a snapshot. */
-class Before implements StateChanges {
+/** Keeps the values from the start of a snapshot for everything that the state has modified in place since. */
+class OldValues implements StateChanges {
   readonly passwords = new Map<Account, { readonly passwordHash: string; readonly passwordIndex: number }>();
+  /** The members of each changed room, as pairs of the account's index and the last sequence number it had read. */
   readonly members = new Map<Room, readonly (readonly [number, number])[]>();
-  /** Rooms that are not written yet, with their messages at the start. */
+  /** The rooms that have not been written yet, with the messages that they had at the start of the snapshot. */
   readonly rooms = new Map<
     Room,
     { readonly length: number; readonly forgotten: number; readonly pages: readonly Uint8Array[] }
@@ -49,15 +64,19 @@ class Before implements StateChanges {
   }
 }
 
-/** Stores references when it is called, and creates the records when they are read. */
-function recordsOf(state: ChatState, before: Before): Iterable<Uint8Array> {
+/**
+ * Collects references to the state immediately, and returns an iterator that encodes the records on demand. This
+ * function cannot be a generator itself, because it would then collect nothing until the first record is requested.
+ */
+function recordsOf(state: ChatState, before: OldValues): Iterable<Uint8Array> {
   const head = { version: state.version, appliedIndex: state.appliedIndex, atMs: state.nowMs };
   const accounts = [...state.accounts()];
   const sessions = [...state.sessions()];
   const requests = [...state.requests()];
   const invitations = [...state.invitations()];
   const deletedRooms = [...state.deletedRooms()];
-  const [ages, retentionMs] = [[...state.retention.ages], state.retention.nowMs];
+  const ages = [...state.retention.ages];
+  const retentionMs = state.retention.nowMs;
   const floors = [...state.retention.floors];
   for (const room of state.rooms()) {
     const { messages } = room;
@@ -86,11 +105,13 @@ function recordsOf(state: ChatState, before: Before): Iterable<Uint8Array> {
       yield framed({ case: 'room', value: { name, lastSequence: length, createdAtMs, invitedOnly } });
       if (forgotten > 0) yield framed({ case: 'forgotten', value: { room: name, sequence: forgotten } });
       const members = before.members.get(room) ?? [...room.members];
+      // From here on, changes to this room's members need not be copied.
       before.rooms.delete(room);
       before.members.delete(room);
       for (const [account, read] of members) {
         yield framed({ case: 'membership', value: { room: name, name: names.get(account) ?? '', read } });
       }
+      // Rooms store their messages as framed snapshot records, so the pages need no encoding.
       yield* pages;
     }
     for (const { hash, ...invitation } of invitations) {
@@ -103,12 +124,15 @@ function framed(record: Content): Uint8Array {
   return frameOf(encodeShape(SnapshotRecord, { record }));
 }
 
-/** Restores a state from the output of `captureState`, in chunks of any size. */
+/** Builds a new state from the output of `captureState`. Call `push` with chunks of any size, and then `finish`. */
 export class StateRestorer {
   readonly #state: ChatState;
-  /** No limit, as in the writer. The reader holds only bytes that have arrived, so a corrupt length reserves no memory. */
+  /**
+   * Accepts records of any size, because the writer has no limit either. This is safe: the reader buffers only bytes
+   * that have arrived, so a corrupt length does not make it allocate memory.
+   */
   readonly #reader = new FrameReader(Infinity);
-  #begun = false;
+  #hasHead = false;
 
   constructor(config?: Partial<StateConfig>) {
     this.#state = new ChatState(config);
@@ -117,16 +141,17 @@ export class StateRestorer {
   /** @throws GrpError CHAT_SNAPSHOT_INVALID */
   push(chunk: Uint8Array): void {
     for (const record of this.#reader.push(chunk) ?? []) {
-      const message = this.#begun ? readMessageRecord(record, 0, record.length) : undefined;
+      // Most records are messages, so try their specialized decoder first. The general decoder handles the rest.
+      const message = this.#hasHead ? readMessageRecord(record, 0, record.length) : undefined;
       if (message === undefined) this.#restore(readRecord(record));
-      else this.#message(decodeText(message.room) ?? '', message);
+      else this.#restoreMessage(decodeText(message.room) ?? '', message);
     }
   }
 
   /** @throws GrpError CHAT_SNAPSHOT_INVALID */
   finish(): ChatState {
     if (this.#reader.pendingBytes > 0) throw invalid('it ends in the middle of a record');
-    if (!this.#begun) throw invalid('it is empty');
+    if (!this.#hasHead) throw invalid('it is empty');
     return this.#state;
   }
 
@@ -137,17 +162,17 @@ export class StateRestorer {
         throw invalid(`it has version ${version}`, { isNewer: version > Math.max(...versions) });
       }
       this.#state.restoreHead(appliedIndex, atMs, version);
-      this.#begun = true;
+      this.#hasHead = true;
       return;
     }
-    if (!this.#begun) throw invalid('it has no head');
+    if (!this.#hasHead) throw invalid('it has no head');
     switch (record.case) {
       case 'account':
         return this.#state.restoreAccount(record.value);
       case 'session':
-        return this.#session(record.value);
+        return this.#restoreSession(record.value);
       case 'request':
-        return this.#request(record.value);
+        return this.#restoreRequest(record.value);
       case 'room': {
         const { name, createdAtMs, invitedOnly } = record.value;
         return void this.#state.restoreRoom(name, createdAtMs, invitedOnly);
@@ -157,7 +182,7 @@ export class StateRestorer {
       case 'deletedRoom':
         return this.#state.restoreDeletedRoom(record.value);
       case 'forgotten':
-        return this.#room(record.value.room).messages.forget(record.value.sequence);
+        return this.#requireRoom(record.value.room).messages.forget(record.value.sequence);
       case 'retention':
         return this.#state.retention.set(record.value.room, record.value.ageMs);
       case 'retentionTime':
@@ -165,32 +190,32 @@ export class StateRestorer {
       case 'retentionFloor':
         return this.#state.retention.addFloor(record.value);
       case 'membership':
-        return this.#membership(record.value);
+        return this.#restoreMembership(record.value);
       case 'message':
-        return this.#message(record.value.room, messageOf(record.value));
+        return this.#restoreMessage(record.value.room, messageOf(record.value));
       default:
         throw invalid('a record of an unknown kind');
     }
   }
 
-  #request({ requestId, outcome }: ContentOf<'request'>): void {
+  #restoreRequest({ requestId, outcome }: ContentOf<'request'>): void {
     this.#state.restoreRequest(keyOf(new ByteRange(requestId)), outcomeOf(outcome));
   }
 
-  #session({ tokenHash, accountIndex, expiresAtMs }: ContentOf<'session'>): void {
+  #restoreSession({ tokenHash, accountIndex, expiresAtMs }: ContentOf<'session'>): void {
     const account = this.#state.accountAt(accountIndex);
     if (account === undefined) throw invalid('a session of nobody');
     this.#state.restoreSession({ tokenHash: keyOf(new ByteRange(tokenHash)), account, expiresAtMs });
   }
 
-  #membership({ room, name, read }: ContentOf<'membership'>): void {
+  #restoreMembership({ room, name, read }: ContentOf<'membership'>): void {
     const account = this.#state.account(name);
     if (account === undefined) throw invalid('a membership of nobody');
-    this.#state.addMember(this.#room(room), account.index, read);
+    this.#state.addMember(this.#requireRoom(room), account.index, read);
   }
 
-  #message(name: string, message: MessageRecord): void {
-    const room = this.#room(name);
+  #restoreMessage(name: string, message: MessageRecord): void {
+    const room = this.#requireRoom(name);
     const { sequence, index, id, from, text, atMs } = message;
     if (sequence !== room.messages.length + 1) throw invalid('messages out of order');
     const isSound = index > 0 && Math.max(index, atMs) <= Number.MAX_SAFE_INTEGER && id.length === idBytes;
@@ -198,7 +223,7 @@ export class StateRestorer {
     this.#state.restoreMessage(room, message);
   }
 
-  #room(name: string): Room {
+  #requireRoom(name: string): Room {
     const room = this.#state.room(name);
     if (room === undefined) throw invalid('a message of no room');
     return room;

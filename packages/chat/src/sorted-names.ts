@@ -3,7 +3,7 @@
 // The names are split into chunks. In a single array, each new name would move half of all names on average, and
 // restoring a snapshot with a million accounts would take quadratic time.
 
-/** A chunk with more names is split in two. */
+/** A chunk is split in two when it grows beyond this many names. */
 const chunkNamesMax = 512;
 
 /** A set of names in ascending order. */
@@ -30,14 +30,14 @@ export class SortedNames {
     if (chunk[at] === name) chunk.splice(at, 1);
   }
 
-  /** Yields the names that are greater than this one. The set must not change during the iteration. */
+  /** Yields the names that sort after `name`, in order. The set must not change during the iteration. */
   *after(name: string): Generator<string, void, void> {
     const { number, chunk, at } = this.#find(name);
     yield* chunk.slice(chunk[at] === name ? at + 1 : at);
     for (let next = number + 1; next < this.#chunks.length; next++) yield* this.#chunks[next] as string[];
   }
 
-  /** Returns the place where a name is, or where it would be inserted. */
+  /** Returns where a name is or would be inserted: the chunk, that chunk's `number`, and the offset `at` within it. */
   #find(name: string): { readonly number: number; readonly chunk: string[]; readonly at: number } {
     const number = lowerBound(this.#bounds, name);
     const chunk = this.#chunks[number] as string[];

@@ -1,3 +1,21 @@
+// The chat's replicated state: accounts, sessions, rooms, messages and invitations, and the rules by which commands
+// change them. Every server has one `ChatState`, to which `ChatMachine` applies the entries of the Raft log.
+//
+// All servers must reach the same state and the same outcomes, even if they run different releases. So the code reads
+// no clock and no random numbers: the time comes from the commands. For the same reason, the effect of an existing
+// command must not change within a format version. Newer access rules are instead checked before a command is proposed
+// (server/access.ts).
+//
+// Clients retry, so a command can be in the log twice. Each command has a request id, and a repeat of a command that
+// has succeeded changes nothing and gets the first outcome, for as long as its id is remembered.
+//
+// Terms:
+// - A room is public, private (`invitedOnly`), or a "conversation" between two accounts. A client calls a conversation
+//   `@bob`, and the state calls it `@3:17`, after the two accounts' indexes.
+// - An account's "index" is the log index of its registration. A message's "sequence" is its number within its room.
+// - A "deleted" message has lost its text, but keeps its place. A "forgotten" message is gone completely.
+// - A "closed" account has been deleted by its user or an operator. It stays as a tombstone that reserves its name.
+// - Token hashes and request ids are used as map keys in the form that `keyOf` returns: one character per byte.
 import { stateConfig, type StateConfig } from './config.ts';
 import { FormerNames, isDeleted } from './deleted-accounts.ts';
 import { foldName, isName, parseRoom } from './names.ts';
@@ -25,47 +43,56 @@ import { RoomIndex } from './room-index.ts';
 import { SortedNames } from './sorted-names.ts';
 import type { ChatView } from './view.ts';
 
-/** The memory for an account, a room, a message or an invitation, besides its text. */
+/** What an account, a room, a message or an invitation adds to `sizeBytes`, in addition to its name or text. */
 export const overheadBytes = 200;
-/** From version 4 on, a deleted message or room counts with about its true size. */
-const remainderBytes = 64;
+/**
+ * What a deleted message or room adds to `sizeBytes` from version 4 on. It is close to their true size. In earlier
+ * versions, a deleted message still costs `overheadBytes`.
+ */
+const tombstoneBytes = 64;
 
-/** The version of commands and snapshots with private rooms. */
+/** The format version of commands and snapshots that introduced private rooms and invitations. */
 export const invitedVersion = 2;
-/** The newest version: it can delete rooms, forget messages and set its time back. The chat has no version 3. */
+/**
+ * The newest format version. It adds deleting rooms, forgetting messages, and moving the time of the log backwards.
+ * Versions are numbered after the log's format levels, and the chat has no version 3.
+ */
 export const newestVersion = 4;
 export const versions: readonly number[] = [1, invitedVersion, newestVersion];
+/** The commands that were introduced with `newestVersion`. */
 const newestCases: ReadonlySet<Change['case']> = new Set(['deleteRoom', 'purgeRoom', 'setRetention', 'upkeep']);
 
-/**
- * The replicated state: accounts, sessions, rooms and their messages. It depends only on the log and the limits, not on
- * clocks or random numbers. A command with the id of an earlier one changes nothing and gets the same response.
- */
+/** One server's replica of the chat. It depends only on the log and on `limits`. `ChatView` documents the queries. */
 export class ChatState implements ChatView {
   limits: StateConfig;
-  /** By folded name. */
+  /** All accounts, including closed ones, by their names in lower case. */
   readonly #accounts = new Map<string, Account>();
   readonly #accountsByIndex = new Map<number, Account>();
   readonly accountNames = new SortedNames();
-  /** By hash of the token. This hash and request ids have the form of `keyOf`. */
+  /** The sessions by the hash of their token, oldest first. */
   readonly #sessions = new Map<string, Session>();
   readonly #rooms = new Map<string, Room>();
   readonly roomIndex = new RoomIndex();
   readonly recentRooms = new RecentRooms();
-  /** The ids of requests that have created a message. They stay as long as the message. */
+  /** Finds a message by the id of the request that sent it. An id is remembered until its message is forgotten. */
   readonly #messageIds = new MessageIds();
-  /** The outcomes of other requests by id. The oldest are removed first. */
+  /** The outcomes of all other successful requests, by id. Beyond `requestsMax`, the oldest are removed. */
   readonly #requests = new Map<string, Outcome>();
-  /** By the hash of the token, the oldest first. */
+  /** The invitations by the hash of their token, oldest first. */
   readonly #invitations = new Map<string, Invitation>();
-  readonly #watching = new Set<StateChanges>();
+  readonly #changeListeners = new Set<StateChanges>();
+  /** The names of accounts that were removed completely, by `#deleteAccount`. */
   readonly #formerNames = new FormerNames((name) => this.account(name));
-  /** Indexes of deleted accounts. */
-  readonly #deleted = new Set<number>();
+  /** The indexes of the closed accounts. */
+  readonly #closedAccounts = new Set<number>();
+  /** A tombstone for each name under which a room was deleted. It stays even if a new room takes the name. */
   readonly #deletedRooms = new Map<string, DeletedRoom>();
   readonly endings: Endings = { privateRooms: new Set(), accounts: new Map() };
   readonly retention = new Retention();
-  /** That of the newest command, or the format level of the log. Older releases refuse the snapshots. */
+  /**
+   * The format version, which `raise` increases. It is written to snapshots, so that releases which do not know it
+   * refuse them.
+   */
   version = 1;
   deletedMessages = 0;
   nowMs = 0;
@@ -76,7 +103,7 @@ export class ChatState implements ChatView {
     this.limits = stateConfig.resolve(config);
   }
 
-  /** Applies one log entry. Never throws; invalid bytes give an outcome. */
+  /** Applies one log entry, and returns its outcome. Never throws: an invalid entry has the outcome `malformed`. */
   apply(index: number, bytes: Uint8Array): Outcome {
     this.appliedIndex = index;
     const command = decodeCommand(bytes);
@@ -84,13 +111,16 @@ export class ChatState implements ChatView {
     const { requestId: id, change, atMs } = command;
     if (change.case === undefined || id.length !== 16) return failed('malformed');
     if (change.case !== 'send' && newestCases.has(change.case)) this.raise(newestVersion);
-    // A small step back comes from the clock of another server. After a large one, one of the two times is wrong.
-    if (atMs > this.nowMs || (this.version === newestVersion && atMs < this.nowMs - clockErrorMaxMs)) {
+    // The time of the log follows the commands' timestamps. A small step back is ignored, because it only means that
+    // two servers' clocks differ slightly. After a large step back, one of the two times is wrong. From version 4 on,
+    // the state accepts the earlier time, so that a clock that was once far ahead does not leave the time stuck.
+    const isSetBack = this.version === newestVersion && atMs < this.nowMs - clockErrorMaxMs;
+    if (atMs > this.nowMs || isSetBack) {
       this.retention.noteTime(index, this.nowMs, atMs);
       this.nowMs = atMs;
     }
     const page = this.#messageIds.pageOf(id);
-    if (page !== undefined) return this.#sentBefore(page, id, change);
+    if (page !== undefined) return this.#answerRepeatedSend(page, id, change);
     const earlier = this.#requests.get(id);
     if (earlier !== undefined) return earlier;
     const outcome = this.#change(index, id, change);
@@ -99,16 +129,17 @@ export class ChatState implements ChatView {
     return outcome;
   }
 
-  /** Takes the newest version that a release with this format level reads. */
+  /** Raises `version` to the newest version that this format level allows. Never lowers it. */
   raise(level: number): void {
     const version = versions.findLast((one) => one <= level) ?? 1;
     if (version <= this.version) return;
     this.version = version;
-    if (version === newestVersion) this.sizeBytes -= this.deletedMessages * (overheadBytes - remainderBytes);
+    // The existing deleted messages now cost `tombstoneBytes` instead of `overheadBytes`.
+    if (version === newestVersion) this.sizeBytes -= this.deletedMessages * (overheadBytes - tombstoneBytes);
   }
 
   get deletedAccountCount(): number {
-    return this.#deleted.size;
+    return this.#closedAccounts.size;
   }
 
   get accountCount(): number {
@@ -137,7 +168,8 @@ export class ChatState implements ChatView {
   }
 
   deletedAmong(members: ReadonlyMap<number, unknown>): number {
-    const [fewer, others] = this.#deleted.size < members.size ? [this.#deleted, members] : [members, this.#deleted];
+    const [fewer, others] =
+      this.#closedAccounts.size < members.size ? [this.#closedAccounts, members] : [members, this.#closedAccounts];
     let count = 0;
     for (const index of fewer.keys()) if (others.has(index)) count++;
     return count;
@@ -178,7 +210,7 @@ export class ChatState implements ChatView {
 
   ownerOf({ name, members }: Room): number | undefined {
     if (name.startsWith('@')) return undefined;
-    for (const index of members.keys()) if (!this.#deleted.has(index)) return index;
+    for (const index of members.keys()) if (!this.#closedAccounts.has(index)) return index;
     return undefined;
   }
 
@@ -209,15 +241,21 @@ export class ChatState implements ChatView {
     return { name: `@${Math.min(account.index, other.index)}:${Math.max(account.index, other.index)}` };
   }
 
-  /** Calls these functions before a change, for snapshots that are still being written. */
+  /**
+   * Registers a snapshot that is being written, so that it can save old values. Returns a function that unregisters it.
+   */
   onChange(changes: StateChanges): Cancel {
-    this.#watching.add(changes);
-    return () => void this.#watching.delete(changes);
+    this.#changeListeners.add(changes);
+    return () => void this.#changeListeners.delete(changes);
   }
 
-  // Functions to restore a snapshot. Accounts must come before their data.
+  // The following methods rebuild the state from a snapshot or an archive, and some also serve the commands. They check
+  // no limits or rights. Accounts must be restored before anything that refers to them.
 
-  /** Keeps the endings of the state that this one replaces, and adds its private rooms that were deleted since. */
+  /**
+   * Carries `endings` over from the state that this one replaces, because snapshots do not contain them. If a room was
+   * private in `earlier` and has a tombstone here, it is recorded as a deleted private room as well.
+   */
   inherit(earlier: ChatState): void {
     for (const name of this.#deletedRooms.keys()) {
       if (earlier.room(name)?.invitedOnly ?? earlier.endings.privateRooms.has(name)) {
@@ -225,7 +263,7 @@ export class ChatState implements ChatView {
       }
     }
     for (const [index, left] of earlier.endings.accounts) {
-      if (this.#deleted.has(index)) this.endings.accounts.set(index, left);
+      if (this.#closedAccounts.has(index)) this.endings.accounts.set(index, left);
     }
   }
 
@@ -240,7 +278,7 @@ export class ChatState implements ChatView {
     this.#accounts.set(folded, account);
     this.accountNames.add(folded);
     this.#accountsByIndex.set(account.index, account);
-    if (isDeleted(account)) this.#deleted.add(account.index);
+    if (isDeleted(account)) this.#closedAccounts.add(account.index);
     this.sizeBytes += overheadBytes + account.name.length;
   }
 
@@ -250,6 +288,7 @@ export class ChatState implements ChatView {
 
   restoreRoom(name: string, createdAtMs: number, invitedOnly = false): Room {
     const room: Room = { name, createdAtMs, invitedOnly, messages: new MessageList(name), members: new Map() };
+    // Continue after the sequences of any deleted room of this name, so that no sequence is used twice.
     room.messages.forget(this.#deletedRooms.get(name)?.lastSequence ?? 0);
     this.#rooms.set(name, room);
     this.roomIndex.add(room);
@@ -257,14 +296,14 @@ export class ChatState implements ChatView {
     return room;
   }
 
-  /** Adds an account to a room. `read` is the sequence of the last message that counts as read. */
+  /** Adds an account to a room, with the messages up to the sequence `read` marked as read. */
   addMember(room: Room, account: number, read: number): void {
-    this.#membersOf(room).set(account, read);
+    this.#membersForUpdate(room).set(account, read);
     this.roomIndex.noteMembership(room, account);
   }
 
   restoreDeletedRoom(room: DeletedRoom): void {
-    if (!this.#deletedRooms.has(room.name)) this.sizeBytes += remainderBytes + room.name.length;
+    if (!this.#deletedRooms.has(room.name)) this.sizeBytes += tombstoneBytes + room.name.length;
     this.#deletedRooms.set(room.name, room);
   }
 
@@ -281,20 +320,23 @@ export class ChatState implements ChatView {
   #addMessage(room: Room, message: MessageRecord): void {
     this.#messageIds.add(message.id, room.messages.append(message));
     this.recentRooms.note({ name: room.name, sequence: message.sequence, index: message.index });
-    this.sizeBytes += (message.deleted ? this.#deletedBytes : overheadBytes) + message.text.length;
+    this.sizeBytes += (message.deleted ? this.#deletedMessageBytes : overheadBytes) + message.text.length;
     if (message.deleted) this.deletedMessages++;
   }
 
-  get #deletedBytes(): number {
-    return this.version === newestVersion ? remainderBytes : overheadBytes;
+  get #deletedMessageBytes(): number {
+    return this.version === newestVersion ? tombstoneBytes : overheadBytes;
   }
 
-  /** Deletes or forgets messages of a room, and frees their space. */
+  /**
+   * Runs `change`, which deletes or forgets messages of a room, and updates `sizeBytes` and `deletedMessages`. It
+   * subtracts the room's share of both beforehand, and adds the new share afterwards.
+   */
   #shrink({ messages }: Room, change: (messages: MessageList) => unknown): void {
     const count = (sign: 1 | -1): void => {
       const { length, forgotten, deletedCount, textBytes } = messages;
-      const whole = length - forgotten - deletedCount;
-      this.sizeBytes += sign * (textBytes + whole * overheadBytes + deletedCount * this.#deletedBytes);
+      const intact = length - forgotten - deletedCount;
+      this.sizeBytes += sign * (textBytes + intact * overheadBytes + deletedCount * this.#deletedMessageBytes);
       this.deletedMessages += sign * deletedCount;
     };
     count(-1);
@@ -316,7 +358,7 @@ export class ChatState implements ChatView {
     if (change.case !== 'logout') {
       return this.#asAccount(change.value, (account) => this.#changeAs(account, index, id, change));
     }
-    // A missing session is no error, so that a repeated logout succeeds.
+    // A missing session is not an error, so that a repeated logout succeeds.
     this.#sessions.delete(keyOf(new ByteRange(change.value.tokenHash)));
     return this.#done(index);
   }
@@ -346,6 +388,8 @@ export class ChatState implements ChatView {
 
   #login(index: number, { name, tokenHash, expiresAtMs, accountIndex, passwordIndex }: ChangeOf<'login'>): Outcome {
     const account = this.account(name);
+    // The server checked the password before it proposed this command. Refuse the login if the account or its password
+    // has been replaced since.
     if (account === undefined || account.index !== accountIndex) return failed('user-unknown');
     if (account.passwordIndex !== passwordIndex) return failed('password-changed');
     if (tokenHash.length !== 32) return failed('malformed');
@@ -355,7 +399,10 @@ export class ChatState implements ChatView {
     return this.#done(index);
   }
 
-  /** Ends expired sessions, and the oldest ones above the limit, before a new one starts. */
+  /**
+   * Makes room for a new session of the account. Ends the sessions that `#canDrop` allows, and then the oldest ones if
+   * the account would exceed `sessionsPerAccountMax`.
+   */
   #dropSessions(account: Account): void {
     const own: string[] = [];
     for (const [key, session] of this.#sessions) {
@@ -367,16 +414,23 @@ export class ChatState implements ChatView {
     for (const key of own.slice(0, Math.max(0, excess))) this.#sessions.delete(key);
   }
 
-  /** From version 4 on, only the limits for each account remove what has expired, because the time may be wrong. */
+  /**
+   * Whether a session or an invitation can be removed because it has expired. From version 4 on, expiry alone is not
+   * enough, because the time of the log may be wrong and go back later. The limits per account bound their number.
+   */
   #canDrop({ expiresAtMs }: Session | Invitation): boolean {
     return this.version < newestVersion && expiresAtMs <= this.nowMs;
   }
 
+  /**
+   * Sets the password, and ends all of the account's sessions except the caller's. This command also closes accounts,
+   * by setting the special hash `deletedHash` (see deleted-accounts.ts).
+   */
   #changePassword(index: number, account: Account, change: ChangeOf<'changePassword'>): Outcome {
     if (account.passwordIndex !== change.passwordIndex) return failed('password-changed');
-    for (const changes of this.#watching) changes.account(account);
+    for (const changes of this.#changeListeners) changes.account(account);
     Object.assign(account, { passwordHash: change.passwordHash, passwordIndex: index });
-    if (isDeleted(account)) this.#close(account);
+    if (isDeleted(account)) this.#closeAccount(account);
     const kept = keyOf(new ByteRange(change.tokenHash));
     for (const [key, session] of this.#sessions) {
       if (session.account === account && key !== kept) this.#sessions.delete(key);
@@ -384,9 +438,12 @@ export class ChatState implements ChatView {
     return this.#done(index);
   }
 
-  /** Removes a deleted account from its private rooms. The next member then owns each. */
-  #close({ index }: Account): void {
-    this.#deleted.add(index);
+  /**
+   * Marks an account as closed and removes it from its private rooms. Where it was the owner, the next member takes
+   * over. Those rooms and their invitations are recorded in `endings`, so that server/closing.ts can clean them up.
+   */
+  #closeAccount({ index }: Account): void {
+    this.#closedAccounts.add(index);
     const rooms = new Set<string>();
     for (const room of this.#rooms.values()) {
       if (room.invitedOnly && this.#removeMember(room, index)) rooms.add(room.name);
@@ -398,8 +455,8 @@ export class ChatState implements ChatView {
   }
 
   /**
-   * Removes an account with its sessions and memberships; its messages stay. Only servers before 0.1.0 propose
-   * this. Others keep the account with `deletedHash`, so that its name stays reserved.
+   * Removes an account with its sessions and memberships, but keeps its messages. Only servers before 0.1.0 propose
+   * this command. Later releases close the account through `#changePassword` instead, so that its name stays reserved.
    */
   #deleteAccount(index: number, account: Account): Outcome {
     this.#accounts.delete(foldName(account.name));
@@ -425,22 +482,26 @@ export class ChatState implements ChatView {
     const atMs = this.nowMs;
     this.#addMessage(room, { sequence, index, id, from: utf8(account.name), text, atMs, deleted: false });
     this.retention.noteMessage(index, atMs);
-    // The sender joins the room. If it had read all earlier messages, its own message also counts as read.
+    // The sender joins the room if it is not a member yet. Its own message is marked as read, unless it was already a
+    // member and has earlier messages left to read.
     const read = members.get(account.index) ?? sequence - 1;
-    this.#membersOf(room).set(account.index, read === sequence - 1 ? sequence : read);
+    this.#membersForUpdate(room).set(account.index, read === sequence - 1 ? sequence : read);
     return { ok: true, index, atMs, sequence, room: name };
   }
 
-  /** Finds a room by the account's name for it, or creates it. A new conversation contains both accounts. */
+  /**
+   * Returns the room that the account calls `wanted`, if the account may write to it. A missing room is created, as a
+   * public room or a conversation. Both participants become members of a conversation, even if they had left it.
+   */
   #openRoom(account: Account, wanted: string): Room | { readonly error: OutcomeError } {
-    // The fast way for open rooms, which get most messages. Clients cannot use the internal name of a conversation, so
-    // others cannot enter it.
-    const open = wanted.startsWith('@') ? undefined : this.#rooms.get(wanted);
-    if (open !== undefined) return this.#allowed('write', open, account);
+    // This is a fast path for existing rooms, which get most messages. It must skip names that start with `@`, or
+    // anybody could enter a conversation by using its internal name, such as `@3:17`.
+    const existing = wanted.startsWith('@') ? undefined : this.#rooms.get(wanted);
+    if (existing !== undefined) return this.#requireRight('write', existing, account);
     const resolved = this.resolveRoom(account, wanted);
     if ('error' in resolved) return resolved;
     const known = this.#rooms.get(resolved.name);
-    if (known !== undefined && !resolved.name.startsWith('@')) return this.#allowed('write', known, account);
+    if (known !== undefined && !resolved.name.startsWith('@')) return this.#requireRight('write', known, account);
     if (known === undefined && this.#rooms.size >= this.limits.roomsMax) return { error: 'full' };
     const room = known ?? this.restoreRoom(resolved.name, this.nowMs);
     if (wanted.startsWith('@')) {
@@ -455,7 +516,8 @@ export class ChatState implements ChatView {
     if ('error' in room) return failed(room.error);
     const message = room.messages.record(Number(sequence));
     if (message === undefined) return failed('message-unknown');
-    // The index is checked, too. Otherwise, a later account with the same name could delete messages of an earlier one.
+    // A message that is older than the account was sent by an earlier account of the same name, so it is not the
+    // caller's to delete.
     if (!isFrom(message, account) || message.index < account.index) {
       return failed('message-not-yours');
     }
@@ -468,10 +530,14 @@ export class ChatState implements ChatView {
     if ('error' in room) return failed(room.error);
     const read = room.members.get(account.index);
     if (read === undefined) return failed('room-denied');
-    this.#membersOf(room).set(account.index, Math.max(read, Math.min(Number(sequence), room.messages.length)));
+    this.#membersForUpdate(room).set(account.index, Math.max(read, Math.min(Number(sequence), room.messages.length)));
     return this.#done(index);
   }
 
+  /**
+   * Joins the invitation's room if the command has an invitation, and otherwise the named room. A new member starts
+   * with all existing messages marked as read.
+   */
   #join(index: number, account: Account, { room: wanted, invitation: hash }: ChangeOf<'join'>): Outcome {
     const invitation = hash && this.invitation(keyOf(new ByteRange(hash)), this.nowMs);
     const invited = invitation && this.#rooms.get(invitation.room);
@@ -489,7 +555,7 @@ export class ChatState implements ChatView {
     return this.#done(index);
   }
 
-  /** Creates a room that only members can read. */
+  /** Creates a private room. The account becomes its first member, and thus its owner. */
   #createRoom(index: number, account: Account, { room: wanted }: ChangeOf<'createRoom'>): Outcome {
     const asked = parseRoom(wanted);
     if (asked?.type !== 'room') return failed('room-invalid');
@@ -507,18 +573,24 @@ export class ChatState implements ChatView {
     return this.ownerOf(room) === account.index ? this.#removeRoom(index, room) : failed('room-not-yours');
   }
 
+  /**
+   * Deletes a room on behalf of an operator or a server, so it needs no session. With `ifAbandoned`, it succeeds
+   * without deleting the room if somebody can still enter it.
+   */
   #purgeRoom(index: number, { room: wanted, ifAbandoned }: ChangeOf<'purgeRoom'>): Outcome {
     const room = this.#namedRoom(wanted);
     if ('error' in room) return failed(room.error);
     return ifAbandoned && !this.isAbandoned(room, this.nowMs) ? this.#done(index) : this.#removeRoom(index, room);
   }
 
+  /** Removes a room with its messages, its retention setting and its invitations, and leaves a tombstone. */
   #removeRoom(index: number, room: Room): Outcome {
     const { name, messages } = room;
     this.#shrink(room, () => messages.forget(messages.length));
     this.#rooms.delete(name);
     this.roomIndex.delete(room);
-    this.endings.privateRooms[room.invitedOnly ? 'add' : 'delete'](name);
+    if (room.invitedOnly) this.endings.privateRooms.add(name);
+    else this.endings.privateRooms.delete(name);
     this.sizeBytes -= overheadBytes + name.length;
     this.retention.set(name, 0);
     for (const old of this.#invitations.values()) if (old.room === name) this.#dropInvitation(old);
@@ -526,15 +598,22 @@ export class ChatState implements ChatView {
     return this.#done(index);
   }
 
+  /** Sets how long the messages of one room or of all rooms are kept. See retention.ts. */
   #setRetention(index: number, { room: wanted, ageMs, startMs }: ChangeOf<'setRetention'>): Outcome {
     const room = wanted === allRooms ? { name: allRooms } : this.#namedRoom(wanted);
     if ('error' in room) return failed(room.error);
     const { retention } = this;
+    // The clock by which messages age stands still while there is no retention, so the first retention restarts it.
     if (retention.ages.size === 0) retention.begin(Math.min(this.nowMs, startMs));
     retention.set(room.name, ageMs);
     return this.#done(index);
   }
 
+  /**
+   * Applies the maintenance that servers propose by themselves (server/upkeep.ts). It forgets the messages that are
+   * due. If `sessionsEndMs` is not 0, it also shortens the sessions that would last longer, which a wrong clock has
+   * created.
+   */
   #upkeep(index: number, { elapsedMs, sessionsEndMs, dropsDeleted }: ChangeOf<'upkeep'>): Outcome {
     this.retention.advance(this.nowMs, elapsedMs);
     for (const [room, upTo] of this.retention.due(this.#rooms.values(), this.nowMs, dropsDeleted)) {
@@ -546,33 +625,39 @@ export class ChatState implements ChatView {
     return this.#done(index);
   }
 
-  /** Finds a room that is no conversation. */
+  /** Finds a public or private room. Conversations are refused. */
   #namedRoom(wanted: string): Room | { readonly error: OutcomeError } {
     const asked = parseRoom(wanted);
     if (asked?.type !== 'room') return { error: 'room-invalid' };
     return this.#rooms.get(asked.name) ?? { error: 'room-unknown' };
   }
 
+  /** Lets the owner of a private room add or remove a member. */
   #setMember(index: number, account: Account, { room: wanted, name, isRemoved }: ChangeOf<'setMember'>): Outcome {
     const known = this.#knownRoom(account, wanted);
-    const room = 'error' in known ? known : this.#allowed('owner', known, account);
+    const room = 'error' in known ? known : this.#requireRight('owner', known, account);
     if ('error' in room) return failed(room.error);
     const other = this.account(name);
     if (other === undefined || isDeleted(other)) return failed('user-unknown');
     if (isRemoved) {
       this.#removeMember(room, other.index);
-      // The person may know a link to the room.
+      // End all invitations to the room, because the removed person could use one to come back.
       for (const old of this.#invitations.values()) if (old.room === room.name) this.#dropInvitation(old);
     } else if (!room.members.has(other.index)) this.addMember(room, other.index, 0);
     return this.#done(index);
   }
 
+  /**
+   * Stores an invitation, and creates a public room if the room does not exist. Anybody can invite to a public room,
+   * but only the owner to a private room. At `invitationsPerAccountMax`, the account's oldest invitation is dropped.
+   */
   #invite(index: number, account: Account, { room: wanted, invitation, expiresAtMs }: ChangeOf<'invite'>): Outcome {
     const opened = wanted.startsWith('@') ? { error: 'room-invalid' as const } : this.#openRoom(account, wanted);
-    const room = 'error' in opened ? opened : this.#allowed(opened.invitedOnly ? 'owner' : 'write', opened, account);
+    const room =
+      'error' in opened ? opened : this.#requireRight(opened.invitedOnly ? 'owner' : 'write', opened, account);
     if ('error' in room) return failed(room.error);
     const hash = keyOf(new ByteRange(invitation));
-    // Somebody who was invited must not use the same token for another room.
+    // Refuse a hash that is in use. Otherwise, anybody who has received the token could redirect it to another room.
     if (invitation.length !== 32 || this.#invitations.has(hash)) return failed('malformed');
     const own = [...this.#invitations.values()].filter(({ from }) => from === account.index);
     for (const old of own.slice(0, Math.max(0, own.length + 1 - this.limits.invitationsPerAccountMax))) {
@@ -585,7 +670,7 @@ export class ChatState implements ChatView {
     return { ...this.#done(index), room: room.name };
   }
 
-  /** People take back their own invitations, and owners those to their rooms. */
+  /** Revokes an invitation. Its author can do this, and so can the owner if the room is private. */
   #uninvite(index: number, account: Account, { invitation: hash }: ChangeOf<'uninvite'>): Outcome {
     const invitation = this.#invitations.get(keyOf(new ByteRange(hash)));
     const room = invitation && this.#rooms.get(invitation.room);
@@ -599,18 +684,25 @@ export class ChatState implements ChatView {
     if (this.#invitations.delete(hash)) this.sizeBytes -= overheadBytes;
   }
 
-  #allowed(wanted: Right, room: Room, account: Account): Room | { readonly error: OutcomeError } {
+  #requireRight(wanted: Right, room: Room, account: Account): Room | { readonly error: OutcomeError } {
     return isGranted(wanted, grantsIn(room, account)) ? room : { error: 'room-denied' };
   }
 
+  /**
+   * Finds an existing room or conversation, without checking the account's rights. A missing room is reported as
+   * `message-unknown`, even for commands that concern no message.
+   */
   #knownRoom(account: Account, wanted: string): Room | { readonly error: OutcomeError } {
     const resolved = this.resolveRoom(account, wanted);
     if ('error' in resolved) return resolved;
     return this.#rooms.get(resolved.name) ?? { error: 'message-unknown' };
   }
 
-  /** Responds to a repeated `send`. Ids are not secret, so only the sender of the message gets its sequence. */
-  #sentBefore(page: MessagePage, id: string, change: Change): Outcome {
+  /**
+   * Answers a command whose id belongs to a stored message. Every reader of the room can see that id, so only a `send`
+   * from the message's author gets the original outcome.
+   */
+  #answerRepeatedSend(page: MessagePage, id: string, change: Change): Outcome {
     const message = page.find(id);
     if (change.case !== 'send' || message === undefined) return failed('malformed');
     const { index, atMs, sequence } = message;
@@ -619,6 +711,7 @@ export class ChatState implements ChatView {
     );
   }
 
+  /** Calls `act` with the account of the command's session, or fails if that session has ended. */
   #asAccount({ tokenHash }: { readonly tokenHash: Uint8Array | string }, act: (account: Account) => Outcome): Outcome {
     const key = typeof tokenHash === 'string' ? tokenHash : keyOf(new ByteRange(tokenHash));
     const session = this.session(key, this.nowMs);
@@ -627,20 +720,21 @@ export class ChatState implements ChatView {
 
   /** Removes an account from a room, and returns whether it was a member. */
   #removeMember(room: Room, account: number): boolean {
-    const wasMember = this.#membersOf(room).delete(account);
+    const wasMember = this.#membersForUpdate(room).delete(account);
     if (wasMember) this.roomIndex.noteMembership(room, account);
     return wasMember;
   }
 
   /**
-   * Returns the members of a room for a change. Who is in a private room must change only through `addMember` and
-   * `#removeMember`, which keep `roomIndex` up to date.
+   * Returns the members of a room so that the caller can modify them, after letting unfinished snapshots copy them. To
+   * change who is in a private room, use `addMember` and `#removeMember`, which keep `roomIndex` up to date.
    */
-  #membersOf(room: Room): Map<number, number> {
-    for (const changes of this.#watching) changes.membership(room);
+  #membersForUpdate(room: Room): Map<number, number> {
+    for (const changes of this.#changeListeners) changes.membership(room);
     return room.members;
   }
 
+  /** Whether one more item, with a name or text of this size, would exceed `stateBytesMax`. */
   #isFull(moreBytes: number): boolean {
     return this.sizeBytes + moreBytes + overheadBytes > this.limits.stateBytesMax;
   }
@@ -667,8 +761,8 @@ function failed(error: OutcomeError): Outcome {
 
 /** Functions that are called before a change, because an unfinished snapshot may still need the old value. */
 export interface StateChanges {
-  /** The password of an account changes. */
+  /** Called before the password of an account changes. */
   readonly account: (account: Account) => void;
-  /** The members of a room, or what they have read, change. */
+  /** Called before the members of a room change, or how far they have read. */
   readonly membership: (room: Room) => void;
 }

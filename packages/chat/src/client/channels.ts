@@ -1,3 +1,18 @@
+// The chat client's gRPC transport. `Channels` makes one attempt of a request at one server, or opens one stream. Its
+// callers (client.ts, watch.ts and directory.ts) choose the server and decide whether to retry.
+//
+// An attempt ends in one of three ways: with a response, with a `Setback` if another server or a later attempt may
+// succeed, or with a thrown `GrpError` if the failure is final. `setbackOrError` tells the last two apart.
+//
+// The parts are:
+// - `Channels`, which sends requests and enforces their timeouts.
+// - `Connection`, one per server, which replaces the gRPC client when it fails or goes silent. Each connection has a
+//   `SendWindow` that limits the requests in flight.
+// - `ProxyRoute`, which decides whether to connect through an HTTP proxy.
+//
+// An address that a server has advertised may lead to a different "store", meaning another chat or a restored copy of
+// this one. Requests to such addresses therefore carry the store id that the client expects, and the server refuses
+// them if its id differs. See docs/adr/0037-a-client-knows-its-store.md.
 import {
   type Clock,
   type Setback,
@@ -36,10 +51,10 @@ import type { ChatVisitor } from '../ports.ts';
 import { trailers, visitorHeader } from '../server/status.ts';
 import { SendWindow } from './send-window.ts';
 
-/** A stream to a server, in both directions. */
+/** A bidirectional stream of the gRPC method `Converse`. Watches receive their messages through it. */
 export type ConverseStream = ClientDuplexStream<ConverseRequest, ConverseResponse>;
 
-/** A request for one server. Missing fields are empty. */
+/** A request for one server. Fields that are missing from `request` get their Protobuf defaults. */
 export interface UnaryRequest<Name extends MethodName> {
   readonly server: string;
   readonly method: Name;
@@ -48,13 +63,20 @@ export interface UnaryRequest<Name extends MethodName> {
   readonly visitor?: ChatVisitor | undefined;
 }
 
-/** How long one server gets for a request. */
+/** The options of one attempt at one server. */
 interface AttemptOptions {
-  /** It counts from the last progress of this request, or of an earlier one. */
+  /**
+   * The timeout is measured from the last progress of this request, or of an earlier request to the same server,
+   * because this request may be queued behind it.
+   */
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
+  /** Called while the response is arriving. */
   readonly onProgress?: (() => void) | undefined;
-  /** The request waits for the server's work, not for the link. So it takes no room in the send window. */
+  /**
+   * Whether the request spends its time on the server rather than on the link, as a search or a password check does.
+   * Such a request does not count towards the send window.
+   */
   readonly isLongWork?: boolean;
 }
 
@@ -68,6 +90,7 @@ export interface Security {
 interface ChannelsOptions extends Pick<OpenOptions, 'logger'> {
   /** The addresses that the program gave. */
   readonly servers: readonly string[];
+  /** For a client that belongs to a node: returns the store id that every server must have. */
   readonly ownStore?: (() => string | undefined) | undefined;
 }
 
@@ -80,9 +103,8 @@ export class Channels {
   readonly #store: ClientStore;
   readonly failovers: FailoverLog;
   readonly #advances = new Advances();
-  /** The open streams. */
   readonly #streams = new Set<ConverseStream>();
-  /** The addresses that a server has listed last. */
+  /** The addresses in the latest response to `listServers`. */
   #listed: readonly string[] = [];
 
   constructor(
@@ -100,7 +122,8 @@ export class Channels {
         servers: () => [...this.#listed, ...this.#connections.keys()],
         nameAt: (server, signal) => this.#nameAt(server, signal),
         onChange: () => {
-          for (const stream of this.#streams) stream.cancel(); // their watches continue in the new chat
+          // The client has switched to another store. Cancel the streams, so that their watches reconnect to it.
+          for (const stream of this.#streams) stream.cancel();
         },
       },
     );
@@ -109,7 +132,10 @@ export class Channels {
     this.#securityOf = securityOf;
   }
 
-  /** Sends a request to one server. If another server may succeed, the result is a setback. Other errors are thrown. */
+  /**
+   * Sends a request to one server, once the send window admits it. Resolves with a setback if another attempt may
+   * succeed, and rejects on other errors.
+   */
   async unary<Name extends MethodName>(
     call: UnaryRequest<Name>,
     wait: AttemptOptions,
@@ -128,7 +154,8 @@ export class Channels {
       if (isSetback(outcome)) setback = outcome;
       return outcome;
     } finally {
-      if (setback !== undefined && !wait.signal.aborted && concernsAll(setback)) window.turnAway(setback);
+      // Turn the queued requests away first, or `leave` would admit them to a server that cannot serve them.
+      if (setback !== undefined && !wait.signal.aborted && affectsAllRequests(setback)) window.turnAway(setback);
       window.leave(bytes, setback === undefined);
     }
   }
@@ -141,7 +168,7 @@ export class Channels {
   ): Promise<ResponseOf<Name> | Setback> {
     const client = await connection.client();
     if (signal.aborted) return unreached(server, 'not asked any more');
-    if (typeof client === 'string') return this.#logged(server, unreached(server, client));
+    if (typeof client === 'string') return this.#logRetry(server, unreached(server, client));
     const [name, , responseShape] = methods[method] as unknown as readonly [
       name: string,
       request: Shape<RequestOf<Name>>,
@@ -164,12 +191,13 @@ export class Channels {
           if (error === null || isFromServer(error)) advanced();
           if (error === null) {
             connection.heard();
+            // `listServers` also runs in the background, at any server, so its success does not indicate a failover.
             if (method === 'listServers') this.#recordList(server, response as ResponseOf<'listServers'>);
             else this.failovers.succeeded(server);
             resolve(response as ResponseOf<Name>);
             return;
           }
-          const outcome = this.#judge(error, connection, client, server);
+          const outcome = this.#handleError(error, connection, client, server);
           if ('type' in outcome) resolve(outcome);
           else reject(outcome);
         },
@@ -181,10 +209,14 @@ export class Channels {
       });
 
       const onTimeout = (): void => {
+        // Progress does not reset the timer. Instead, the timer is set again here if there has been progress.
         const dueAt = (this.#advances.latest(server, askedAt)?.at ?? askedAt) + timeoutMs;
-        if (dueAt > clock.now()) return void (cancelTimeout = clock.wakeAt(dueAt, onTimeout));
+        if (dueAt > clock.now()) {
+          cancelTimeout = clock.wakeAt(dueAt, onTimeout);
+          return;
+        }
         const problem = `${server}: no response within ${timeoutMs} ms`;
-        resolve(this.#logged(server, { type: 'setback', outcome: 'unknown', problem }));
+        resolve(this.#logRetry(server, { type: 'setback', outcome: 'unknown', problem }));
         call.cancel();
       };
       let cancelTimeout = clock.wakeAt(askedAt + timeoutMs, onTimeout);
@@ -193,7 +225,10 @@ export class Channels {
     });
   }
 
-  /** Opens a stream to one server, or returns why this failed. `judge` interprets the errors of the stream. */
+  /**
+   * Opens a stream to one server, or returns a setback if there is no connection. Pass the stream's errors to `judge`,
+   * which converts them into setbacks or final errors.
+   */
   async converse(
     server: string,
     token: string | undefined,
@@ -202,7 +237,7 @@ export class Channels {
   > {
     const connection = this.#connection(server);
     const client = await connection.client();
-    if (typeof client === 'string') return this.#logged(server, unreached(server, client));
+    if (typeof client === 'string') return this.#logRetry(server, unreached(server, client));
     const stream = client.makeBidiStreamRequest(
       `/${serviceName}/Converse`,
       (request: ConverseRequest) => Buffer.from(encodeShape(ConverseRequest, request)),
@@ -212,7 +247,7 @@ export class Channels {
     this.#streams.add(stream);
     stream.once('status', () => this.#streams.delete(stream));
     stream.once('metadata', () => connection.heard());
-    return { stream, judge: (cause) => this.#judge(cause as ServiceError, connection, client, server) };
+    return { stream, judge: (cause) => this.#handleError(cause as ServiceError, connection, client, server) };
   }
 
   close(): void {
@@ -221,20 +256,25 @@ export class Channels {
     this.#connections.clear();
   }
 
-  #judge(error: ServiceError, connection: Connection, client: Client, server: string) {
+  /**
+   * Converts a gRPC error into a setback or a final error. Also drops the connection if it has failed, records the
+   * store that the server has named, and logs the setback.
+   */
+  #handleError(error: ServiceError, connection: Connection, client: Client, server: string) {
     const outcome = setbackOrError(error, server);
     if (isFromServer(error)) connection.heard();
-    // A cancelled or timed-out request says nothing about the connection. The connection itself detects silence.
-    else if ('type' in outcome && !ownEnds.includes(error.code)) connection.drop(client);
+    // A request that we cancelled or that timed out says nothing about the connection, which detects silence itself.
+    else if ('type' in outcome && !endedByClient.includes(error.code)) connection.drop(client);
     if (!('type' in outcome) || error.code === status.CANCELLED) return outcome;
 
+    // After `close`, there are no connections, and a late response must not start a probe of the store.
     if (this.#connections.size > 0) this.#store.record(server, textOf(error, trailers.store));
-    if (textOf(error, trailers.code) !== 'CHAT_OTHER_STORE') return this.#logged(server, outcome);
+    if (textOf(error, trailers.code) !== 'CHAT_OTHER_STORE') return this.#logRetry(server, outcome);
     this.failovers.otherStore(server);
     return outcome;
   }
 
-  #logged(server: string, setback: Setback): Setback {
+  #logRetry(server: string, setback: Setback): Setback {
     this.failovers.retry(server, setback.problem);
     return setback;
   }
@@ -245,9 +285,12 @@ export class Channels {
     if (this.#connections.size > 0) this.#store.used(); // not after `close`
   }
 
-  /** Uses a new connection, because a load balancer keeps an open one at its former target. */
+  /**
+   * Asks a server for its store id, when `ClientStore` probes. Uses a new connection, because a load balancer keeps an
+   * existing connection at the old target even after the address has been pointed elsewhere.
+   */
   async #nameAt(server: string, signal: AbortSignal): Promise<string | undefined> {
-    // gRPC cannot give up a connection that the server does not accept, so a test connection is opened first.
+    // gRPC cannot abandon a connection attempt that gets no answer, so test the address with a plain socket first.
     const viaProxy = this.#route.isProxied(server);
     const problem = viaProxy ? undefined : await tryConnection(server, failoverDefaults.dialMs);
     if (problem !== undefined || signal.aborted) return undefined;
@@ -284,15 +327,15 @@ export class Channels {
   }
 }
 
-/** The status codes of requests that this side has ended. */
-const ownEnds = [status.CANCELLED, status.DEADLINE_EXCEEDED];
+/** The status codes of requests that the client itself has ended. */
+const endedByClient = [status.CANCELLED, status.DEADLINE_EXCEEDED];
 
 function options(viaProxy: boolean) {
   return {
-    // Otherwise, a new client would use the old connection.
+    // By default, gRPC clients share connections, so a replacement client would reuse the old connection.
     'grpc.use_local_subchannel_pool': 1,
     'grpc.enable_http_proxy': viaProxy ? 1 : 0,
-    // A failed connection of a stream is detected within 8 s.
+    // These pings detect a dead connection within 8 s, even under a stream that is idle.
     'grpc.keepalive_time_ms': 5_000,
     'grpc.keepalive_timeout_ms': 3_000,
   };
@@ -304,8 +347,8 @@ function read<Response>(shape: Shape<Response>, bytes: Buffer): Response {
   return response;
 }
 
-/** The server is silent or does not lead, whatever the request was. */
-function concernsAll({ outcome, leader }: Setback): boolean {
+/** Whether other requests to this server would fail too, because it did not respond or has named a leader. */
+function affectsAllRequests({ outcome, leader }: Setback): boolean {
   return outcome !== 'refused' || leader !== undefined;
 }
 
@@ -331,18 +374,21 @@ interface ConnectionOptions {
 }
 
 /**
- * The gRPC client of one server. It is replaced when it has lost its connection or when the server is silent. gRPC
- * itself has no timeout for a connection, waits longer after each attempt, and does not look up host names again.
+ * Holds the gRPC client for one server, and replaces it when it has lost its connection or the server is silent. We do
+ * not rely on gRPC to reconnect, because it has no connect timeout, backs off further after each attempt, and does not
+ * resolve host names again.
  */
 class Connection {
   readonly window: SendWindow;
   readonly reads = new GrpcReads();
   readonly #options: ConnectionOptions;
   #client: Client | undefined;
+  /** The connection attempt in progress, which concurrent requests share. */
   #opening: Promise<Client | string> | undefined;
-  /** Whether the last attempt to connect failed. */
-  #isDoubtful = false;
-  /** Since when requests wait without a message from the server. */
+  #lastConnectFailed = false;
+  /**
+   * When the first request after the server's last sign of life was started. Undefined if there has been none since.
+   */
   #silentSince: number | undefined;
 
   constructor(options: ConnectionOptions) {
@@ -350,21 +396,26 @@ class Connection {
     this.window = new SendWindow(options.clock);
   }
 
-  /** Returns a connected client for a new request, or why there is none. */
+  /**
+   * Returns the gRPC client for a new request, connecting first if necessary. If it cannot connect, it may return a
+   * description of the problem instead.
+   */
   async client(): Promise<Client | string> {
-    const ready = this.#ready();
-    const client =
-      ready ?? (await (this.#opening ??= detached(() => this.#open()).finally(() => (this.#opening = undefined))));
+    let client: Client | string | undefined = this.#reuseOrDropClient();
+    if (client === undefined) {
+      this.#opening ??= detached(() => this.#open()).finally(() => (this.#opening = undefined));
+      client = await this.#opening;
+    }
     this.#silentSince ??= this.#options.clock.now();
     return client;
   }
 
-  /** The server has sent a response, or a part of one. */
+  /** Call this when the server has sent a response, or part of one. */
   heard(): void {
     this.#silentSince = undefined;
   }
 
-  /** This client has lost its connection. Its requests may still get responses. */
+  /** Closes a gRPC client, so that the next request connects anew. Its requests in flight may still get responses. */
   drop(client: Client): void {
     client.close();
     if (this.#client === client) this.#client = undefined;
@@ -376,7 +427,8 @@ class Connection {
     this.#client = undefined;
   }
 
-  #ready(): Client | undefined {
+  /** Returns the current client if it is connected and the server is not silent. Otherwise, drops it. */
+  #reuseOrDropClient(): Client | undefined {
     const client = this.#client;
     if (client === undefined) return undefined;
     const isSilent = this.#options.clock.now() - (this.#silentSince ?? Infinity) > failoverDefaults.silentMs;
@@ -390,28 +442,29 @@ class Connection {
     const { connectMs } = failoverDefaults;
     this.#silentSince = undefined;
     const viaProxy = route.isProxied(server);
-    // gRPC has no timeout for a connection that the server does not accept. So a test connection is opened first.
-    const problem = this.#isDoubtful && !viaProxy ? await tryConnection(server, connectMs) : undefined;
+    // gRPC has no timeout for a connection attempt that gets no answer. So after a failure, test the address with a
+    // plain socket first.
+    const problem = this.#lastConnectFailed && !viaProxy ? await tryConnection(server, connectMs) : undefined;
     if (problem !== undefined) {
       route.failed(server);
       return problem;
     }
     const client = create(viaProxy, this.reads);
-    const outcome = await connected(client, connectMs);
-    this.#isDoubtful = outcome !== 'connected';
+    const outcome = await waitForConnection(client, connectMs);
+    this.#lastConnectFailed = outcome !== 'connected';
     if (outcome === 'connected') route.worked(viaProxy);
     else route.failed(server);
     if (outcome === 'silent') {
       client.close();
       return `no connection within ${connectMs} ms`;
     }
-    // If the client fails, the request returns the reason.
+    // Return the client even if it has failed to connect. The request then fails with gRPC's description of the cause.
     this.#client = client;
     return client;
   }
 }
 
-function connected(client: Client, timeoutMs: number): Promise<'connected' | 'failed' | 'silent'> {
+function waitForConnection(client: Client, timeoutMs: number): Promise<'connected' | 'failed' | 'silent'> {
   const channel = client.getChannel();
   const deadline = Date.now() + timeoutMs; // gRPC deadlines are wall-clock times
   return new Promise((resolve) => {
@@ -428,7 +481,9 @@ function connected(client: Client, timeoutMs: number): Promise<'connected' | 'fa
   });
 }
 
-/** Undefined: the server accepts connections. Otherwise the problem. */
+/**
+ * Opens a TCP connection and closes it again. Resolves with undefined if that worked, and otherwise with the problem.
+ */
 function tryConnection(server: string, timeoutMs: number): Promise<string | undefined> {
   const { host, port } = parseAddress(server);
   return new Promise((resolve) => {
@@ -444,7 +499,7 @@ function tryConnection(server: string, timeoutMs: number): Promise<string | unde
   });
 }
 
-/** Whether the server has sent this error. Otherwise, the connection has failed. */
+/** Whether the error carries one of our error codes. If not, it comes from gRPC itself or from a proxy. */
 function isFromServer(error: ServiceError): boolean {
   return textOf(error, trailers.code) !== undefined;
 }
@@ -465,6 +520,7 @@ export function setbackOrError(error: ServiceError, server: string): Setback | G
   }
   if (retryable.includes(error.code)) {
     const noQuorum = noQuorumCodes.includes(code ?? '');
+    // A pending upgrade is the real reason for the failure, so the setbacks at other servers must not hide it.
     const isCause = code === 'CHAT_UPGRADE_NEEDED';
     return { type: 'setback', outcome: 'refused', problem, leader: textOf(error, trailers.leader), noQuorum, isCause };
   }
@@ -489,15 +545,17 @@ function textOf(error: ServiceError, trailer: string): string | undefined {
 const retryable = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED, status.CANCELLED, status.ABORTED, status.UNKNOWN];
 
 /**
- * Whether the server has reset the stream or the connection, for example because it ends many requests after a pause.
+ * Whether an error without one of our codes means that the connection or the stream was lost. A server may reset
+ * either, for example when it ends many requests after a pause.
  */
 function isLostConnection({ code, details }: ServiceError): boolean {
   return retryable.includes(code) || /^(?:Received RST_STREAM|Bandwidth exhausted)/.test(details);
 }
 
-/** Codes of a running server without a majority. */
+/** The error codes of a server that is running but cannot reach a majority. */
 const noQuorumCodes = ['RAFT_NO_LEADER', 'CHAT_RECOVERING'];
 
+/** The error kinds for codes that this client does not know. */
 const kindOfStatus: Readonly<Partial<Record<status, ErrorKind>>> = {
   [status.INVALID_ARGUMENT]: 'usage',
   [status.NOT_FOUND]: 'not-found',
@@ -507,13 +565,15 @@ const kindOfStatus: Readonly<Partial<Record<status, ErrorKind>>> = {
 };
 
 /**
- * Decides whether connections use the proxy in `http_proxy`. A proxy often cannot reach the chat's servers, so the
- * client first connects directly. Then it keeps the first way that works. gRPC itself observes `no_proxy`.
+ * Decides whether connections use the proxy from `grpc_proxy`, `https_proxy` or `http_proxy`. A proxy often cannot
+ * reach the chat's servers, so the client tries a direct connection first, and then alternates. The first route that
+ * works is kept for all servers. Hosts in `no_proxy` are always reached directly.
  */
 class ProxyRoute {
   readonly #hasProxy = ['grpc_proxy', 'https_proxy', 'http_proxy'].some((name) => (process.env[name] ?? '') !== '');
+  /** Whether the first successful connection used the proxy. Undefined until there has been one. */
   #viaProxy: boolean | undefined;
-  /** Servers that could not be reached directly. */
+  /** The servers whose last direct attempt has failed, so that their next attempt uses the proxy. */
   readonly #unreached = new Set<string>();
 
   isProxied(server: string): boolean {
@@ -525,7 +585,9 @@ class ProxyRoute {
     this.#viaProxy ??= viaProxy;
   }
 
-  /** An attempt has failed. If no connection has worked yet, the next attempt uses the other way. */
+  /**
+   * Records a failed attempt. If no connection has worked yet, the next attempt at this server uses the other route.
+   */
   failed(server: string): void {
     if (!this.#hasProxy || this.#viaProxy !== undefined) return;
     if (!this.#unreached.delete(server)) this.#unreached.add(server);

@@ -1,4 +1,6 @@
-// The list of servers that a client knows.
+// Keeps a client's list of servers up to date. Every server can report the current addresses of all servers, so the
+// client asks for them regularly, even while it is idle. It can thus follow the chat when all addresses change over
+// time.
 import { FailoverServers, isSetback, type Clock, type Random, type Setback } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import { detached } from '@grp/core/edge';
@@ -7,18 +9,18 @@ import type { ResponseOf } from '../messages.ts';
 import type { Ways } from './local.ts';
 
 /**
- * Shorter than the restart of one server, so that the client also finds servers that all get new addresses one after
- * the other.
+ * How often an idle client refreshes the list. This is shorter than the restart of one server, so that the client keeps
+ * up with a rolling restart that gives each server a new address.
  */
 const refreshMs = 10_000;
-/** The same while the client is in use. A fast deployment replaces all servers within seconds. */
+/** How often a client in use refreshes the list. A fast deployment replaces all servers within seconds. */
 const busyRefreshMs = 1_000;
 const attemptMs = 2_000;
 
-/** Those of a chat server, and of a proxy for gRPC. */
+/** The default port of a chat server, and the usual port of a gRPC proxy. */
 const defaultPorts = [7951, 443];
 
-/** Gives each host without a port the default ones. */
+/** Replaces each host that has no port with one address for each default port. */
 export function withDefaultPorts(servers: readonly string[]): readonly string[] {
   return servers.flatMap((server) => (isBareHost(server) ? defaultPorts.map((port) => `${server}:${port}`) : [server]));
 }
@@ -30,11 +32,7 @@ interface DirectoryOptions {
   readonly random: Random;
 }
 
-/**
- * Keeps the list of servers up to date, because each server sends the current addresses of all. It also asks while the
- * client is idle, so that it finds the servers even if all get new addresses. Servers of older versions do not send
- * them.
- */
+/** Refreshing starts when a server first responds, and ends for good with `close`. */
 export class Directory {
   readonly servers: FailoverServers;
   readonly #options: DirectoryOptions;
@@ -47,7 +45,7 @@ export class Directory {
     this.servers = new FailoverServers(options);
   }
 
-  /** A server has responded. It is asked for the list if the last one is old. */
+  /** Call this when a server has responded. Asks that server for the list if a refresh is due, and starts the timer. */
   reached(server: string): void {
     if (this.#isOver.signal.aborted || this.#options.clock.now() - this.#refreshedAt < busyRefreshMs) return;
     void detached(() => this.#ask(server));
@@ -56,7 +54,7 @@ export class Directory {
     this.#timer.unref(); // a program can end even if it has not closed its client
   }
 
-  /** The web page of the first of these servers that names one. */
+  /** Asks these servers concurrently, and returns the URL of the web page from the first in the list that names one. */
   async webPageAmong(servers: readonly string[], signal: AbortSignal): Promise<string | undefined> {
     for (const asked of servers.map((server) => this.#list(server, signal))) {
       const response = await asked;
@@ -75,14 +73,16 @@ export class Directory {
     for (const server of this.servers.all) if (await this.#ask(server)) return;
   }
 
-  /** False: this server could not be reached. */
+  /**
+   * Asks one server for the list. Returns false if it did not respond, so that the caller should try another server.
+   */
   async #ask(server: string): Promise<boolean> {
     const { clock } = this.#options;
     const { signal } = this.#isOver;
     if (signal.aborted) return true;
     this.#refreshedAt = clock.now();
     const response = await this.#list(server, signal);
-    // Servers of older versions refuse the request.
+    // Servers of older releases refuse this request. That is still a response, so do not ask the others.
     if (isSetback(response)) return response.outcome === 'refused';
     if (response !== undefined) this.servers.learn(response.servers);
     return true;

@@ -1,4 +1,6 @@
-// Requests to a server in the same process. They need no socket, so no certificate has to fit.
+// Lets a client call a chat server in the same process directly. This needs no socket, so the server's certificate does
+// not have to be valid for a local address. Requests, responses and errors are still encoded as on the network, so the
+// rest of the client treats both routes alike.
 import { Duplex } from 'node:stream';
 import type { Setback } from '@grp/core';
 import { create, decodeShape, encodeShape, type Shape } from '@grp/core/wire';
@@ -15,10 +17,13 @@ import {
 import type { LocalChat } from '../ports.ts';
 import { setbackOrError, type Channels, type ConverseStream, type UnaryRequest } from './channels.ts';
 
-/** How a client reaches the servers. */
+/** The transport through which a client reaches the servers: `Channels` itself, or the result of `localFirst`. */
 export type Ways = Pick<Channels, 'unary' | 'converse' | 'close'>;
 
-/** Asks the local server while it is ready, whichever server the client has chosen. Otherwise, it uses the network. */
+/**
+ * Returns a transport that sends everything to the local server while that is ready, whichever server the client has
+ * chosen. At other times, it uses the network.
+ */
 export function localFirst(local: LocalChat, network: Ways): Ways {
   return {
     unary: (call, wait) => (local.isReady() ? ask(local, call, wait) : network.unary(call, wait)),
@@ -32,13 +37,14 @@ async function ask<Name extends MethodName>(
   { method, request, token, visitor }: UnaryRequest<Name>,
   { signal }: { readonly signal: AbortSignal },
 ): Promise<ResponseOf<Name> | Setback> {
-  const [, asked, responseShape] = methods[method] as unknown as readonly [
+  const [, requestShape, responseShape] = methods[method] as unknown as readonly [
     string,
     Shape<RequestOf<Name>>,
     Shape<ResponseOf<Name>>,
   ];
   try {
-    const response = await local.unary(method, encodeShape(asked, create(asked, request)), token, signal, visitor);
+    const body = encodeShape(requestShape, create(requestShape, request));
+    const response = await local.unary(method, body, token, signal, visitor);
     return decodeShape(responseShape, response) as ResponseOf<Name>;
   } catch (cause) {
     if (signal.aborted) return { type: 'setback', outcome: 'unknown', problem: 'not asked any more' };
@@ -48,6 +54,7 @@ async function ask<Name extends MethodName>(
   }
 }
 
+/** Opens a stream to the local server, and imitates as much of a grpc-js stream as watches need. */
 function converse(local: LocalChat, token: string | undefined): Awaited<ReturnType<Ways['converse']>> {
   let handlers: CallHandlers | undefined;
   const stream = new Duplex({
@@ -58,11 +65,12 @@ function converse(local: LocalChat, token: string | undefined): Awaited<ReturnTy
       done();
     },
   });
-  // The reader gets the error. The stream can fail before there is one.
+  // The stream can fail before it has a reader, and an `error` event without a listener would crash the process. The
+  // reader still gets the error when it iterates.
   stream.on('error', () => {}).once('close', () => handlers?.onClose?.());
   const fail = (cause: unknown): void => void stream.destroy(cause as Error);
   try {
-    // The server may use the bytes of a response again.
+    // Copy each response, because the server may reuse its buffer.
     const send = (bytes: Uint8Array): boolean => stream.push(decodeShape(ConverseResponse, Buffer.from(bytes)));
     handlers = local.converse({ peer: 'local', token, send, end: () => void stream.push(null), fail });
   } catch (cause) {
@@ -75,7 +83,7 @@ function converse(local: LocalChat, token: string | undefined): Awaited<ReturnTy
   };
 }
 
-/** The same outcome as for a server on the network. */
+/** Converts an error of the local server into the setback or error that a remote server would have caused. */
 function judge(local: LocalChat, cause: unknown): ReturnType<typeof setbackOrError> {
   const { code, details, trailers = {} } = local.statusOf(cause);
   const metadata = new Metadata();

@@ -1,4 +1,5 @@
-// Reads lists that need several responses.
+// Reads a room's history and the list of rooms for `ChatClient`. Servers return both in pages, so one call of the
+// client may need several requests.
 import type { MethodName, RequestOf, ResponseOf } from '../messages.ts';
 import { messageOf, type ChatMessage, type ChatRoom } from './results.ts';
 
@@ -7,26 +8,27 @@ interface Wait {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Sends one request to the servers. */
+/** Sends one request, with retries and failover, and resolves with its response. */
 export type Call = <Name extends MethodName>(
   method: Name,
   request: Partial<RequestOf<Name>>,
   options?: Wait,
 ) => Promise<ResponseOf<Name>>;
 
-/** Most messages in one response. */
+/** The most messages that a server returns in one response. The client also asks for rooms in pages of this size. */
 export const pageMax = 1_000;
 
 interface HistoryRange {
   readonly room: string;
-  /** The first sequence. 0: the last `limit` messages. */
+  /** The sequence number of the first message to read, or 0 to read the last `limit` messages. */
   readonly start: number;
-  /** 0: all. */
+  /** The most messages to read, or 0 for no limit. */
   readonly limit: number;
+  /** Whether a server may answer from its own replica, which can be stale. */
   readonly local: boolean;
 }
 
-/** Returns messages, and the sequence up to which the account has read the room. */
+/** Returns the messages in a range, and as `read` the sequence number up to which the account has read the room. */
 export async function historyPages(call: Call, { room, start, limit, local }: HistoryRange, options: Wait) {
   const messages: ChatMessage[] = [];
   let next = start;

@@ -1,29 +1,40 @@
-// The position of a watch in its room. A restore or a recovery drops the newest messages, and new ones get their
-// sequences. So a sequence alone does not say which messages the reader has.
+// Tracks which messages of a room the reader of a watch (watch.ts) has received, so that a new stream can continue at
+// the right place.
+//
+// A sequence number alone is not enough for that. If the chat is restored from a backup or recovered after losing its
+// majority, the newest messages can be lost, and new messages then reuse their sequence numbers. So the watch also
+// remembers the ids of recent messages, and compares them with what the server has whenever it reconnects.
 import type { ChatMessage } from './results.ts';
 
+/** What a watch remembers of a message, in order to recognize it later. */
 type Mark = Pick<ChatMessage, 'sequence' | 'id' | 'index' | 'at'>;
 
-/** What a room has at a sequence. `absent`: it ends before. `forgotten`: it begins after. */
+/**
+ * What a server has at one sequence number of a room: a message, `absent` if the room has not reached that number, or
+ * `forgotten` if the message has been removed, for example because of its age.
+ */
 export type Probed = Mark | 'absent' | 'forgotten';
 
-/** A watch remembers the ids of so many messages. */
+/** A watch remembers this many of the latest messages. */
 export const marksMax = 256;
 
-/** Which messages of a room a reader has. */
 export class WatchPosition {
-  /** The sequence of the last one. */
+  /** The sequence number of the last message that the reader has. */
   last: number;
-  /** The newest messages up to `last`, oldest first. Empty: no server has shown yet that the room has reached `last`. */
+  /**
+   * The latest messages up to `last`, oldest first. It is empty until a server has shown that the room has reached
+   * `last`.
+   */
   #marks: Mark[] = [];
 
   constructor(after: number) {
     this.last = after;
   }
 
-  /** Takes the next message of a stream. False: the reader has it already. */
+  /** Records the next message of a stream. Returns false if the reader already has it. */
   advance({ sequence, id, index, at }: Mark): boolean {
     const isNew = sequence > this.last;
+    // Without any marks, remember even a message that the reader has, so that there is something to compare later.
     if (!isNew && this.#marks.length > 0) return false;
 
     if (this.#marks.push({ sequence, id, index, at }) > marksMax) this.#marks.shift();
@@ -31,16 +42,21 @@ export class WatchPosition {
     return isNew;
   }
 
-  /** Takes what a new stream has at `last`. False: the room has lost that message, so call `rewind`. */
+  /**
+   * Checks what a new stream has found at `last`. Returns false if the room has lost the reader's last message, in
+   * which case the caller must `rewind`. If there are no marks to compare with yet, the server is trusted.
+   */
   resume(found: Probed): boolean {
-    if (this.#marks.length > 0) return this.#isOld(found);
+    if (this.#marks.length > 0) return this.#hasSurvived(found);
     if (this.last > 0 && found !== 'absent') this.advance(markOf(found, this.last));
     return true;
   }
 
   /**
-   * Goes back to the last message that has survived. For example, the reader has 1 to 9, the backup had 1 to 6, and two
-   * messages were sent since the restore: 7 and 8 have other ids, and 9 is absent, so `last` becomes 6.
+   * Moves `last` back to the newest message that has survived a restore. For example, the reader has 1 to 9, the backup
+   * had 1 to 6, and two messages were sent since the restore. Then 7 and 8 have different ids and 9 is absent, so
+   * `last` becomes 6.
+   * @param probe asks a server what it has at a sequence number
    */
   async rewind(probe: (sequence: number) => Promise<Probed>): Promise<void> {
     // A binary search. Invariant: the message at `low` has survived, and the one at `high` has not.
@@ -49,16 +65,22 @@ export class WatchPosition {
     while (high - low > 1) {
       const middle = low + Math.floor((high - low) / 2);
       const found = await probe(middle);
-      if (found !== 'absent' && this.#isOld(found)) [low, survivor] = [middle, markOf(found, middle)];
-      else high = middle;
+      if (found !== 'absent' && this.#hasSurvived(found)) {
+        low = middle;
+        survivor = markOf(found, middle);
+      } else high = middle;
     }
 
     this.last = low;
     this.#marks = survivor === undefined ? [] : [...this.#marks.filter(({ sequence }) => sequence < low), survivor];
   }
 
-  /** Without a remembered id, a message is old if it precedes the next remembered one, both in the log and in time. */
-  #isOld(found: Probed): boolean {
+  /**
+   * Whether the server's message is the one that the reader has at this sequence number, rather than a replacement. If
+   * there is no mark for that number, the message is accepted if it is no later than the next mark, both in the log and
+   * in time. A forgotten message cannot be compared, and is assumed to have survived.
+   */
+  #hasSurvived(found: Probed): boolean {
     if (typeof found === 'string') return found === 'forgotten';
     const mark = this.#marks.find(({ sequence }) => sequence >= found.sequence);
     if (mark === undefined) return false;
@@ -66,7 +88,7 @@ export class WatchPosition {
   }
 }
 
-/** No message equals or precedes the mark of a forgotten one. */
+/** For a forgotten message, returns a placeholder that no real message equals or precedes. */
 function markOf(found: Exclude<Probed, 'absent'>, sequence: number): Mark {
   return found === 'forgotten' ? { sequence, id: '', index: 0, at: 0 } : found;
 }

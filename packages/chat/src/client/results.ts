@@ -1,16 +1,20 @@
-// What the client returns to programs.
+// The types that `ChatClient` returns to programs, and the conversions from the protocol's messages.
 import type { Message, ResponseOf } from '../messages.ts';
 
-/** A message for applications. */
+/** A message in a room or conversation. */
 export interface ChatMessage {
+  /** The id of the request that sent the message, as 32 hexadecimal digits. */
   readonly id: string;
   readonly room: string;
   readonly from: string;
   readonly text: string;
-  /** Unix ms. */
+  /** When the message was sent, in Unix ms. */
   readonly at: number;
+  /** The message's index in the replicated log, which orders the messages of all rooms. */
   readonly index: number;
+  /** The message's number within its room. Consecutive messages have consecutive numbers. */
   readonly sequence: number;
+  /** Whether the author has deleted the message. Its text is then empty. */
   readonly deleted: boolean;
 }
 
@@ -19,38 +23,57 @@ export interface ChatRoom {
   readonly name: string;
   readonly lastSequence: number;
   readonly members: number;
+  /** Whether this account is a member. */
   readonly joined: boolean;
   readonly unread: number;
   /** Whether it is a private room, which only invited people can read. */
   readonly invitedOnly?: boolean;
-  /** How many of its messages are deleted or forgotten. If this has grown, read the messages that you show again. */
+  /**
+   * How many of the room's messages have been deleted or forgotten. If this number has grown, reload the messages that
+   * you are showing.
+   */
   readonly deletedMessages?: number;
-  /** The messages up to this sequence are gone. */
+  /**
+   * The messages up to this sequence number are "forgotten": they were removed completely, for example because of their
+   * age.
+   */
   readonly forgotten?: number | undefined;
 }
 
-/** The people in a room. */
+/** The members and invitations of a room, as `describeRoom` returns them. */
 export interface ChatRoomDetails {
-  /** The name of the room that is the same for all people, also for a conversation. */
+  /** An identifier of the room that is the same for all accounts, unlike a conversation's name such as `@bob`. */
   readonly id: string;
   readonly invitedOnly: boolean;
-  /** At most 1,000. The first one owns the room. */
+  /**
+   * The first 1,000 members, in the order in which they joined. The first owns the room, unless it is a conversation.
+   */
   readonly members: readonly string[];
   readonly invitations: readonly ChatInvitation[];
-  /** With the option `identity`, if the room exists. No other room with this name has the same one. */
+  /**
+   * Distinguishes this room from all earlier and later rooms of the same name. It is present only with the option
+   * `identity`, and only if the room exists.
+   */
   readonly incarnation?: string | undefined;
-  /** With `identity`: Unix ms, or 0 for a missing room. Servers up to 0.4.0 send neither this nor `incarnation`. */
+  /**
+   * When the room was created, in Unix ms, or 0 if it does not exist. It is present only with the option `identity`.
+   * Servers up to 0.4.0 send neither this nor `incarnation`.
+   */
   readonly createdAt?: number | undefined;
-  /** With `identity`: the chat was never restored, recovered or forked, so it has lost no room of this name. */
+  /**
+   * True if the chat was never restored, recovered or forked, so that it cannot have lost an earlier room of this name.
+   * It is present only with the option `identity`.
+   */
   readonly isOriginalChat?: boolean | undefined;
 }
 
 /** A link with which people can join a room. */
 export interface ChatInvitation {
+  /** The id to pass to `uninvite`. It is a hash of the token, so it cannot be used to join. */
   readonly id: string;
   readonly room: string;
   readonly from: string;
-  /** Unix ms. */
+  /** When the invitation expires, in Unix ms. */
   readonly expiresAt: number;
 }
 

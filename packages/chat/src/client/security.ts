@@ -1,11 +1,11 @@
-// How the connections of a client are secured.
+// Turns the client's options `tls` and `credentials` into the gRPC credentials for each server.
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
 import { defineErrors, tryParseAddress } from '@grp/core';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { Security } from './channels.ts';
 
-// oxlint-disable no-underscore-dangle -- so gRPC names the methods of its credentials
+// oxlint-disable no-underscore-dangle -- gRPC's credentials have methods with such names
 const credentialsError = defineErrors({
   CHAT_CREDENTIALS_UNKNOWN: {
     kind: 'usage',
@@ -14,9 +14,9 @@ const credentialsError = defineErrors({
   },
 });
 
-/** The files for connections with TLS, in PEM. */
+/** The certificates and the key for TLS connections, each as text in PEM format. */
 export interface ChatClientTls {
-  /** Authorities to trust. Default: those that Node trusts. */
+  /** The certificate authorities to trust. Default: those that Node.js trusts. */
   readonly ca?: string | undefined;
   /** Certificate of the client, for servers that require one. */
   readonly cert?: string | undefined;
@@ -24,19 +24,23 @@ export interface ChatClientTls {
   readonly key?: string | undefined;
 }
 
-/** Credentials that `credentials` of `@grpc/grpc-js` creates. */
+/** Channel credentials, as the functions in `credentials` of `@grpc/grpc-js` create them. */
 export interface GrpcCredentials {
   _isSecure(): boolean;
 }
 
 type SecureConnector = ReturnType<ChannelCredentials['_createSecureConnector']>;
 
+/**
+ * Returns a function that gives the credentials and channel options for a server. `tls` takes precedence over `given`.
+ */
 export function securityOf(tls?: ChatClientTls, given?: GrpcCredentials): (server: string) => Security {
   const credentials = channelCredentials(tls, given);
   return (server) => {
     const host = tryParseAddress(server)?.host ?? '';
     if (tls === undefined || isIP(host) === 0) return { credentials };
-    // grpc-js would send an IP address as the server's name, which TLS forbids. The certificate must still have it.
+    // grpc-js would send the IP address as the server name (SNI), which TLS forbids. So send a dummy name, and check
+    // the certificate against the real address.
     return {
       credentials: ChannelCredentials.createSsl(bytes(tls.ca), bytes(tls.key), bytes(tls.cert), {
         checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
@@ -58,8 +62,8 @@ function bytes(pem: string | undefined): Buffer | null {
 }
 
 /**
- * gRPC accepts only objects of its own classes. A program that creates credentials itself may have another copy of
- * gRPC.
+ * Wraps credentials that were created by another copy of grpc-js, which the program may have installed. Our copy
+ * accepts only instances of its own `ChannelCredentials` class.
  */
 class CredentialsOfAnotherCopy extends ChannelCredentials {
   readonly #given: ChannelCredentials;

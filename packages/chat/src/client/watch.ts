@@ -1,3 +1,16 @@
+// Implements `ChatClient.watch`, which yields the messages of a room in order and without duplicates, across failovers.
+//
+// A watch opens a `Converse` stream to one server and sends a `follow` request:
+//
+//   client -> server   follow, after sequence 6
+//   server -> client   message 7, message 8      the messages that the room already has
+//   server -> client   following                 the stream has caught up
+//   server -> client   message 9, ...            new messages as they arrive
+//
+// When the stream breaks, the watch opens another, possibly to a different server. It asks for the reader's last
+// message again, and `WatchPosition` (position.ts) checks that this is still the same message. If it is not, the chat
+// has lost messages, as in a restore from a backup. The watch then goes back to the last message that has survived, and
+// yields the new messages from there, even though the reader has seen their sequence numbers before.
 import {
   callServers,
   FailoverBackoff,
@@ -25,9 +38,12 @@ interface WatchOptions {
   readonly warnIfStalled: <Result>(call: Promise<Result>) => Promise<Result>;
   readonly token: string | undefined;
   readonly room: string;
-  /** Sequence of the last message that the reader has. */
+  /** The sequence number of the last message that the reader already has. */
   readonly after: number;
-  /** The watch ends with this room. For a private room, the server names it. */
+  /**
+   * Identifies one room among all that ever have this name. If it is set, the watch fails when that room is deleted,
+   * instead of continuing in a new room of the name. For a private room, it is filled in from the server's response.
+   */
   incarnation: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -35,19 +51,18 @@ interface WatchOptions {
 /** A stream on which the server has started to respond. */
 interface Followed {
   readonly stream: ConverseStream;
-  /** The first of the responses. */
+  /** The first response. `responses` yields it again. */
   readonly first: ConverseResponse;
   readonly responses: AsyncIterable<ConverseResponse>;
   readonly server: string;
-  /** @throws GrpError for final errors */
+  /**
+   * Converts an error of the stream into a setback, after which the watch can reconnect.
+   * @throws GrpError if the error is final
+   */
   readonly judge: (cause: unknown) => Setback;
 }
 
-/**
- * Follows a room, also after failovers. The reader gets each message once and in order. Each new stream starts with the
- * last returned message, which shows whether the chat was restored meanwhile. It ends when one of the signals aborts, or when its
- * reader calls `return`.
- */
+/** Yields the messages of a room until one of the signals aborts or the reader calls `return`. */
 export function watchRoom(
   options: Omit<WatchOptions, 'signal'>,
   signals: readonly (AbortSignal | undefined)[],
@@ -56,6 +71,7 @@ export function watchRoom(
   return stoppable(messagesUntil(options, signals, over), () => over.abort());
 }
 
+/** Combines the signals into `over`. Once that has aborted, errors are ignored and the watch ends normally. */
 async function* messagesUntil(
   options: Omit<WatchOptions, 'signal'>,
   signals: readonly (AbortSignal | undefined)[],
@@ -66,12 +82,14 @@ async function* messagesUntil(
   try {
     if (!signals.some((signal) => signal?.aborted)) yield* streamMessages({ ...options, signal: over.signal });
   } catch (cause) {
+    // Rethrow through `namingCaller`, which adds the reader's functions to the error's stack.
     if (!over.signal.aborted) await namingCaller(undefined, () => Promise.reject(cause));
   } finally {
     for (const signal of signals) signal?.removeEventListener('abort', stop);
   }
 }
 
+/** Opens one stream after another, and yields the messages that the reader does not have yet. */
 async function* streamMessages(options: WatchOptions): AsyncGenerator<ChatMessage, void> {
   const { servers, clock, random, timings, signal } = options;
   const backoff = new FailoverBackoff({ firstMs: timings.backoffMinMs, maxMs: timings.backoffMaxMs, random });
@@ -80,7 +98,7 @@ async function* streamMessages(options: WatchOptions): AsyncGenerator<ChatMessag
   while (!isOver()) {
     const { stream, first, responses, server, judge } = await follow(options, position.last);
     if (!position.resume(probedIn(first, position.last))) {
-      end(stream);
+      cancelStream(stream);
       await position.rewind((sequence) => probe(options, sequence));
       continue;
     }
@@ -94,7 +112,7 @@ async function* streamMessages(options: WatchOptions): AsyncGenerator<ChatMessag
         if (response.response.case !== 'message') continue;
         const message = messageOf(response.response.value);
         if (!position.advance(message)) continue;
-        backoff.reset(); // it works
+        backoff.reset();
         yield message;
       }
     } catch (cause) {
@@ -104,25 +122,32 @@ async function* streamMessages(options: WatchOptions): AsyncGenerator<ChatMessag
       else servers.failed(server);
     } finally {
       signal?.removeEventListener('abort', stop);
-      end(stream);
+      cancelStream(stream);
     }
     await sleep(clock, backoff.next(), signal);
   }
 }
 
+/** Finds out what the room has at a sequence number, by opening a stream there and reading only its first response. */
 async function probe(options: WatchOptions, sequence: number): Promise<Probed> {
   const { stream, first } = await follow(options, sequence);
-  end(stream);
+  cancelStream(stream);
   return probedIn(first, sequence);
 }
 
-/** Reads the first response of a stream that starts at this sequence. A server catches up with the log before it responds. */
+/**
+ * Interprets the first response of a stream that was asked to start at `sequence`. A server catches up with the log
+ * before it responds, so `absent` cannot be the result of a lagging replica.
+ */
 function probedIn({ response }: ConverseResponse, sequence: number): Probed {
   if (response.case === 'message' && response.value.sequence === sequence) return messageOf(response.value);
   return response.case === 'following' && response.value.sequence < sequence ? 'absent' : 'forgotten';
 }
 
-/** Opens a stream that starts at the sequence `from`. Tries servers until one responds. */
+/**
+ * Opens a stream whose first message is the one with the sequence number `from`. Keeps trying servers, without a
+ * deadline, until one responds. Several attempts may be in flight, and the streams of all but the winner are cancelled.
+ */
 async function follow(options: WatchOptions, from: number): Promise<Followed> {
   const { channels, token, room, incarnation, timings } = options;
   const request = {
@@ -135,7 +160,7 @@ async function follow(options: WatchOptions, from: number): Promise<Followed> {
     if ('type' in opened) return opened;
     const { stream } = opened;
     streams.add(stream);
-    if (over.aborted) end(stream);
+    if (over.aborted) cancelStream(stream);
     const judge = (cause: unknown): Setback => {
       const outcome = opened.judge(cause);
       if ('type' in outcome) return outcome;
@@ -158,7 +183,7 @@ async function follow(options: WatchOptions, from: number): Promise<Followed> {
     streams.delete(followed.stream);
     return followed;
   } finally {
-    for (const slower of streams) end(slower);
+    for (const slower of streams) cancelStream(slower);
   }
 }
 
@@ -172,7 +197,7 @@ async function* beginningWith<Value>(first: Value, rest: AsyncIterator<Value>): 
 }
 
 /** Cancels a stream. grpc-js then emits an error, which is ignored. */
-function end(stream: ConverseStream): void {
+function cancelStream(stream: ConverseStream): void {
   stream.on('error', () => {});
   stream.cancel();
 }
