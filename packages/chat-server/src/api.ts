@@ -1,3 +1,3 @@
-// The routes and flags of the role. This loads nothing of the protocol.
+// The HTTP routes and command-line flags of the chat role. Importing this file does not load the chat's implementation.
 export { chatHelp } from './options.ts';
 export { chatApi } from './routes.ts';

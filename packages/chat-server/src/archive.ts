@@ -1,4 +1,5 @@
-// The chat as lines of JSON: from a backup, and into the data directory of a new server.
+// Exports a chat from a backup as lines of JSON, and imports such lines into the data directory of a new server. The
+// format of the lines is defined in @grp/chat.
 import { isUtf8 } from 'node:buffer';
 import type { ArchiveOptions, ArchiveReader } from '@grp/chat';
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
@@ -6,10 +7,13 @@ import { beginGroup, readChunks, readContent, firstPart, raftFactsOf, type Resto
 import type { BackupPart } from '@grp/storage';
 
 const chatGroup = 'chat';
-/** Longer than a message with 64 KiB of escaped text. */
+/** The longest line that an import accepts. It leaves ample room for a message of 64 KiB with every byte escaped. */
 const lineBytesMax = 4_194_304;
 
-/** Converts the chat in a backup into lines of JSON. The whole state is in memory, as on every server. */
+/**
+ * Yields the contents of a chat's backup as objects, one for each line of JSON. It restores the whole state in memory
+ * first, so it needs as much memory as a server does.
+ */
 export async function* chatLines(
   parts: AsyncGenerator<BackupPart>,
   given: ArchiveOptions & { readonly file: string },
@@ -19,8 +23,10 @@ export async function* chatLines(
   const { archiveLines, ChatMachine, stateConfig } = await import('@grp/chat');
   const { LimitedState } = await import('@grp/host/raft');
   const { SessionedStateMachine } = await import('@grp/raft/portable');
+  // This call only validates the first part. It throws if the file is not the backup of a Raft group.
   raftFactsOf(file, await firstPart(parts));
   const machine = new ChatMachine();
+  // A server wraps the chat in these two layers, and the snapshot includes their data, so restore it through them.
   await new SessionedStateMachine(new LimitedState({ machine, table: stateConfig })).restore(readContent(parts));
   yield* archiveLines(machine.view, options);
 }
@@ -29,8 +35,8 @@ export async function* chatLines(
 export type ImportedChat = ArchiveReader['counts'] & { readonly lineage: string };
 
 /**
- * Creates a new chat with one server from exported lines.
- * @throws GrpError CHAT_ARCHIVE_INVALID, CHAT_ARCHIVE_INCOMPLETE, CHAT_ARCHIVE_NEWER, and as `restoreGroup`
+ * Reads exported lines from `file`, and creates a new chat with a single server from them in `dataDir`.
+ * @throws GrpError CHAT_ARCHIVE_INVALID, CHAT_ARCHIVE_INCOMPLETE, CHAT_ARCHIVE_NEWER, and the errors of `restoreGroup`
  */
 export async function importChat(options: Omit<RestoreOptions, 'onProgress'>): Promise<ImportedChat> {
   const checks = { file: required(is.name), dataDir: required(is.name), name: required(is.string) };
@@ -47,6 +53,7 @@ export async function importChat(options: Omit<RestoreOptions, 'onProgress'>): P
   return { ...reader.counts, lineage };
 }
 
+/** Yields the lines of a file. Throws the result of `refused` for a line that is too long or is not valid UTF-8. */
 async function* readLines(file: string, refused: (line: number, problem: string) => Error): AsyncGenerator<string> {
   const decoder = new TextDecoder();
   let rest: Buffer = Buffer.alloc(0);

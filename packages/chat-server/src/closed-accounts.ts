@@ -1,15 +1,18 @@
+// Other roles of a node can issue credentials ("keys") to chat accounts, such as keys for S3. This file revokes them
+// when the account is closed. The closing may have gone through any server, so each node polls its own replica of the
+// chat.
 import type { ChatView } from '@grp/chat';
 import { causeText, type Cancel } from '@grp/core';
 import type { RoleContext } from '@grp/host';
 
 const checkIntervalMs = 1_000;
 
-/** Ends the keys that other roles of this node have given to accounts, when these are closed on any server. */
+/** Revokes the keys that the roles of this node have issued to closed accounts. */
 export class ClosedAccounts {
   readonly #context: Pick<RoleContext, 'host' | 'clock' | 'logger'>;
-  /** Undefined: this server's replica cannot be read. */
+  /** Returns this server's replica, or undefined while it cannot be read. */
   readonly #view: () => ChatView | undefined;
-  /** The number of closed accounts whose keys have ended. */
+  /** The number of closed accounts when `endKeys` last succeeded. A higher count means that there is new work. */
   #endedCount = 0;
   #hasFailed = false;
   #cancel: Cancel | undefined;
@@ -19,12 +22,12 @@ export class ClosedAccounts {
     this.#view = view;
   }
 
-  /** False: no role of this node has keys. */
+  /** Whether any role of this node issues keys. */
   get hasKeys(): boolean {
     return [...this.#context.host.roles.values()].some((role) => role.endKeys !== undefined);
   }
 
-  /** Ends the keys of all closed accounts now. */
+  /** Revokes the keys of all closed accounts. Does nothing while the replica cannot be read. */
   async endKeys(): Promise<void> {
     const { host, logger } = this.#context;
     const view = this.#view();
@@ -38,7 +41,7 @@ export class ClosedAccounts {
     this.#hasFailed = false;
   }
 
-  /** Looks for newly closed accounts until `stop`. */
+  /** Checks for newly closed accounts once a second, until `stop` is called. */
   watch(): void {
     if (!this.hasKeys) return;
     const { clock } = this.#context;
@@ -57,6 +60,7 @@ export class ClosedAccounts {
     if ((this.#view()?.deletedAccountCount ?? 0) <= this.#endedCount) return;
     await this.endKeys().catch((cause: unknown) => {
       const hint = 'The S3 keys of closed accounts still work. The node tries again each second.';
+      // Warn only about the first of a series of failures, and not at all after `stop`.
       if (!this.#hasFailed && this.#cancel !== undefined) {
         this.#context.logger.log('warn', 'chat.keys-not-ended', { problem: causeText(cause), hint });
       }

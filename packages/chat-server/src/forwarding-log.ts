@@ -1,20 +1,26 @@
+// Lets a follower accept changes from callers in its own process, namely the web page and the operator's HTTP API.
+// Unlike gRPC clients, they cannot be redirected, so the follower forwards their commands to the leader's Raft port.
+// The leader checks the access rules again (`admitForwarded`), and either proposes the command or sends back a refusal.
 import type { ChatServer, ForwardingLog, ReplicatedLog } from '@grp/chat';
 import { GrpError, type ErrorKind, type Millis } from '@grp/core';
 import type { RoleContext } from '@grp/host';
 import { encrypted, isLoopback } from '@grp/host/internal';
 import { Forwarding, type GroupLevel, type HostedGroup } from '@grp/host/raft';
 
-/** A leader that takes no commands from followers, such as one of 0.2.0, is not asked again for this time. */
+/** If a leader does not accept forwarded commands, as in release 0.2.0, it is not asked again for this long. */
 const refusedMs: Millis = 60_000;
 
-/** A forwarded command has passed the check of the password, so a leader takes none on a port that is open to anybody. */
+/**
+ * Whether this server accepts forwarded commands when it leads. Passwords are checked before a command is forwarded, so
+ * whoever can forward one can log in as anybody. The Raft port must therefore need a key, or be on loopback.
+ */
 export function takesForwarded({ keyring, hostOf }: Pick<RoleContext['options'], 'keyring' | 'hostOf'>): boolean {
   return keyring !== undefined || isLoopback(hostOf('raft'));
 }
 
 /**
- * The leader's check of a forwarded command, in the form that Raft expects: a text refuses the command, and after a
- * rejection, the follower sends it again.
+ * Adapts `ChatServer.admit` to Raft's `admit` hook. Returns undefined if the command may be proposed immediately.
+ * Otherwise, the promise resolves with the text of a refusal, or rejects, which makes the follower resend the command.
  */
 export function admitForwarded(server: ChatServer, command: Uint8Array): Promise<string> | undefined {
   return server.admit?.(command)?.then((refusal) => {
@@ -24,8 +30,8 @@ export function admitForwarded(server: ChatServer, command: Uint8Array): Promise
 }
 
 /**
- * The wire format of a refusal, which released servers write and read: `MESSAGE (CODE, KIND)`. Raft carries only a text.
- * The message may have any wording, but the rest must not change.
+ * Raft carries a refusal as plain text, so the error is encoded as `MESSAGE (CODE, KIND)`. Released servers write and
+ * read this format. The wording of the message may change, but the rest must not.
  */
 const refusalFormat = /^(?<message>.+) \((?<code>CHAT_\w+), (?<kind>[\w-]+)\)$/s;
 
@@ -33,13 +39,13 @@ export function encodeRefusal({ message, code, kind }: GrpError): string {
   return `${message} (${code}, ${kind})`;
 }
 
-/** Undefined: the text is no refusal of the chat. */
+/** The inverse of `encodeRefusal`. Returns undefined if the text has a different format. */
 export function decodeRefusal(text: string): GrpError | undefined {
   const { message = '', code, kind } = refusalFormat.exec(text)?.groups ?? {};
   return code === undefined ? undefined : new GrpError({ code, kind: kind as ErrorKind, message });
 }
 
-/** The log of the chat for the page and for operators: a follower sends their commands to the leader. */
+/** Wraps this server's log, `own`, so that a follower forwards commands to the leader instead of refusing them. */
 export function forwardingLog(
   context: RoleContext,
   group: HostedGroup,
@@ -49,6 +55,7 @@ export function forwardingLog(
   const { levels } = own;
   const streams = encrypted(context, context.network().streams);
   const forwarding = new Forwarding({ group, streams, clock, random: random.fork('chat-log') });
+  // Set when the leader of `term` has turned out not to accept forwarded commands.
   let refused: { readonly term: number; readonly until: Millis } | undefined;
   const reachesLeader = (): boolean => {
     if (!own.serving) return false;
@@ -61,13 +68,13 @@ export function forwardingLog(
       if (forwarded === undefined) return own.propose(command, options);
       try {
         const result = await forwarded;
-        await own.readBarrier(options); // the caller reads the result in this server's replica
+        await own.readBarrier(options); // the caller expects to find the change in this server's replica
         return result;
       } catch (cause) {
         if (!(cause instanceof GrpError)) throw cause;
         if (cause.code !== 'RAFT_CLIENTS_REFUSED') throw decodeRefusal(String(cause.context['problem'])) ?? cause;
         refused = { term: group.raft.status().term, until: clock.now() + refusedMs };
-        return own.propose(command, options); // its error sends the caller to the leader
+        return own.propose(command, options); // on a follower, this fails with a redirect to the leader
       }
     },
     readBarrier: (options) => own.readBarrier(options),
@@ -79,6 +86,7 @@ export function forwardingLog(
       get current() {
         return levels.current;
       },
+      // `raise` works only on the leader, whereas `obtain` asks the leader to raise the format level.
       raise: (level) => (own.leading || !reachesLeader() ? levels.raise(level) : levels.obtain(level)),
     },
     get serving() {

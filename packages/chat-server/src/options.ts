@@ -3,15 +3,21 @@ import { toggle } from '@grp/host/api';
 
 /** The options of the role chat. */
 export interface ChatRoleOptions {
-  /** Limits of the chat: `stateConfig`. The leader writes its own to the log, so give all servers the same. */
+  /**
+   * The limits of the chat, as listed in `stateConfig`. The leader writes its limits to the log, and they then apply to
+   * all servers, so give every server the same values.
+   */
   readonly limits?: Partial<StateConfig> | undefined;
-  /** Settings of this server: `serverConfig`. */
+  /** The settings of this server, as listed in `serverConfig`. */
   readonly config?: Partial<ServerConfig> | undefined;
-  /** Whether a new account needs an invitation or an operator (default false). Give all servers the same. */
+  /**
+   * If true, a new account needs an invitation, unless an operator creates it (default false). Give every server the
+   * same value.
+   */
   readonly invitedOnly?: boolean | undefined;
 }
 
-/** The role chat in the help of the command line. */
+/** The name, summary and flags of the chat role, as the command line shows them. */
 export const chatHelp = {
   name: 'chat',
   summary: 'A replicated chat',

@@ -1,3 +1,11 @@
+// Runs a chat server as a role of a node. index.ts loads this file when the role is opened.
+//
+// @grp/chat supplies the state machine and the gRPC server, but leaves replication to its caller. `openChatRole` puts
+// the state machine into a Raft group, hands that group to the server as its log, and connects both to the node's life
+// cycle, HTTP API and metrics. It also sets up three helpers:
+// - forwarding-log.ts lets the web page and operators make changes through a follower.
+// - redirects.ts warns if clients cannot reach the leader.
+// - closed-accounts.ts revokes the S3 keys of closed accounts.
 import { chatError, ChatMachine, createChatServer, stateConfig, type ChatServer, type LocalChat } from '@grp/chat';
 import { defined, formatAddress } from '@grp/core';
 import type { Registry, RoleContext, RoleStop, Router, RunningRole } from '@grp/host';
@@ -11,16 +19,17 @@ import { chatApi, type ChatRequest } from './routes.ts';
 import { chatCapacities, checkedChat, openInvitations } from './state.ts';
 
 const chatGroup = 'chat';
-/** The header with the token of a chat session. `authorization` contains the token of the node. */
+/** The HTTP header for the token of a chat session. `authorization` is already taken by the node's own token. */
 const tokenHeader = 'grp-chat-token';
+/** How long calls in progress may take to finish when the node shuts down gracefully. */
 const graceMs = 300;
 /**
- * Memory for the newest log entries. It is small, because many small messages that stay in memory for a second slow
- * down the garbage collector.
+ * The size of Raft's cache of recent log entries. It is small, because many small messages that stay in memory for a
+ * second slow down the garbage collector.
  */
 const cacheBytesMax = 131_072;
 
-/** The web page of the same node uses `local`. */
+/** The running role. The web page on the same node talks to the chat through `local`. */
 type RunningChat = RunningRole<undefined> & { readonly local: LocalChat };
 
 /** Connects the chat's state machine with its Raft group and the gRPC port. */
@@ -47,6 +56,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     clock,
     leader: () => group.leaderClientAddress(),
     levels: context.raft().levelOf(chatGroup),
+    // A command that has waited for a leadership handover is checked again, because the log may have changed.
     recheck: (command) => (leadingTerm(group) === undefined ? undefined : server.admit?.(command)),
   });
   Object.assign(log, { leadingTerm: () => leadingTerm(group) });
@@ -69,7 +79,8 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
   group.on(({ type }) => {
     if (type !== 'applied') server.noteServing();
   });
-  // The port is opened first. Until the log is read, the server responds that it is not ready.
+  // Open the port before the group starts. Until the log has been replayed, the server tells clients that it isn't
+  // ready.
   const { port } = await server.start();
   return {
     ...lifecycleOf(group),
@@ -96,6 +107,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
   };
 }
 
+/** Returns the current term if this server is the leader, and undefined otherwise. */
 function leadingTerm(group: HostedGroup): number | undefined {
   const status = group.serving ? group.raft.status() : undefined;
   return status?.role === 'leader' ? status.term : undefined;
@@ -104,7 +116,7 @@ function leadingTerm(group: HostedGroup): number | undefined {
 /** What all requests of the HTTP API share. */
 type RequestParts = Omit<ChatRequest, 'token'>;
 
-/** Serves `/v1/chat/…`. @param isServing whether this server's replica can be read */
+/** Serves `/v1/chat/…`. Requests fail with CHAT_RECOVERING while `isServing` says that the replica cannot be read. */
 export function chatRoutes(app: Router, parts: RequestParts, isServing: () => boolean): void {
   servePerRequest(app, chatApi, (request) => {
     if (!isServing()) throw chatError('CHAT_RECOVERING');
@@ -117,7 +129,7 @@ function requestParts(server: ChatServer, machine: ChatMachine, closed: ClosedAc
     server,
     async closeAccount(name, signal) {
       await server.closeAccount(name, signal);
-      // The account is closed even if this fails, and `watch` tries again.
+      // Report whether keys were revoked. A failure is not an error: the account is closed, and `closed.watch` retries.
       return (
         closed.hasKeys &&
         closed.endKeys().then(
@@ -131,7 +143,7 @@ function requestParts(server: ChatServer, machine: ChatMachine, closed: ClosedAc
   };
 }
 
-/** The chat without a running node. */
+/** Returns an empty state machine, for tools that work on the chat's data while the node is not running. */
 export function offlineChat(): OfflineState {
   const machine = new ChatMachine();
   return {
@@ -141,8 +153,8 @@ export function offlineChat(): OfflineState {
 }
 
 /**
- * First hands over the leadership, so that clients need not wait for a new leader. Then disconnects the clients, and
- * closes the log.
+ * Disconnects the clients and closes the log. A graceful stop (`how.leave`) hands over the leadership first, so that
+ * clients need not wait for an election.
  */
 async function stop(group: HostedGroup, server: ChatServer, how: RoleStop): Promise<void> {
   if (how.leave) await group.handOver().catch(() => {});

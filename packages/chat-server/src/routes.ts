@@ -1,33 +1,35 @@
+// The chat's part of a node's HTTP API, under `/v1/chat/`. role.ts serves these routes.
+//
+// There are two groups of routes. The first reads messages, rooms and accounts on behalf of a user, and needs the token
+// of a chat session. The second lets operators manage accounts, rooms and retention periods. Everything else, such as
+// logging in or sending a message, is available only through gRPC.
 import type { Caller, ChatInvitation, ChatReads, ChatServer, LabelledMessage, RoomFacts } from '@grp/chat';
 import { anyText, asDocument, get, isoTime, post, toggle, whole } from '@grp/host/api';
 
-/** Most messages in one document. */
+/** The maximum number of messages in one response. */
 const messagesMax = 10_000;
 const roomsMax = 100_000;
-/** Most links that the response to `close-account` names. */
+/** The maximum number of invitations that the response to `close-account` lists. */
 const invitationsMax = 100;
 const sequenceMax = Number.MAX_SAFE_INTEGER;
 const dayMs = 86_400_000;
 
-/** The chat, as one request of the HTTP API uses it. */
+/** What a route needs in order to handle one request. */
 export interface ChatRequest {
   readonly server: Pick<ChatServer, 'reads' | 'createAccount' | 'resetPassword' | 'deleteRoom' | 'setRetention'>;
-  /** The token of the client's session. The chat checks it in each read. */
+  /** The token of the client's chat session, which the chat checks on each read. */
   readonly token: string | undefined;
-  /** Resolves with whether the account's S3 keys have ended, too. */
+  /** Closes an account. Resolves with true if this node has also revoked the account's S3 keys. */
   readonly closeAccount: (name: string, signal: AbortSignal) => Promise<boolean>;
-  /** The links that work. */
+  /** Returns all valid invitations, newest first. */
   readonly invitations: () => readonly ChatInvitation[];
-  /** The retentions in ms, by room; the empty name stands for all rooms. */
+  /** Returns the retention periods in ms, by room. The empty name stands for all rooms. */
   readonly ages: () => ReadonlyMap<string, number>;
 }
 
 const text = anyText('');
 
-/**
- * `/v1/chat/…`: the data that a session can read, and what operators can do to accounts and rooms. For all other changes,
- * use gRPC.
- */
+/** The routes under `/v1/chat/`, which read the chat for a user or manage it for an operator. */
 export const chatApi = {
   history: get('/v1/chat/history', {
     summary: 'Read the messages of a room',
@@ -90,7 +92,7 @@ export const chatApi = {
   retention: get('/v1/chat/retention', {
     summary: 'For operators: after how many days messages are forgotten; 0: never',
     right: 'read',
-    flags: {}, // refuses unknown values
+    flags: {}, // declared so that unknown parameters are refused
     answer: ({ ages }: ChatRequest) => retentionDocument(ages()),
   }),
   setRetention: post('/v1/chat/retention', {
@@ -124,23 +126,27 @@ function retentionDocument(ages: ReadonlyMap<string, number>) {
 
 interface Wanted {
   readonly room: string;
-  /** Undefined: the newest ones. */
+  /** The sequence number of the first message, or undefined for the newest messages. */
   readonly from: number | undefined;
   readonly limit: number;
   readonly local: boolean;
 }
 
-/** Combines several pages of the history. */
+/**
+ * Reads up to `limit` messages, in as many pages as necessary. Only the first read needs a read barrier. After it, this
+ * server's replica is recent enough, so the other reads are local.
+ */
 async function history(
   reads: ChatReads,
   { room, from, limit, local }: Wanted,
   caller: Caller,
 ): Promise<{ readonly messages: readonly LabelledMessage[]; readonly more: boolean }> {
-  let [next, isLocal] = [from ?? 0, local];
+  let next = from ?? 0;
+  let isLocal = local;
   if (from === undefined) {
     const newest = await reads.history({ room, fromSequence: 0, limit: 1, local }, caller);
     next = Math.max(1, (newest.messages.at(-1)?.message.sequence ?? 0) - limit + 1);
-    isLocal = true; // after the first page, this server's own replica is recent enough
+    isLocal = true;
   }
   const messages: LabelledMessage[] = [];
   let more = true;

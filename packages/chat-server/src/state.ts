@@ -1,18 +1,23 @@
-// The chat as a replicated state: what replicas compare, and what can fill up.
+// What the node derives from the chat's state: digests for comparing replicas, how full the chat is, and its
+// invitations.
 import type { ChatInvitation, ChatMachine, ChatView } from '@grp/chat';
 import { digestsOfFrames } from '@grp/core/wire';
 import type { Capacity } from '@grp/host';
 import { fullest, memoryCapacity, type HostedGroup } from '@grp/host/raft';
 import type { CheckedState } from '@grp/raft/protocol';
 
-/** The fields of a snapshot's record: account, room, message, membership. */
+/** The protobuf field numbers of the snapshot records that replicas compare: account, room, message and membership. */
 const compared: ReadonlySet<number> = new Set([2, 4, 5, 6]);
 
-/** Replicas compare what people have stored. The head of a snapshot has its format, and the other records expire. */
+/**
+ * Returns the digests by which servers check that their replicas are equal. They cover only what people have stored.
+ * The snapshot's header is left out because it depends on the format, and so are records that expire, such as sessions.
+ */
 export function checkedChat(machine: ChatMachine): Required<Pick<CheckedState, 'isStrict' | 'digests'>> {
   return { isStrict: true, digests: () => digestsOfFrames(machine.snapshot(), ([tag = 0]) => compared.has(tag >> 3)) };
 }
 
+/** Reports how close the chat is to each of its limits, and what an operator can do about it (`wayOut`). */
 export function chatCapacities({ view }: ChatMachine, { budget }: HostedGroup): readonly Capacity[] {
   const { stateBytesMax, accountsMax, roomsMax } = view.limits;
   const remove = 'delete rooms, set a retention';
@@ -27,7 +32,7 @@ export function chatCapacities({ view }: ChatMachine, { budget }: HostedGroup): 
   ];
 }
 
-/** The links that work, the newest first. */
+/** Returns the invitations that have not expired and whose author has not been closed, newest first. */
 export function openInvitations(view: ChatView): readonly ChatInvitation[] {
   return [...view.invitations()].toReversed().flatMap(({ hash, room, from: author, expiresAtMs: expiresAt }) => {
     const from = view.accountAt(author)?.name ?? '';

@@ -1,5 +1,13 @@
-// The rules of access that the state does not have. Log entries must apply as in all releases, so servers check these
-// rules before they propose a command.
+// The access rules that a server checks before it proposes a command, as opposed to those that the replicated state
+// (../state.ts) enforces when it applies one. For example, a message must not recreate a deleted private room as a
+// public one, and the last session of a closed account must not be able to post.
+//
+// These rules cannot move into the state, because servers of different releases must apply each log entry in the same
+// way. `Gate` (gate.ts) calls `refusalOf`, and makes sure that the replica it checks against is recent enough. See
+// docs/adr/0018-rooms-for-invited-people.md.
+//
+// Hashes in this file are strings with one character per byte, as `keyOf` returns them. Sessions and invitations are
+// looked up at time 0, which also finds expired ones, because the state checks expiry itself.
 import { GrpError, isGranted } from '@grp/core';
 import { chatError, specialErrors } from '../errors.ts';
 import { ByteRange, keyOf } from '../fields.ts';
@@ -8,18 +16,18 @@ import { grantsIn, type Invitation } from '../model.ts';
 import { isDeleted } from '../deleted-accounts.ts';
 import type { ChatView } from '../view.ts';
 
-/** What the rules need to know of a command. */
+/** The parts of a command that the access rules look at. */
 export interface Intent {
   readonly case: Change['case'];
-  /** In the form of `keyOf`. Undefined: it needs no session. */
+  /** The hash of the session's token. Undefined if the command needs no session. */
   readonly tokenHash?: string | undefined;
-  /** The room's name in the state. Undefined: it is about no room, or about a conversation. */
+  /** The room's name in the state. Undefined if the command names no room, or names a conversation. */
   readonly room?: string | undefined;
-  /** The room that the client means. Undefined: any room of this name. */
+  /** The room that the client means (see `incarnationOf`). If undefined, any room with this name will do. */
   readonly incarnation?: string | undefined;
-  /** The hash of the invitation that it uses, in the form of `keyOf`. */
+  /** The hash of the invitation that a `join` uses. */
   readonly invitation?: string | undefined;
-  /** It closes the account. The state keeps the session that does this. */
+  /** Whether the command closes the account. The session that sends it stays valid in the state until it logs out. */
   readonly isClosing?: boolean;
 }
 
@@ -38,36 +46,42 @@ export function intentOf(change: Change | Command['change']): Intent {
   };
 }
 
-/** `#plans` → `plans`. Undefined: it is a conversation, which is never deleted and has fixed members. */
+/**
+ * Converts a client's name for a room to its name in the state, for example `#plans` to `plans`. Returns undefined for
+ * a conversation between two accounts (`@bob`), which needs no checks because it cannot be deleted or joined by others.
+ */
 export function roomNameOf(wanted: string): string | undefined {
   if (wanted.startsWith('@')) return undefined;
   return wanted.startsWith('#') ? wanted.slice(1) : wanted;
 }
 
 /**
- * Distinguishes a room from all others that had or will have its name. A restore sets the count of deletions back, and
- * the time of the log can stand still, so it has both. Empty: there is no such room.
+ * Returns the room's "incarnation", a string that distinguishes it from earlier and later rooms with the same name.
+ * Returns '' if there is no such room.
+ *
+ * It combines the number of deleted rooms of this name with the creation time. Neither is enough alone: restoring a
+ * backup sets the count back, and two rooms can be created at the same log time.
  */
 export function incarnationOf(view: ChatView, name: string): string {
   const room = view.room(name);
   return room === undefined ? '' : `${view.deletedRoom(name)?.count ?? 0}-${room.createdAtMs}`;
 }
 
-/** Whether this server remembers that the missing room of this name was private. */
+/** Whether no room has this name now, and this server remembers that the last one was private. */
 export function isDeletedPrivate(view: ChatView, name: string): boolean {
   return view.room(name) === undefined && view.endings?.privateRooms.has(name) === true;
 }
 
-/** Whether the author of an invitation still has an account. */
+/** Returns false if the invitation's author has been closed, which makes the invitation invalid. */
 export function isHonoured(view: ChatView, { from }: Invitation): boolean {
   const author = view.accountAt(from);
   return author === undefined || !isDeleted(author);
 }
 
-/** The steps of closing an account also need a session after it is closed. */
+/** The commands that are used to close an account (closing.ts). They must also pass once it is marked as closed. */
 const closingCases: ReadonlySet<Intent['case']> = new Set(['login', 'changePassword', 'uninvite', 'logout']);
 
-/** Why a command must not be proposed. Undefined: the state decides. */
+/** Returns the error with which a command must be refused, or undefined if it may be proposed. */
 export function refusalOf(view: ChatView, intent: Intent): GrpError | undefined {
   if (intent.tokenHash === undefined || closingCases.has(intent.case)) return undefined;
 
@@ -86,18 +100,26 @@ export function refusalOf(view: ChatView, intent: Intent): GrpError | undefined 
       : chatError('CHAT_ROOM_DENIED');
   }
 
-  // The state would create a public room.
+  // If the room of a `send` or `invite` does not exist, the state creates a public room with that name. Prevent this if
+  // the client meant a particular incarnation, or if the deleted room was private.
   const isGone = incarnation === undefined ? isDeletedPrivate(view, name) : incarnation !== incarnationOf(view, name);
   if (!isGone) return undefined;
   return account === undefined ? chatError('CHAT_NOT_LOGGED_IN') : new GrpError(specialErrors.roomDeleted);
 }
 
-/** Whether `refusalOf` reads the command's room. */
+/** Whether the result of `refusalOf` depends on the command's room. */
 export function dependsOnRoom({ case: kind }: Intent): boolean {
   return kind === 'send' || kind === 'invite' || kind === 'deleteMessage';
 }
 
-/** The name of the room, or the hash of the session, whose access a command can end. Undefined: the state has none. */
+/**
+ * If a command can take access away, returns the key under which `Gate` tracks it until it is applied:
+ * - the session's hash, if it closes an account;
+ * - the room's name, if it deletes a room;
+ * - the room's `membersKey`, if it changes the members.
+ *
+ * Returns undefined for other commands, and for a room that has never existed.
+ */
 export function endedBy(view: ChatView, { case: kind, room = '', tokenHash, isClosing }: Intent): string | undefined {
   if (isClosing === true) return tokenHash;
   if (kind !== 'deleteRoom' && kind !== 'purgeRoom' && kind !== 'setMember') return undefined;
@@ -106,7 +128,10 @@ export function endedBy(view: ChatView, { case: kind, room = '', tokenHash, isCl
   return name !== undefined && kind === 'setMember' ? membersKey(name) : name;
 }
 
-/** A change of the members has a key of its own, so that no message waits for it: the state checks who may write. */
+/**
+ * The key for a pending change of a room's members. It differs from the key for a deletion so that messages need not
+ * wait for such a change: the state itself checks who may write.
+ */
 export function membersKey(room: string): string {
   return `members of ${room}`;
 }

@@ -1,4 +1,15 @@
-// Closes accounts and resets passwords, with commands that servers of all releases know.
+// Closes accounts and resets passwords, on behalf of `ChatOperations`.
+//
+// The log has no special command for either task, because servers of older releases could not apply it. Both are built
+// from ordinary commands instead:
+// - To act for an operator, the server logs in as the account. The `login` command contains no password, since
+//   passwords are checked before it is proposed.
+// - To close an account, the server changes its password hash to `deletedHash`. The account stays as a tombstone, which
+//   keeps its name reserved.
+// - The account's "links" (invitations, see `linksOf`) are revoked one by one, so that the person cannot use them to
+//   get back in under a new name.
+//
+// Closing therefore takes several log entries and can be interrupted. Closing the account again finishes the job.
 import { GrpError } from '@grp/core';
 import { randomBytes } from 'node:crypto';
 import { chatError } from '../errors.ts';
@@ -9,14 +20,20 @@ import type { ChatView } from '../view.ts';
 import { uninvite } from './invitations.ts';
 import { hashOf, newToken, requireToken, type Caller, type Proposer } from './proposer.ts';
 
-/** The life of a session that a server opens for itself. */
+/** The lifetime of a session that the server opens in order to act as an account. */
 const ownSessionMs = 60_000;
-/** People can end such a session with a new password, or with many logins. */
+/**
+ * How often a step is attempted. A user can make it fail by changing their password, or by logging in so often that the
+ * session which the step uses is evicted.
+ */
 const attemptsMax = 5;
 
-/** Sets a password without the old one, and ends all sessions. @throws GrpError CHAT_USER_UNKNOWN */
+/**
+ * Sets a password without asking for the old one, and ends all sessions of the account.
+ * @throws GrpError CHAT_USER_UNKNOWN
+ */
 export function resetPassword(proposer: Proposer, name: string, passwordHash: string, caller: Caller): Promise<void> {
-  return retried(async () => {
+  return withRetries(async () => {
     const account = await currentAccount(proposer, name, caller);
     if (isDeleted(account)) throw chatError('CHAT_USER_UNKNOWN');
 
@@ -24,9 +41,12 @@ export function resetPassword(proposer: Proposer, name: string, passwordHash: st
   });
 }
 
-/** Closes an account for an operator. For a closed one, it ends what is left. @throws GrpError CHAT_USER_UNKNOWN */
+/**
+ * Closes an account for an operator. If it is already closed, cleans up what the earlier closing left behind.
+ * @throws GrpError CHAT_USER_UNKNOWN if there is no such account, or nothing is left to clean up
+ */
 export function closeByName(proposer: Proposer, name: string, caller: Caller): Promise<void> {
-  return retried(async () => {
+  return withRetries(async () => {
     const account = await currentAccount(proposer, name, caller);
     if (isDeleted(account) && !hasRemains(proposer.view(), account)) throw chatError('CHAT_USER_UNKNOWN');
 
@@ -35,14 +55,17 @@ export function closeByName(proposer: Proposer, name: string, caller: Caller): P
 }
 
 interface AccountRequest {
-  /** A copy from the time of the check. The state refuses the request if the password has changed since. */
+  /** A copy taken when the request was checked. The state refuses the change if the password has changed since. */
   readonly account: Account;
   readonly requestId?: Uint8Array;
 }
 
 /**
- * Closes the caller's account, ends its links, and frees its empty private rooms. Only the caller's session remains.
- * The links end first, because no snapshot says in which rooms a closed account was. People may add some meanwhile.
+ * Closes the caller's account, revokes its links, and deletes its private rooms that nobody can enter any more. All of
+ * its sessions end, except the caller's.
+ *
+ * The links are revoked twice. The first pass precedes the closing, because that removes the account from its private
+ * rooms, and snapshots do not record which rooms those were. The second pass catches links created in the meantime.
  */
 export async function closeAccount(proposer: Proposer, request: AccountRequest, caller: Caller): Promise<void> {
   const { account } = request;
@@ -54,7 +77,10 @@ export async function closeAccount(proposer: Proposer, request: AccountRequest, 
   for (const room of new Set([...earlier, ...later, ...left])) await proposer.upkeep.freeName(room);
 }
 
-/** The invitations from an account, and those to its private rooms. */
+/**
+ * Returns the invitations that an account has created, and anybody's invitations to its private rooms. If the account
+ * is already closed, the latter come from `view.endings`, where this server noted them when it applied the closing.
+ */
 function linksOf(view: ChatView, { index }: Account): readonly Invitation[] {
   const atClosing = new Set(view.endings?.accounts.get(index)?.invitations);
   return [...view.invitations()].filter(({ hash, from, room: name }) => {
@@ -63,7 +89,10 @@ function linksOf(view: ChatView, { index }: Account): readonly Invitation[] {
   });
 }
 
-/** Whether the closing was interrupted, or a server of an older release has done it. */
+/**
+ * Whether a closed account still has links, abandoned rooms or sessions. This happens if the closing was interrupted,
+ * or was done by a server of an older release.
+ */
 function hasRemains(view: ChatView, account: Account): boolean {
   const rooms = (view.endings?.accounts.get(account.index)?.rooms ?? []).flatMap((name) => view.room(name) ?? []);
   return (
@@ -73,14 +102,17 @@ function hasRemains(view: ChatView, account: Account): boolean {
   );
 }
 
-/** Resolves with the rooms of the links. */
+/** Revokes the account's links, and resolves with the names of the rooms that they led to. */
 async function endLinks(proposer: Proposer, account: Account, caller: Caller): Promise<readonly string[]> {
   const links = linksOf(proposer.view(), account);
-  for (const link of links) await retried(() => endLink(proposer, link, caller));
+  for (const link of links) await withRetries(() => endLink(proposer, link, caller));
   return links.map(({ room }) => room);
 }
 
-/** Ends a link in the name of its author. A new session could push out one of theirs, so an existing one has priority. */
+/**
+ * Revokes a link by acting as its author, or as the room's owner if the author's account no longer exists. Borrows one
+ * of that person's sessions if possible, because a new session could evict one of theirs.
+ */
 async function endLink(proposer: Proposer, { hash, from, room: name }: Invitation, caller: Caller): Promise<void> {
   const view = proposer.view();
   const room = view.room(name);
@@ -104,7 +136,7 @@ function setHash(
   return proposer.propose(requestId, { case: 'changePassword', value }, caller);
 }
 
-/** Returns a copy, which later entries do not change. */
+/** Reads an account after a read barrier. Returns a copy, because the state updates accounts in place. */
 async function currentAccount(proposer: Proposer, name: string, caller: Caller): Promise<Account> {
   await proposer.log.readBarrier(caller);
   const account = proposer.view().account(name);
@@ -112,7 +144,7 @@ async function currentAccount(proposer: Proposer, name: string, caller: Caller):
   return { ...account };
 }
 
-/** Does some work in a short session of an account. */
+/** Logs in as `account`, runs `work` in that session, and logs out. If `work` fails, the session is left to expire. */
 async function actAs(
   proposer: Proposer,
   account: Account,
@@ -125,7 +157,8 @@ async function actAs(
   await proposer.logout(own);
 }
 
-async function retried(work: () => Promise<void>): Promise<void> {
+/** Runs `work`, and repeats it if it lost a race with a password change or the end of its session. */
+async function withRetries(work: () => Promise<void>): Promise<void> {
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
     try {
       return await work();

@@ -1,3 +1,14 @@
+// The server's end of the bidirectional gRPC stream `Converse`. server.ts creates one `Conversation` per stream. (The
+// class has nothing to do with the conversations between two accounts, such as `@bob`.)
+//
+// A client can make three requests on the stream:
+// - `send` and `markRead` are each answered with `sent` or `failure`. A `failure` leaves the stream open.
+// - `follow` subscribes to a room. The server writes the stored messages after the given sequence number, then
+//   `following` to say that the client has caught up, and then each new message. If `follow` fails, the stream ends.
+//
+// Messages arrive in order, and without gaps apart from those that the chat has already discarded. They are not queued
+// for a slow client. Instead, the stream keeps a position in each room, and continues from the replica once the client
+// has read its backlog.
 import { GrpError, isGranted, type Cancel } from '@grp/core';
 import { mayRetry } from '@grp/core/edge';
 import { encodeShape } from '@grp/core/wire';
@@ -16,21 +27,28 @@ export interface ConversationOptions {
   readonly machine: ChatMachine;
   readonly log: ReplicatedLog;
   readonly caller: Caller;
+  /** The maximum number of rooms that the stream may follow. */
   readonly followsMax: number;
-  /** False: the client reads too slowly. `resume` is called when there is space again. */
+  /** Writes a response. Returns false to signal backpressure, in which case `resume` will be called later. */
   readonly write: (response: Uint8Array) => boolean;
   /** Ends the stream with an error. */
   readonly fail: (cause: unknown) => void;
 }
 
+/** The stream's subscription to one room. */
 interface Followed {
+  /** The name by which the client asked for the room. Responses use the same name. */
   readonly label: string;
   /** The label, in UTF-8. */
   readonly room: ByteRange;
-  /** The last sequence written to this stream. */
+  /** The sequence number of the last message written to this stream. */
   last: number;
+  /** Whether the client has caught up, and has been sent `following`. */
   isLive: boolean;
-  /** The stream ends when this room is gone. Undefined: it follows each public room of the name. */
+  /**
+   * Identifies one particular room of this name (see `incarnationOf`). The stream ends when that room is deleted. If
+   * undefined, the subscription carries over to a later room with the same name.
+   */
   incarnation: string | undefined;
   readonly cancel: Cancel;
 }
@@ -38,25 +56,27 @@ interface Followed {
 type Response = ConverseResponse['response'];
 type Follow = Extract<ConverseRequest['request'], { case: 'follow' }>['value'];
 
+/** The maximum number of messages that one call of `#writeFrom` writes. */
 const pageMax = 256;
+/** The maximum number of `send` and `markRead` requests in flight on one stream. Further ones get CHAT_BUSY. */
 const sendsAtOnceMax = 64;
 
-/**
- * One client's stream. It executes the client's requests, and sends the messages of followed rooms, in order and
- * without gaps. If a client reads slowly, nothing is buffered for it; only the position in each room is stored.
- */
+/** Executes the requests on one client's stream, and writes the messages of the rooms that it follows. */
 export class Conversation {
   readonly #options: ConversationOptions;
-  /** By the room's canonical name. */
+  /** Keyed by the room's name in the state. */
   readonly #followed = new Map<string, Followed>();
   readonly #cancel: Cancel;
   #isClosed = false;
+  /** True from when `write` signals backpressure until `resume` is called. */
   #isFull = false;
   #isPumping = false;
+  /** The number of `send` and `markRead` requests in flight. */
   #sending = 0;
-  /** Unanswered requests, including `follow`. */
-  #open = 0;
-  #onQuiet: (() => void) | undefined;
+  /** The number of requests in flight, including `follow`. */
+  #unanswered = 0;
+  /** Set by `finish`, once the client has closed its side of the stream. */
+  #onDone: (() => void) | undefined;
 
   constructor(options: ConversationOptions) {
     this.#options = options;
@@ -76,52 +96,53 @@ export class Conversation {
     if (this.#followed.size > 0) this.#pump();
   }
 
-  /** The client has read its messages, so there is space for more. */
+  /** Continues writing after backpressure. */
   resume(): void {
     this.#isFull = false;
     this.#pump();
   }
 
   /**
-   * The client sends no more requests. It still gets its responses and the messages of followed rooms. If it follows no
-   * room, `done` is called after the last response.
+   * Call this when the client has closed its side of the stream. It still gets its responses and the messages of
+   * followed rooms. If it follows no room, `done` is called after the last response.
    */
   finish(done: () => void): void {
-    this.#onQuiet = done;
-    this.#noteQuiet();
+    this.#onDone = done;
+    this.#endIfDone();
   }
 
+  /** Handles a request. An `AskedSend` is a `send` that was decoded on the fast path, with its text still in bytes. */
   take(request: ConverseRequest | AskedSend): void {
-    this.#open++;
+    this.#unanswered++;
     if (request instanceof AskedSend) this.#send(request);
     else {
-      this.#take(request).then(
-        () => this.#closed(),
+      this.#execute(request).then(
+        () => this.#finishRequest(),
         (cause: unknown) => {
           this.#options.fail(cause);
-          this.#closed();
+          this.#finishRequest();
         },
       );
     }
   }
 
-  /** A request has got its response. */
-  #closed(): void {
-    this.#open--;
-    this.#noteQuiet();
+  #finishRequest(): void {
+    this.#unanswered--;
+    this.#endIfDone();
   }
 
-  #noteQuiet(): void {
-    if (this.#onQuiet !== undefined && this.#open === 0 && this.#followed.size === 0) this.#onQuiet();
+  #endIfDone(): void {
+    if (this.#onDone !== undefined && this.#unanswered === 0 && this.#followed.size === 0) this.#onDone();
   }
 
-  async #take({ request }: ConverseRequest): Promise<void> {
+  async #execute({ request }: ConverseRequest): Promise<void> {
     switch (request.case) {
       case 'follow':
         return this.#follow(request.value);
       case 'send': {
         const { requestId, room, text, incarnation } = request.value;
-        this.#open++;
+        // Both `take` and `#send` call `#finishRequest` for this request, so count it a second time.
+        this.#unanswered++;
         return this.#send(new AskedSend(new ByteRange(requestId), utf8(room), utf8(text)), incarnation);
       }
       case 'markRead':
@@ -131,16 +152,18 @@ export class Conversation {
           return encodeResponse({ case: 'sent', value: { requestId } });
         });
       default:
-        // A request of a newer client, which this server does not know.
+        // The request comes from a newer client.
         throw chatError('CHAT_REQUEST_INVALID', { context: { problem: 'an unknown kind of request on a stream' } });
     }
   }
 
-  /** This is called for each message, so it uses only one promise. */
+  /**
+   * Proposes a message and responds with the result. This is the hot path, so it avoids the extra promises of `async`.
+   */
   #send(asked: AskedSend, incarnation?: string): void {
     if (this.#sending >= sendsAtOnceMax) {
-      this.#tooMuch(asked.requestId.view());
-      return this.#closed();
+      this.#refuseAsBusy(asked.requestId.view());
+      return this.#finishRequest();
     }
     this.#sending++;
     const { operations, caller } = this.#options;
@@ -152,21 +175,23 @@ export class Conversation {
           this.#options.fail(cause);
         }
         this.#sending--;
-        this.#closed();
+        this.#finishRequest();
       },
       (cause: unknown) => {
         this.#refuse(asked.requestId.view(), cause);
         this.#sending--;
-        this.#closed();
+        this.#finishRequest();
       },
     );
   }
 
   async #follow({ room: wanted, afterSequence, incarnation: meant }: Follow): Promise<void> {
     const { operations, log, caller, followsMax } = this.#options;
-    await log.readBarrier(caller); // afterwards, the replica contains all earlier messages, so none is missed
+    // Catch up first, so that `following` is not sent before a message that was committed before this request.
+    await log.readBarrier(caller);
     const account = operations.account(caller);
     const name = operations.canonicalRoom(account, wanted);
+    // The client is resuming a private room that has been deleted in the meantime.
     if (afterSequence > 0 && isDeletedPrivate(this.#options.machine.view, name)) {
       throw new GrpError(specialErrors.roomDeleted);
     }
@@ -182,8 +207,9 @@ export class Conversation {
     this.#pump();
   }
 
+  /** Runs a request other than `send` under the same concurrency limit, and writes its response or its failure. */
   async #respond(requestId: Uint8Array, work: () => Promise<Uint8Array>): Promise<void> {
-    if (this.#sending >= sendsAtOnceMax) return this.#tooMuch(requestId);
+    if (this.#sending >= sendsAtOnceMax) return this.#refuseAsBusy(requestId);
     this.#sending++;
     try {
       this.#writeBytes(await work());
@@ -194,38 +220,41 @@ export class Conversation {
     }
   }
 
-  #tooMuch(requestId: Uint8Array): void {
+  #refuseAsBusy(requestId: Uint8Array): void {
     const value = { requestId, code: 'CHAT_BUSY', message: 'The server is busy.', retry: true };
     this.#write({ case: 'failure', value });
   }
 
-  /** Responds to a request with an error. The stream continues. */
+  /**
+   * Responds to a request with a `failure`. An unexpected error, which is not a `GrpError`, ends the stream instead.
+   */
   #refuse(requestId: Uint8Array, cause: unknown): void {
     if (!(cause instanceof GrpError)) return this.#options.fail(cause);
     const retry = mayRetry(cause, { isRepeatable: true, canFailOver: true });
     return this.#write({ case: 'failure', value: { requestId, code: cause.code, message: cause.message, retry } });
   }
 
+  /** Called for each new message in a followed room. */
   #advance(room: Room): void {
     const followed = this.#followed.get(room.name);
     if (followed === undefined || this.#isFull) return;
-    const account = this.#account();
-    if (account !== undefined && this.#mayRead(room, followed, account)) this.#writeFrom(room, followed);
+    const account = this.#accountOrFail();
+    if (account !== undefined && this.#checkAccess(room, followed, account)) this.#writeFrom(room, followed);
   }
 
   /**
-   * Sends the missing messages of all rooms, one page of each in turn, until there are no more or the client reads too
-   * slowly.
+   * Checks access to each followed room and writes its outstanding messages, one room after the other, until the client
+   * has caught up or there is backpressure.
    */
   #pump(): void {
     if (this.#isPumping) return;
     this.#isPumping = true;
     try {
-      const account = this.#account();
+      const account = this.#accountOrFail();
       if (account === undefined) return;
       for (const [name, followed] of this.#followed) {
         const room = this.#options.machine.view.room(name);
-        if (!this.#mayRead(room, followed, account)) return;
+        if (!this.#checkAccess(room, followed, account)) return;
         for (let isMore = true; isMore && !this.#isFull;) isMore = this.#writeFrom(room, followed);
       }
     } finally {
@@ -233,8 +262,8 @@ export class Conversation {
     }
   }
 
-  /** Undefined: the session has ended, so the stream ends, too. */
-  #account(): Account | undefined {
+  /** Returns the caller's account. If the session has ended, ends the stream and returns undefined. */
+  #accountOrFail(): Account | undefined {
     try {
       return this.#options.operations.account(this.#options.caller);
     } catch (cause) {
@@ -243,9 +272,13 @@ export class Conversation {
     }
   }
 
-  /** The room may be gone, or the account may have been removed from it. Then the stream ends. */
-  #mayRead(room: Room | undefined, followed: Followed, account: Account): boolean {
+  /**
+   * Returns whether the client may still follow the room. If the room was deleted or the account was removed from it,
+   * ends the stream and returns false.
+   */
+  #checkAccess(room: Room | undefined, followed: Followed, account: Account): boolean {
     const { machine, fail } = this.#options;
+    // Pin the subscription to this private room, so that it does not carry over to a later room with the same name.
     if (room?.invitedOnly === true) followed.incarnation ??= incarnationOf(machine.view, room.name);
 
     if (
@@ -258,11 +291,13 @@ export class Conversation {
     return false;
   }
 
-  /** True: a whole page was written, so there may be more. */
+  /** Writes up to one page of messages. Returns true if the page was full, so that there may be more. */
   #writeFrom(room: Room | undefined, followed: Followed): boolean {
     const messages = room?.messages;
+    // Skip the messages that the chat has discarded, for example because of a retention period.
     followed.last = Math.max(followed.last, messages?.forgotten ?? 0);
-    // If this server's replica is older than that of the client's last server, it has no new messages yet.
+    // `followed.last` can be beyond the end of the room, if this replica lags behind the client's previous server.
+    // Nothing is written then until the replica catches up.
     const end = Math.min(messages?.length ?? 0, followed.last + pageMax);
     const isPage = end === followed.last + pageMax;
     for (let sequence = followed.last + 1; sequence <= end; sequence++) {

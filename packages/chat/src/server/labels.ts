@@ -1,4 +1,6 @@
-// The names that an account has for rooms and conversations.
+// Translates between the names of rooms in the state and their "labels", the names that one account sees. The two
+// differ only for a conversation between two accounts. The state names it after their indexes, such as `@3:17`, while
+// each side knows it by the other's name, such as `@bob`.
 import { isGranted } from '@grp/core';
 import { grantsIn, type Account, type Room } from '../model.ts';
 import { formerName } from '../deleted-accounts.ts';
@@ -6,10 +8,10 @@ import { foldName, sidesOf } from '../names.ts';
 import type { ChatView } from '../view.ts';
 import { roomsOf } from './lists.ts';
 
-/** Messages whose authors are checked to find the other side of a conversation. */
+/** How many messages `authorBeside` reads at most. */
 const authorsMax = 1_000;
 
-/** The account's name for a room: `general`, or `@bob`. Undefined: the account cannot read it. */
+/** Returns the account's name for a room, such as `general` or `@bob`, or undefined if it may not read the room. */
 export function labelOf(view: ChatView, account: Account, room: Room): string | undefined {
   if (!room.name.startsWith('@')) return isGranted('read', grantsIn(room, account)) ? room.name : undefined;
   const other = otherSide(room, account);
@@ -17,15 +19,18 @@ export function labelOf(view: ChatView, account: Account, room: Room): string | 
   return `@${view.accountAt(other)?.name ?? formerName(authorBeside(room, account) ?? `account-${other}`)}`;
 }
 
-/** Whether a server before 0.1.0 has removed the other account, so that the conversation has no name any more. */
+/**
+ * Whether the room is a conversation whose other account is missing from the state. Only servers before 0.1.0 removed
+ * accounts; later ones keep a tombstone. Commands cannot refer to such a conversation any more.
+ */
 export function isFormer(view: ChatView, account: Account, room: Room): boolean {
   const other = otherSide(room, account);
   return other !== undefined && view.accountAt(other) === undefined;
 }
 
 /**
- * Finds the conversation with a removed account. Its name is `@bob (deleted)`, and also `@bob` while no other account
- * has this name.
+ * Finds a conversation with a removed account (see `isFormer`), and returns its name in the state. `wanted` can be
+ * `@bob (deleted)` or just `@bob`, but callers try the latter only if no current account has that name.
  */
 export function formerConversation(view: ChatView, account: Account, wanted: string): string | undefined {
   const names = [foldName(wanted), formerName(foldName(wanted))];
@@ -33,7 +38,10 @@ export function formerConversation(view: ChatView, account: Account, wanted: str
   return rooms.findLast((room) => names.includes(foldName(labelOf(view, account, room) ?? '')))?.name;
 }
 
-/** The index of the other account in a conversation. In a conversation with oneself, it is one's own. */
+/**
+ * Returns the index of the other account in a conversation, or the account's own index if it talks to itself. Returns
+ * undefined if the room is not one of this account's conversations.
+ */
 export function otherSide({ name }: Pick<Room, 'name'>, { index }: Account): number | undefined {
   if (!name.startsWith('@')) return undefined;
   const sides = sidesOf(name);
@@ -41,6 +49,7 @@ export function otherSide({ name }: Pick<Room, 'name'>, { index }: Account): num
   return sides.find((side) => side !== index) ?? index;
 }
 
+/** Recovers the name of a removed account from the oldest messages of a conversation with it. */
 function authorBeside({ messages }: Room, { name }: Account): string | undefined {
   for (const { from } of messages.between(1, messages.forgotten + authorsMax + 1)) {
     if (foldName(from) !== foldName(name)) return from;

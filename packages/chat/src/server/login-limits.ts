@@ -1,38 +1,45 @@
+// Rate limits that slow down password guessing. `LoginLimits` counts wrong passwords by name and by client address. It
+// is built on `AttemptWindows`, a fixed-window counter that server.ts also uses to limit registrations. The counts are
+// kept in memory, and are not shared between servers.
 import { checkOptions, is, required } from '@grp/core/edge';
 import { chatError } from '../errors.ts';
 import { isIP } from 'node:net';
 
 export interface LoginLimitsOptions {
-  /** Wrong passwords for one name from one address. */
+  /** How many wrong passwords are allowed per window for one name from one address. */
   readonly failuresMax: number;
-  /** Wrong passwords from one address, or for one name from everywhere. */
+  /** How many wrong passwords are allowed per window from one address for all names, or for one name from anywhere. */
   readonly failuresTotalMax: number;
+  /** How long wrong passwords are counted, starting with the first one. */
   readonly windowMs: number;
-  /** Monotonic ms. */
+  /** Reads a monotonic clock, in milliseconds. */
   readonly now: () => number;
 }
 
-/** The keys for which wrong passwords are counted. */
+/** Who is trying a password. */
 export interface GuessKeys {
-  /** The user's name, or the session in which the password is requested. */
+  /** The user's name, or a key for the session if a logged-in user is confirming their password. */
   readonly name: string;
   /** The client's address. */
   readonly address: string;
 }
 
-/** A password is checked within this time. */
-const judgingMs = 200;
+/** A generous estimate of how long a password check takes. Clients that get CHAT_BUSY are told to wait this long. */
+const checkDurationMs = 200;
 
 /**
- * Limits wrong passwords. After too many for one name from one address, further logins with both are refused until the
- * window ends. Other users at the same address, and the same user elsewhere, have a much higher limit. Correct
- * passwords are refused, too, so that a refusal reveals nothing. Each server counts separately.
+ * Limits wrong passwords. After too many for one name from one address, further attempts with that combination are
+ * refused until the window ends. Other users at the same address, and the same user at other addresses, are subject
+ * only to `failuresTotalMax`. Correct passwords are refused too, so that a refusal reveals nothing about the password.
  */
 export class LoginLimits {
   readonly #options: LoginLimitsOptions;
   readonly #failures: AttemptWindows;
-  /** Passwords that are being checked. Until then, they count as wrong. */
-  readonly #open = new Map<string, number>();
+  /**
+   * The number of checks in progress, by key. They count towards the limit until their result is known, so that
+   * concurrent guesses cannot exceed it.
+   */
+  readonly #inFlight = new Map<string, number>();
 
   constructor(options: LoginLimitsOptions) {
     const limit = required(is.number({ min: 0, max: Infinity }));
@@ -42,8 +49,9 @@ export class LoginLimits {
   }
 
   /**
-   * Checks a password with `work`, which throws CHAT_LOGIN_REFUSED if it is wrong.
-   * @throws GrpError CHAT_TOO_MANY_GUESSES after too many wrong ones, CHAT_BUSY if too many are being checked
+   * Runs `work` unless a limit has been reached, and returns its result. `work` must check the password, and throw
+   * CHAT_LOGIN_REFUSED if it is wrong.
+   * @throws GrpError CHAT_TOO_MANY_GUESSES after too many wrong passwords, CHAT_BUSY if too many are being checked
    */
   async guess<Value>({ name, address }: GuessKeys, work: () => Promise<Value>): Promise<Value> {
     const { failuresMax, failuresTotalMax } = this.#options;
@@ -53,7 +61,7 @@ export class LoginLimits {
     this.#check(both, failuresMax);
     for (const key of [byName, byAddress]) this.#check(key, Math.max(failuresMax, failuresTotalMax));
     const keys = [both, byName, byAddress];
-    for (const key of keys) this.#open.set(key, (this.#open.get(key) ?? 0) + 1);
+    for (const key of keys) this.#inFlight.set(key, (this.#inFlight.get(key) ?? 0) + 1);
     try {
       return await work();
     } catch (cause) {
@@ -63,9 +71,9 @@ export class LoginLimits {
       throw cause;
     } finally {
       for (const key of keys) {
-        const left = (this.#open.get(key) ?? 1) - 1;
-        if (left > 0) this.#open.set(key, left);
-        else this.#open.delete(key);
+        const left = (this.#inFlight.get(key) ?? 1) - 1;
+        if (left > 0) this.#inFlight.set(key, left);
+        else this.#inFlight.delete(key);
       }
     }
   }
@@ -76,21 +84,21 @@ export class LoginLimits {
       const seconds = Math.ceil(waitMs / 1_000);
       throw chatError('CHAT_TOO_MANY_GUESSES', { context: { seconds } });
     }
-    if (count + (this.#open.get(key) ?? 0) >= max) {
-      throw chatError('CHAT_BUSY', { context: { retryAfterMs: judgingMs } });
+    if (count + (this.#inFlight.get(key) ?? 0) >= max) {
+      throw chatError('CHAT_BUSY', { context: { retryAfterMs: checkDurationMs } });
     }
   }
 }
 
-/** Stored keys. If there are more, the oldest are removed. */
+/** The maximum number of keys in an `AttemptWindows`. Beyond this, the oldest windows are dropped early. */
 const keysMax = 100_000;
 
-/** Counts attempts by key, in windows of fixed length that start with the first attempt. */
+/** Counts attempts by key. A key's window starts with its first attempt and lasts for `windowMs`. */
 export class AttemptWindows {
   readonly #windowMs: number;
-  /** Monotonic ms. */
+  /** Reads a monotonic clock, in milliseconds. */
   readonly #now: () => number;
-  /** Sorted by the start of the windows. */
+  /** Ordered by start time, so that expired windows are at the front. */
   readonly #windows = new Map<string, { count: number; readonly endsAt: number }>();
 
   constructor(windowMs: number, now: () => number) {
@@ -98,7 +106,7 @@ export class AttemptWindows {
     this.#now = now;
   }
 
-  /** Returns the attempts in the current window, and its remaining time. */
+  /** Returns the number of attempts in the key's current window, and the time until that window ends. */
   of(key: string): { readonly count: number; readonly waitMs: number } {
     const window = this.#windows.get(key);
     const waitMs = (window?.endsAt ?? 0) - this.#now();
@@ -112,6 +120,7 @@ export class AttemptWindows {
       window.count++;
       return;
     }
+    // Delete the key first, so that `set` moves it to the end of the map.
     this.#windows.delete(key);
     this.#windows.set(key, { count: 1, endsAt: now + this.#windowMs });
     for (const [oldest, { endsAt }] of this.#windows) {
@@ -122,10 +131,11 @@ export class AttemptWindows {
 }
 
 /**
- * The key for limits by address: an IPv4 address, or the first 64 bits of an IPv6 address, because one customer usually
- * has all addresses with these bits.
+ * Returns the key under which a client's address is rate-limited. This is the whole of an IPv4 address, but only the
+ * first 64 bits of an IPv6 address, because one customer usually controls an entire /64.
  */
 export function addressKey(host: string): string {
+  // Strip the brackets and the zone, as in `[fe80::1%eth0]`.
   const address = host.replaceAll(/^\[|\]$|%.*$/g, '');
   const mapped = /^::ffff:([\d.]+)$/i.exec(address)?.[1];
   if (mapped !== undefined || isIP(address) !== 6) return mapped ?? address;

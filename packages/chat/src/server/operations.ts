@@ -1,3 +1,17 @@
+// The operations of the chat, independent of any transport. The gRPC handlers (server.ts), the streams
+// (conversation.ts) and the HTTP API all call `ChatOperations`.
+//
+// - A read waits for a read barrier, which brings this server's replica up to date, and then answers from the replica.
+// - A change is validated and then proposed to the log through `Proposer`. Passwords are checked and hashed here, so
+//   the log contains only hashes.
+//
+// Three concerns recur:
+// - Clients retry a change with the same request id. If the first attempt has taken effect, the retry should succeed
+//   even though its preconditions no longer hold, so several checks make an exception for `#hasTakenEffect`.
+// - Newer commands need a higher format level of the log, which the first such request raises. After that, the servers
+//   cannot be downgraded, so the client's session is checked first.
+// - A room has a name in the state and a "label", which is its name for the caller. They differ for a conversation
+//   between two accounts, which the state calls `@3:17` and the caller `@bob`.
 import { isGranted } from '@grp/core';
 import { randomBytes } from 'node:crypto';
 import { isDeleted } from '../deleted-accounts.ts';
@@ -48,7 +62,7 @@ export interface OperationsOptions extends ProposerOptions {
   readonly hasher: PasswordHasher;
 }
 
-/** A room from the view of one account. */
+/** A room as one account sees it. */
 export interface RoomFacts {
   /** The caller's name for the room. */
   readonly label: string;
@@ -58,9 +72,9 @@ export interface RoomFacts {
   readonly unread: number;
   /** Whether only invited people can read it. */
   readonly invitedOnly?: boolean;
-  /** How many of its messages are deleted or forgotten. */
+  /** How many of its messages have been deleted, or are counted in `forgotten`. */
   readonly deletedMessages?: number;
-  /** The messages up to this sequence are gone. */
+  /** The messages up to this sequence number have been discarded, for example because of a retention period. */
   readonly forgotten?: number;
 }
 
@@ -70,13 +84,13 @@ export interface LabelledMessage {
   readonly message: StoredMessage;
 }
 
-/** The requested messages of a room. */
+/** Selects the messages that `history` returns. */
 export interface HistoryOptions {
   readonly room: string;
-  /** 0: the last ones. */
+  /** The sequence number of the first message, or 0 for the newest messages. */
   readonly fromSequence: number;
   readonly limit: number;
-  /** Reads this server's own replica, which may be outdated. */
+  /** If true, skips the read barrier, so the result may be stale. */
   readonly local: boolean;
 }
 
@@ -88,20 +102,20 @@ export interface HistoryPage {
   readonly read?: number;
 }
 
-/** The requested rooms. */
+/** Selects the rooms that `roomPage` returns. */
 export interface RoomPageOptions {
   /** Position of the first room: 0, or `next` of the previous page. */
   readonly from: number;
-  /** 0: all of them. */
+  /** The maximum number of rooms, or 0 for no limit. */
   readonly limit: number;
-  /** Only rooms with messages that the caller has not read. */
+  /** If true, lists only the rooms with messages that the caller has not read. */
   readonly unread: boolean;
 }
 
 /** A page of the rooms that an account can see. */
 export interface RoomPage {
   readonly rooms: readonly RoomFacts[];
-  /** The position of the next page; 0: there is none. */
+  /** The position of the next page, or 0 if this is the last one. */
   readonly next: number;
 }
 
@@ -109,36 +123,36 @@ interface UserPageOptions {
   readonly pattern: string;
   readonly after: string;
   readonly limit: number;
+  /** If set, lists only the accounts that were registered by this time, including closed ones. */
   readonly registeredByMs?: number | undefined;
 }
 
-/** The commands of version 2. */
+/** The commands that need format level 2 (`invitedVersion`). */
 const privateRoomCases = ['createRoom', 'setMember', 'invite', 'uninvite'] as const;
 type Case = 'deleteMessage' | 'markRead' | 'leave' | 'deleteRoom' | (typeof privateRoomCases)[number];
 type Changes = Extract<Command['change'], { readonly case: Case }>;
-/** A command without the session. */
+/** A command for `change`, without the `tokenHash`, which that method fills in. */
 type Change = Changes extends infer One
   ? One extends Changes
     ? { readonly case: One['case']; readonly value: Omit<One['value'], 'tokenHash'> }
     : never
   : never;
 
+/** The maximum number of messages, accounts or members in one response. */
 const listLimit = 1_000;
-/** Each reads thousands of messages. */
+/** The maximum number of concurrent searches. It is low because each one reads thousands of messages. */
 const searchesMax = 4;
-/** Bytes of a message besides its text, when it is sent to a client. */
+/** The estimated size of a message in a response, excluding its text and the name of its room. */
 const messageOverheadBytes = 128;
-const none = new MessageList('');
+const noMessages = new MessageList('');
 
-/**
- * The operations of the chat, for any transport. They check requests, hash passwords, propose commands and read the
- * state.
- */
+/** Validates and executes the requests of clients and operators. */
 export class ChatOperations {
   readonly #options: OperationsOptions;
   readonly #proposer: Proposer;
-  /** Hashes, as keys. */
+  /** Caches the hash of each caller's token, because a stream uses the same `Caller` for all its messages. */
   readonly #tokens = new WeakMap<Caller, string>();
+  /** The number of searches in progress. */
   #searches = 0;
 
   constructor(options: OperationsOptions) {
@@ -146,7 +160,10 @@ export class ChatOperations {
     this.#proposer = new Proposer(options);
   }
 
-  /** @param invitation the token of an invitation that must still be valid when the account is created */
+  /**
+   * Creates an account.
+   * @param invitation the token of an invitation, which is checked after the slow step of hashing the password
+   */
   async register(
     requestId: Uint8Array,
     name: string,
@@ -163,23 +180,27 @@ export class ChatOperations {
     await this.#proposer.propose(requestId, { case: 'register', value: { name, passwordHash } }, caller);
   }
 
-  /** Checks the invitation of a registration, unless that is a repeated one. @throws GrpError CHAT_INVITATION_ENDED */
+  /**
+   * Checks the invitation that comes with a registration. A retry of a successful registration always passes.
+   * @throws GrpError CHAT_INVITATION_ENDED
+   */
   async admitGuest(requestId: Uint8Array, invitation: string, caller: Caller): Promise<void> {
     await this.findInvitation(invitation, caller).catch((cause: unknown) => {
       if (!this.#hasTakenEffect(requestId)) throw cause;
     });
   }
 
-  /** Logs in. A wrong name and a wrong password give the same error after the same time. */
+  /** Opens a session. An unknown name and a wrong password cause the same error, and take equally long. */
   async login(
     name: string,
     password: string,
     caller: Caller,
   ): Promise<{ readonly token: string; readonly expiresAtMs: number }> {
     const { log, view, hasher, config } = this.#options;
-    await log.readBarrier(caller); // so that a new account from another server is known here
+    await log.readBarrier(caller); // the account may just have been registered through another server
     const known = view().account(name);
-    // A copy, so that the state refuses the login if the password changes while it is being checked.
+    // Copy the account, because the state updates it in place. If the password changes while it is being checked, the
+    // login then carries the old `passwordIndex`, and the state refuses it.
     const account = known === undefined || isDeleted(known) ? undefined : { ...known };
     const given = password.slice(0, config.passwordBytesMax + 1);
     const right = await isRightPassword(hasher, given, account?.passwordHash);
@@ -188,22 +209,19 @@ export class ChatOperations {
     return { token, expiresAtMs: await this.#proposer.openSession(account, config.sessionMs, { ...caller, token }) };
   }
 
-  /**
-   * Sets the password of somebody who has forgotten it, and ends all sessions of the account. It asks for no password, so only
-   * operators may use it. The log entries are ones that servers of all releases know.
-   */
+  /** Sets a new password without asking for the old one, and ends all sessions of the account. For operators only. */
   async resetPassword(name: string, password: string, signal: AbortSignal): Promise<void> {
     this.#checkPassword(password);
     const passwordHash = await this.#options.hasher.hash(normalised(password));
     await resetPassword(this.#proposer, name, passwordHash, { token: undefined, signal });
   }
 
-  /** Deletes somebody's account with its sessions and invitations. It asks for no password, so only operators may use it. */
+  /** Closes an account without asking for its password, and ends its sessions and invitations. For operators only. */
   async closeAccount(name: string, signal: AbortSignal): Promise<void> {
     await closeByName(this.#proposer, name, { token: undefined, signal });
   }
 
-  /** Deletes a room for an operator. */
+  /** Deletes a room, whoever owns it. For operators only. */
   async purgeRoom(room: string, signal: AbortSignal): Promise<void> {
     const caller = { token: undefined, signal };
     await this.#options.log.readBarrier(caller);
@@ -212,7 +230,10 @@ export class ChatOperations {
     await this.#proposer.propose(randomBytes(16), { case: 'purgeRoom', value: { room, ifAbandoned: false } }, caller);
   }
 
-  /** Sets how long messages stay, for an operator, and forgets the older ones. */
+  /**
+   * Sets how long the messages of a room, or of all rooms, are kept, and discards older ones. An `ageMs` of 0 removes
+   * the limit. For operators only.
+   */
   async setRetention(room: string | undefined, ageMs: number, signal: AbortSignal): Promise<void> {
     const { log, view, upkeep } = this.#options;
     const caller = { token: undefined, signal };
@@ -228,7 +249,7 @@ export class ChatOperations {
     await upkeep.forgetOld();
   }
 
-  /** Finds a room that is no conversation. @throws GrpError CHAT_ROOM_INVALID, CHAT_ROOM_UNKNOWN */
+  /** Finds a room by name. Conversations are not accepted. @throws GrpError CHAT_ROOM_INVALID, CHAT_ROOM_UNKNOWN */
   #namedRoom(wanted: string): Room {
     const asked = parseRoom(wanted);
     if (asked?.type !== 'room') throw chatError('CHAT_ROOM_INVALID');
@@ -247,7 +268,7 @@ export class ChatOperations {
     caller: Caller,
   ) {
     const { account, tokenHash } = await this.#authenticate(caller);
-    // For a repeated request, the old password is no longer right.
+    // A retry must return here, because its old password no longer matches.
     if (this.#hasTakenEffect(requestId)) return;
     this.#checkPassword(passwords.new);
     const { hasher } = this.#options;
@@ -259,14 +280,14 @@ export class ChatOperations {
   }
 
   /**
-   * Deletes an account. It stays in the state without a password and sessions, so that its name stays reserved. The log
-   * entries are ones that all servers before 0.1.0 apply in the same way.
+   * Closes the caller's account, after checking the password. This takes several log entries (see closing.ts), so a
+   * retry with the same request id continues an attempt that was interrupted.
    */
   async deleteAccount(requestId: Uint8Array, password: string, caller: Caller): Promise<void> {
     await this.#options.log.readBarrier(caller);
     const session = this.#options.view().session(this.#tokenHash(caller), this.#options.nowMs());
     const isRepeated = this.#hasTakenEffect(requestId);
-    // The logout is the last step, so without a session, an earlier attempt has finished.
+    // The logout is the last step, so if the session is gone, the earlier attempt has finished.
     if (isRepeated && session === undefined) return;
 
     const isInterrupted = isRepeated && session !== undefined && isDeleted(session.account);
@@ -274,14 +295,20 @@ export class ChatOperations {
     if (!isInterrupted) {
       const isRight = await isRightPassword(this.#options.hasher, password, account.passwordHash);
       if (!isRight) throw chatError('CHAT_LOGIN_REFUSED');
-      if (!this.#hasTakenEffect(requestId)) this.#session(caller); // an ended session must end no link
+      // Throw if the session ended while the password was being checked. The state would notice this too late, because
+      // `closeAccount` starts by revoking invitations through other sessions.
+      if (!this.#hasTakenEffect(requestId)) this.#session(caller);
     }
 
     await closeAccount(this.#proposer, { account, requestId }, caller);
     await this.logout(caller);
   }
 
-  /** @param incarnation of the room that the caller means; empty: any room of this name */
+  /**
+   * Stores a message, and resolves with it.
+   * @param incarnation identifies the room that the caller means, as `describeRoom` reports it. If it is empty, any
+   * room with this name will do.
+   */
   async send(
     requestId: Uint8Array,
     room: string,
@@ -293,7 +320,7 @@ export class ChatOperations {
     return { room, message: storedMessage(await this.sendBytes(asked, caller, incarnation)) };
   }
 
-  /** The same without decoding texts. The result shares memory, so use it at once. */
+  /** Like `send`, but without decoding the text. The result shares memory with the state, so use it immediately. */
   sendBytes(asked: AskedSend, caller: Caller, incarnation = ''): Promise<MessageRecord> {
     try {
       checkRequestId(asked.requestId);
@@ -313,17 +340,21 @@ export class ChatOperations {
     }
   }
 
-  /** @param token of an invitation; empty: there is none */
+  /** Joins a room. @param token the token of an invitation, or '' to join by name */
   async join(requestId: Uint8Array, room: string, token: string, caller: Caller): Promise<void> {
     await (token === '' ? this.#freeName(room, caller) : this.#raiseForPrivateRooms(caller));
     const value = { tokenHash: hashOf(requireToken(caller)), room, ...(token !== '' && { invitation: hashOf(token) }) };
     await this.#proposer.propose(requestId, { case: 'join', value }, caller);
   }
 
-  /** Executes a command. @throws GrpError CHAT_UPGRADE_NEEDED if it is one of version 2, during an upgrade */
+  /**
+   * Proposes a command in the caller's session. If that leaves a private room abandoned, deletes the room afterwards.
+   * @throws GrpError CHAT_UPGRADE_NEEDED if the command is one of `privateRoomCases`, and not all servers support it
+   * yet
+   */
   async change(requestId: Uint8Array, change: Change, caller: Caller): Promise<void> {
     if (privateRoomCases.some((one) => one === change.case)) await this.#raiseForPrivateRooms(caller);
-    // The gate lets it pass for a closed account, because the closing needs it.
+    // The gate lets `uninvite` pass for a closed account, because closing needs it. So refuse such a caller here.
     if (change.case === 'uninvite') await this.#authenticate(caller);
     if (change.case === 'createRoom') await this.#freeName(change.value.room, caller);
 
@@ -335,7 +366,8 @@ export class ChatOperations {
 
   async deleteRoom(requestId: Uint8Array, room: string, caller: Caller): Promise<void> {
     const { view } = this.#options;
-    // A request that is refused must not end the chance to downgrade, or make the room's messages wait at the gate.
+    // The state checks the owner too, but only after two side effects that a refused request must not have: raising the
+    // format level, and making the room's messages wait at the gate (gate.ts).
     const { account } = await this.#authenticate(caller);
     if (!this.#hasTakenEffect(requestId) && view().ownerOf(this.#namedRoom(room)) !== account.index) {
       throw chatError('CHAT_ROOM_NOT_YOURS');
@@ -344,6 +376,7 @@ export class ChatOperations {
     await this.change(requestId, { case: 'deleteRoom', value: { room } }, caller);
   }
 
+  /** Deletes an abandoned private room with this name, so that the caller can create a new room in its place. */
   async #freeName(room: string, caller: Caller): Promise<void> {
     const { upkeep } = this.#options;
     if (!upkeep.isAbandoned(room)) return;
@@ -358,7 +391,7 @@ export class ChatOperations {
   ): Promise<void> {
     if (!/^[\w-]{22,128}$/.test(token)) throw invalid('the token of an invitation has 22 to 128 letters and digits');
     await this.#raiseForPrivateRooms(caller);
-    // A repeated request gets its first response, even if its session has ended.
+    // A retry gets the original response, even if its session has ended since.
     await this.#authenticate(caller).catch((cause: unknown) => {
       if (!this.#hasTakenEffect(requestId)) throw cause;
     });
@@ -375,6 +408,13 @@ export class ChatOperations {
     return this.#invitationFacts(invitation);
   }
 
+  /**
+   * Returns the details of a room, with one page of its members, starting at position `from`.
+   *
+   * `wanted` is the caller's name for the room, or an `id` from an earlier response. The id of a conversation is its
+   * name in the state. The id of another room is its name, with a suffix such as `:2` if two earlier rooms had that
+   * name.
+   */
   async describeRoom(wanted: string, caller: Caller, from = 0): Promise<ResponseOf<'describeRoom'>> {
     const { account } = await this.#authenticate(caller);
     const { view, nowMs } = this.#options;
@@ -393,11 +433,12 @@ export class ChatOperations {
       next: end < (room?.members.size ?? 0) ? end : 0,
       incarnation: room && incarnationOf(view(), name),
       createdAtMs: room?.createdAtMs ?? 0,
-      isOriginalChat: this.#options.log.storeName?.().endsWith('+') === true, // the lineage follows the plus
+      // A store name is `ID+LINEAGE`. The lineage is empty if the chat was never restored, recovered or forked.
+      isOriginalChat: this.#options.log.storeName?.().endsWith('+') === true,
     };
   }
 
-  /** Finds the newest messages with all words of a text, in all rooms that the caller can read. */
+  /** Finds the newest messages that contain all words of `text`, in all rooms that the caller can read. */
   async search(text: string, limit: number, caller: Caller): Promise<Omit<HistoryPage, 'read'>> {
     const { account } = await this.#authenticate(caller);
     const view = this.#options.view();
@@ -408,7 +449,8 @@ export class ChatOperations {
       const max = Math.min(limit || searchLimit, searchLimit);
       const { found, more } = await searchRooms(rooms, { text, max, bytesMax: this.#options.config.messageBytesMax });
 
-      // Other requests have run meanwhile.
+      // The search has yielded to the event loop, so check again that the session is valid, that the caller can still
+      // read each room, and that the messages have not been deleted.
       const reader = this.account(caller);
       const now = this.#options.view();
       const messages = found.flatMap(({ label, name, record }) => {
@@ -422,12 +464,14 @@ export class ChatOperations {
     }
   }
 
+  /** Returns a page of the names of the accounts that match `pattern`, in alphabetical order. */
   async users(
     { pattern, after, limit, registeredByMs }: UserPageOptions,
     caller: Caller,
   ): Promise<{ readonly names: readonly string[]; readonly more: boolean }> {
     await this.#authenticate(caller);
     const max = Math.min(limit === 0 ? listLimit : limit, listLimit);
+    // A registration time far in the future comes from a wrong clock. Such an account passes any `registeredByMs`.
     const wrongClockMs = this.#options.nowMs() + clockErrorMaxMs;
     const isListed = (account: Account): boolean =>
       registeredByMs === undefined
@@ -442,12 +486,12 @@ export class ChatOperations {
     return { names, more: false };
   }
 
-  /** Returns all open rooms and the caller's conversations. */
+  /** Returns all rooms that the caller can read, including the caller's conversations. */
   async rooms(caller: Caller): Promise<readonly RoomFacts[]> {
     return (await this.roomPage({ from: 0, limit: 0, unread: false }, caller)).rooms;
   }
 
-  /** Returns a page of these rooms, in the order of their creation. */
+  /** Returns a page of the rooms that the caller can read, in the order of their creation. */
   async roomPage({ from, limit, unread }: RoomPageOptions, caller: Caller): Promise<RoomPage> {
     const { account } = await this.#authenticate(caller);
     const view = this.#options.view();
@@ -462,10 +506,11 @@ export class ChatOperations {
     return { rooms, next: 0 };
   }
 
+  /** Returns consecutive messages of a room. The page is cut short if it would exceed `messageBytesMax`. */
   async history(options: HistoryOptions, caller: Caller): Promise<HistoryPage> {
     const { account } = options.local ? this.#session(caller) : await this.#authenticate(caller);
     const room = this.#options.view().room(this.canonicalRoom(account, options.room));
-    const { messages } = room ?? { messages: none };
+    const { messages } = room ?? { messages: noMessages };
     const limit = Math.min(options.limit === 0 ? listLimit : options.limit, listLimit);
     const wanted = options.fromSequence === 0 ? messages.length - limit : options.fromSequence - 1;
     const from = Math.max(messages.forgotten, wanted);
@@ -486,7 +531,7 @@ export class ChatOperations {
     return (await this.#authenticate(caller)).account.name;
   }
 
-  /** Returns the caller's account from this server's own replica. @throws GrpError CHAT_NOT_LOGGED_IN */
+  /** Returns the caller's account, without a read barrier. @throws GrpError CHAT_NOT_LOGGED_IN */
   account(caller: Caller): Account {
     return this.#session(caller).account;
   }
@@ -508,22 +553,30 @@ export class ChatOperations {
     return former;
   }
 
-  /** Waits until this server knows a session that another server has created. @throws GrpError CHAT_NOT_LOGGED_IN */
+  /**
+   * Checks the caller's session. Waits for a read barrier only if the replica does not have the session, which may just
+   * have been opened through another server.
+   * @throws GrpError CHAT_NOT_LOGGED_IN
+   */
   async admit(caller: Caller): Promise<void> {
     requireToken(caller);
     if (this.#findSession(caller) === undefined) await this.#authenticate(caller);
   }
 
-  /** Servers of older releases would refuse or misunderstand commands of version 2. */
+  /** Raises the format level to 2 if necessary. Older releases would refuse or misread the commands of that level. */
   async #raiseForPrivateRooms(caller: Caller): Promise<void> {
     const { log, upkeep } = this.#options;
     if (upkeep.has(invitedVersion)) return;
-    // A request without a session must not end the chance to downgrade.
+    // Raising the level rules out a downgrade, so an anonymous request must not trigger it.
     if (log.levels !== undefined) await this.#authenticate(caller);
     await this.#raiseLevel(invitedVersion, 'Private rooms cannot be used');
   }
 
-  /** @throws GrpError CHAT_UPGRADE_NEEDED */
+  /**
+   * Raises the log's format level to `version`, unless it is that high already.
+   * @param what the start of the error message, such as "Rooms cannot be deleted"
+   * @throws GrpError CHAT_UPGRADE_NEEDED if a server is down or runs an older release
+   */
   async #raiseLevel(version: number, what: string): Promise<void> {
     const { log, upkeep } = this.#options;
     if (upkeep.has(version)) return;
@@ -549,12 +602,16 @@ export class ChatOperations {
     return session;
   }
 
-  /** The state can have sessions of closed accounts: during the closing, and from servers of older releases. */
+  /**
+   * Returns the caller's session, unless its account is closed. The state can hold such a session while the closing is
+   * in progress, or if a server of an older release left it behind.
+   */
   #findSession(caller: Caller): Session | undefined {
     const session = this.#options.view().session(this.#tokenHash(caller), this.#options.nowMs());
     return session === undefined || isDeleted(session.account) ? undefined : session;
   }
 
+  /** Whether this replica has already applied a request with this id, which makes the current request a retry. */
   #hasTakenEffect(requestId: Uint8Array): boolean {
     return this.#options.view().hasTakenEffect(keyOf(new ByteRange(requestId)));
   }
@@ -566,7 +623,7 @@ export class ChatOperations {
     const { members, messages, invitedOnly } = room;
     const read = members.get(account.index);
     const { length: lastSequence, forgotten } = messages;
-    // In a conversation with a removed account, messages cannot be marked as read.
+    // A conversation with a removed account cannot be marked as read, so it would stay unread for ever.
     const unread = read === undefined || isFormer(view, account, room) ? 0 : countUnread(messages, read);
     const count = members.size - view.deletedAmong(members);
     const gone = { deletedMessages: messages.deletedCount + forgotten, ...(forgotten > 0 && { forgotten }) };
@@ -577,7 +634,7 @@ export class ChatOperations {
     return { id: hex(hash), room, from: this.#options.view().accountAt(from)?.name ?? '', expiresAtMs };
   }
 
-  /** Refuses messages to deleted accounts, except for repetitions of a message that was already stored. */
+  /** Refuses a direct message to a closed account, unless it is a retry of a message that was already stored. */
   #checkRecipient({ room, requestId }: AskedSend): void {
     if (room.length === 0 || room.bytes[room.from] !== atSign) return;
     const view = this.#options.view();
@@ -587,7 +644,7 @@ export class ChatOperations {
     }
   }
 
-  /** The hash of the caller's token. It is cached, because a stream has one caller for all messages. */
+  /** Returns the hash of the caller's token, as the string by which the state looks up sessions. */
   #tokenHash(caller: Caller): string {
     const known = this.#tokens.get(caller);
     if (known !== undefined) return known;
@@ -605,9 +662,12 @@ export class ChatOperations {
 }
 
 /**
- * The message that a `send` has stored. For a known request id, the state responds with the earlier message, so this
- * compares the two. Of a deleted message, only the room is left to compare.
- * @param wanted the name of the room; undefined for a conversation
+ * Returns the message that a successful `send` has stored.
+ *
+ * If the request id was used before, the state reports the earlier message instead of storing a new one. This function
+ * therefore compares the room and the text, so that a message which was not stored is not acknowledged. If the earlier
+ * message has been deleted, only the room can be compared.
+ * @param wanted the name of the room, or undefined for a conversation
  * @throws GrpError CHAT_REQUEST_INVALID, CHAT_MESSAGE_UNKNOWN
  */
 function sentMessage(view: ChatView, asked: AskedSend, wanted: string | undefined, done: Success): MessageRecord {
@@ -629,7 +689,7 @@ function conversationOf(view: ChatView, { from }: MessageRecord, { room }: Asked
   return resolved !== undefined && 'name' in resolved ? resolved.name : undefined;
 }
 
-/** The room that loses a member or a link by a change, so that it may be abandoned afterwards. */
+/** Returns the room that may lose a member or an invitation through this change, and so may become abandoned. */
 function roomLeftBy(view: ChatView, change: Change): string | undefined {
   if (change.case === 'uninvite') return view.invitation(keyOf(new ByteRange(change.value.invitation)), 0)?.room;
   return change.case === 'leave' || change.case === 'setMember' ? change.value.room : undefined;
@@ -646,8 +706,8 @@ export function normalised(password: string): string {
 }
 
 /**
- * Whether the password matches the hash, in any form, because servers before 0.1.0 may hash passwords without
- * normalising them. All forms are tried, even if the account does not exist.
+ * Whether the password matches the hash. Servers before 0.1.0 did not always normalise passwords, so this tries the
+ * password in NFC, as given, and in NFD. It does the same work for an unknown account, whose `hash` is undefined.
  */
 export async function isRightPassword(
   hasher: PasswordHasher,

@@ -1,5 +1,10 @@
-// Imported as a whole, because versions of Node.js without this function (before 24.7) would otherwise not load the
-// module.
+// Hashes and verifies passwords with Argon2id. Hashes are stored as PHC strings: `$argon2id$PARAMETERS$SALT$HASH`.
+//
+// Node.js 24.7 and later compute the hash on the thread pool. On older versions, a WebAssembly implementation produces
+// the same hash on the main thread. Hashing is expensive by design, so only a few hashes run concurrently, and a
+// request that finds the queue full is refused with CHAT_BUSY.
+
+// `argon2` is read from the default export, because a named import would fail to load before Node.js 24.7.
 import crypto, { randomBytes, timingSafeEqual } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { checkOptions, is } from '@grp/core/edge';
@@ -8,9 +13,9 @@ import { chatError } from '../errors.ts';
 import type { PasswordHasher } from '../ports.ts';
 
 export interface PasswordHasherOptions {
-  /** Hashes at the same time (default 2). Each needs 19 MiB and a core for about 30 ms. */
+  /** How many hashes are computed concurrently (default 2). Each needs 19 MiB and a core for about 30 ms. */
   readonly concurrencyMax?: number;
-  /** Waiting requests (default 64, about a second of work). More are refused. */
+  /** How many requests may wait (default 64, about a second of work). Further ones fail with CHAT_BUSY. */
   readonly queueMax?: number;
 }
 
@@ -38,7 +43,7 @@ const deriveWith =
       );
     });
 
-/** The same hash in WebAssembly. It is nearly as fast, but blocks the main thread for about 50 ms. */
+/** Computes the same hash in WebAssembly. This is nearly as fast, but blocks the main thread for about 50 ms. */
 export const deriveInWasm: Derive = (password, salt) =>
   argon2id({
     password,
@@ -50,10 +55,13 @@ export const deriveInWasm: Derive = (password, salt) =>
     outputType: 'binary',
   });
 
-/** Long enough for the timers, and for a heartbeat with its response. */
+/** The pause before each WebAssembly hash. It lets due timers fire, and a heartbeat make its round trip. */
 const pauseMs = 10;
 
-/** Hashes in WebAssembly, one password at a time. Without the pauses, all waiting hashes would run before any timer. */
+/**
+ * Hashes in WebAssembly, one password at a time. Without the pauses, all queued hashes would run back to back and
+ * starve the event loop.
+ */
 function deriveWithPauses(): Derive {
   let last: Promise<unknown> = Promise.resolve();
   return (password, salt) => {
@@ -71,12 +79,13 @@ export function createPasswordHasher(options: PasswordHasherOptions = {}): Passw
   });
   const { argon2 } = crypto as { readonly argon2?: Argon2 };
   const derive = argon2 === undefined ? deriveWithPauses() : deriveWith(argon2);
-  // For a missing user, this hash is compared. It takes the same time, and no password matches it.
+  // Passwords for unknown users are compared with this random hash, so that timing does not reveal who has an account.
   const nobody = { salt: randomBytes(saltBytes), hash: randomBytes(hashBytes) };
   const waiting: (() => void)[] = [];
   let running = 0;
 
-  async function turn<Value>(work: () => Promise<Value>): Promise<Value> {
+  /** Runs `work` once one of the `concurrencyMax` slots is free. @throws GrpError CHAT_BUSY if the queue is full */
+  async function withSlot<Value>(work: () => Promise<Value>): Promise<Value> {
     if (running >= concurrencyMax) {
       if (waiting.length >= queueMax) throw chatError('CHAT_BUSY', { context: { retryAfterMs: 1_000 } });
       await new Promise<void>((resolve) => waiting.push(resolve));
@@ -92,14 +101,14 @@ export function createPasswordHasher(options: PasswordHasherOptions = {}): Passw
 
   return {
     hash: (password) =>
-      turn(async () => {
+      withSlot(async () => {
         const salt = randomBytes(saltBytes);
         return format(salt, await derive(password, salt));
       }),
     verify: (password, hash) =>
-      turn(async () => {
+      withSlot(async () => {
         const { salt, hash: wanted } = hash === undefined ? nobody : parse(hash);
-        // WebAssembly cannot hash the empty password, and no account has it.
+        // The WebAssembly implementation rejects an empty password, which no account can have anyway.
         if (password === '' && argon2 === undefined) return false;
         const found = await derive(password, salt);
         return timingSafeEqual(found, wanted) && hash !== undefined;
@@ -118,7 +127,8 @@ function parse(text: string): { readonly salt: Buffer; readonly hash: Buffer } {
         .split('$')
         .map((part) => Buffer.from(part, 'base64'))
     : [];
-  // The hash uses another scheme, which this server cannot check. So it must not respond that the password is wrong.
+  // This server cannot check a hash with another scheme or other parameters. Say so, instead of claiming that the
+  // password is wrong.
   if (salt === undefined || hash?.length !== hashBytes) throw chatError('CHAT_HASH_UNKNOWN');
   return { salt, hash };
 }

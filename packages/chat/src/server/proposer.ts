@@ -1,3 +1,11 @@
+// Turns a client's request into a log entry, and the entry's outcome into a result or an error. `ChatOperations` and
+// its helpers make their changes through `Proposer`.
+//
+// A command is stamped with this server's wall clock, checked by the gate (gate.ts), and proposed to the log. It
+// carries a request id of 16 bytes, by which the state recognizes a retry and executes it only once. If the chat turns
+// out to be full, the proposer tries to free the space of deleted messages, and then proposes the command once more.
+//
+// The file also has the helpers for session tokens, of which the log and the state only ever contain the hashes.
 import { GrpError } from '@grp/core';
 import { encodeShape } from '@grp/core/wire';
 import { createHash, randomBytes } from 'node:crypto';
@@ -17,13 +25,13 @@ export interface ProposerOptions {
   readonly log: ReplicatedLog;
   /** Returns this server's current replica of the state. */
   readonly view: () => ChatView;
-  /** Unix ms. */
+  /** Reads this server's wall clock, in Unix ms. */
   readonly nowMs: () => number;
   readonly config: ServerConfig;
   readonly upkeep: Upkeep;
 }
 
-/** The sender of a request: its token, and a signal that aborts when it no longer waits. */
+/** The sender of a request: its session token, and a signal that is aborted when it stops waiting for the response. */
 export interface Caller {
   readonly token: string | undefined;
   readonly signal: AbortSignal;
@@ -32,7 +40,7 @@ export interface Caller {
 export type Success = Extract<Outcome, { ok: true }>;
 type Refusal = Exclude<Outcome, Success> & { readonly problem?: string };
 
-/** Proposes the commands of requests, and turns the refusals of the state into errors. */
+/** Proposes commands, and throws a `GrpError` for each one that the state refuses. */
 export class Proposer {
   readonly log: ReplicatedLog;
   readonly view: () => ChatView;
@@ -48,7 +56,10 @@ export class Proposer {
     this.#config = config;
   }
 
-  /** Opens a session with the caller's token, and resolves with its end. @throws GrpError CHAT_PASSWORD_CHANGED */
+  /**
+   * Opens a session for the caller's token, and resolves with the time at which it expires.
+   * @throws GrpError CHAT_PASSWORD_CHANGED if the password has changed since the account was read
+   */
   async openSession(
     { name, index: accountIndex, passwordIndex }: Account,
     lifeMs: number,
@@ -56,18 +67,19 @@ export class Proposer {
   ): Promise<number> {
     const { upkeep, view, nowMs } = this;
     if (upkeep.isTimeStuck(nowMs())) await upkeep.mendTime();
-    // While older servers keep the time of the log in the future, a session must last beyond that time.
+    // Sessions expire by the log's time. Before `newestVersion`, that time cannot go back, so a wrong clock may have
+    // left it far in the future. Count from there, or the session could be expired from the start.
     const expiresAtMs = lifeMs + (view().version < newestVersion ? Math.max(nowMs(), view().nowMs) : nowMs());
 
     const value = { name, tokenHash: hashOf(requireToken(caller)), expiresAtMs, accountIndex, passwordIndex };
-    // A new id each time. If a login is tried again, it gets a new token, and the first one expires.
+    // A login is not deduplicated. A client that retries gets a new token, and the unused session eventually expires.
     await this.propose(randomBytes(16), { case: 'login', value }, caller);
     return expiresAtMs;
   }
 
   async logout(caller: Caller): Promise<void> {
     const tokenHash = hashOf(requireToken(caller));
-    // The id follows from the token, so a repeated logout changes nothing.
+    // Derive the request id from the token, so that a repeated logout is recognized as a retry.
     await this.propose(tokenHash.subarray(0, 16), { case: 'logout', value: { tokenHash } }, caller);
   }
 
@@ -78,7 +90,12 @@ export class Proposer {
     await this.submit({ command, intent: intentOf(change), caller }, atMs, () => {});
   }
 
-  /** A command that succeeds needs only one promise. @throws GrpError with the reason if it is refused */
+  /**
+   * Proposes an encoded command, and resolves with what `take` makes of its outcome. Every chat message comes through
+   * here, so the successful path avoids the extra promises of `async`.
+   * @param atMs the wall-clock time that the command is stamped with
+   * @throws GrpError if the gate, the log or the state refuses the command
+   */
   submit<Result>(proposal: Proposal, atMs: number, take: (done: Success) => Result): Promise<Result> {
     const { log, upkeep } = this;
     upkeep.beginSteadyTime();
@@ -96,6 +113,9 @@ export class Proposer {
     );
   }
 
+  /**
+   * Retries a command once if the chat was full and space could be freed. Otherwise, throws the refusal as an error.
+   */
   async #afterRefusal(refusal: Refusal, proposal: Proposal): Promise<Success> {
     const { log, view, upkeep } = this;
     const hasSpace = refusal.error === 'full' && (await upkeep.freeSpace());
@@ -104,6 +124,7 @@ export class Proposer {
       : refusal;
     if (outcome.ok) return outcome;
 
+    // `problem` is a detail for the error message. The second text is meant for the outcome `malformed`.
     const problem =
       outcome.error === 'full'
         ? (outcome.problem ?? limitReached(view(), proposal.command))
@@ -114,7 +135,10 @@ export class Proposer {
   }
 }
 
-/** The state has one outcome for several causes. Undefined: the usual error fits. */
+/**
+ * The state uses the same outcome for several causes. Returns an error that names the actual cause, or undefined if the
+ * outcome's standard error is accurate.
+ */
 function exactError(view: ChatView, intent: Intent, error: OutcomeError): GrpError | undefined {
   const { case: kind, room: name, tokenHash = '' } = intent;
   if (error === 'message-unknown' && (kind === 'leave' || kind === 'setMember')) return chatError('CHAT_ROOM_UNKNOWN');
@@ -128,7 +152,10 @@ function exactError(view: ChatView, intent: Intent, error: OutcomeError): GrpErr
   return isMember ? new GrpError(specialErrors.notOwner) : undefined;
 }
 
-/** The refusal of a leader that knows a server without the memory for a command. Throws all other errors. */
+/**
+ * Converts RAFT_FULL, with which the leader refuses a command that some server lacks the memory for, into the state's
+ * outcome `full`. Rethrows any other error.
+ */
 function lackOfMemory(cause: unknown): Refusal {
   if (!(cause instanceof GrpError) || cause.code !== 'RAFT_FULL') throw cause;
   return { ok: false, error: 'full', problem: String(cause.context['problem']) };
@@ -142,7 +169,10 @@ export function invalid(problem: string): Error {
   return chatError('CHAT_REQUEST_INVALID', { context: { problem } });
 }
 
-/** The SHA-256 that is stored instead of a token. A token has 256 random bits, so it cannot be found from its hash. */
+/**
+ * Returns the SHA-256 hash that is stored in place of a token. A session token has 256 random bits, so unlike a
+ * password it needs no salt or slow hash.
+ */
 export function hashOf(token: string): Uint8Array {
   return new Uint8Array(createHash('sha256').update(token).digest());
 }

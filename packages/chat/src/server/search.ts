@@ -1,3 +1,5 @@
+// Full-text search over the messages that an account can read. There is no word index: a search scans the messages of
+// all rooms from newest to oldest, until it has enough matches or has read `readMax` messages.
 import { setImmediate } from 'node:timers/promises';
 import { Deadlines } from '@grp/core';
 import { decodeText } from '../fields.ts';
@@ -6,13 +8,14 @@ import { RecentRooms } from '../recent-rooms.ts';
 import type { ChatView } from '../view.ts';
 import { labelOf } from './labels.ts';
 
-/** A room, with its name for the person who searches. */
+/** A room, and the search's position in it. */
 interface SearchedRoom {
+  /** The room's name for the person who is searching. */
   readonly label: string;
-  /** Its name in the state. */
+  /** The room's name in the state. */
   readonly name: string;
   readonly messages: MessageList;
-  /** The next message to read, and its log index. */
+  /** The sequence number of the next message to read. `index` is that message's log index. */
   readonly sequence: number;
   readonly index: number;
 }
@@ -21,14 +24,14 @@ interface Found extends Pick<SearchedRoom, 'label' | 'name'> {
   readonly record: MessageRecord;
 }
 
-/** Most messages in one response. */
+/** The maximum number of messages in one response. */
 export const searchLimit = 100;
-/** Messages that are read in one search. An idle server needs less than a second for them. */
+/** The maximum number of messages that one search reads. This takes an idle server less than a second. */
 const readMax = 300_000;
-/** Other requests are served between two slices of this many messages. */
+/** A search yields to the event loop after this many messages, so that other requests are served. */
 const sliceMessages = 2_000;
 
-/** The rooms that an account can read, the one with the newest message first. */
+/** Yields the rooms that an account can read, starting with the room that has the newest message. */
 export function* readableRooms(view: ChatView, account: Account): Generator<SearchedRoom, void, void> {
   for (const { name, sequence, index } of (view.recentRooms ?? new RecentRooms()).newestFirst(() => view.rooms())) {
     const room = view.room(name);
@@ -38,8 +41,9 @@ export function* readableRooms(view: ChatView, account: Account): Generator<Sear
 }
 
 /**
- * Finds the newest messages that contain all words of a text. `more`: there may be further ones.
- * @param rooms in the order of `readableRooms`
+ * Finds the newest messages that contain all words of `text`, ignoring case. Returns at most `max` messages, which fit
+ * into about `bytesMax` bytes. `more` is true if there may be further matches.
+ * @param rooms the rooms to search, in the order of `readableRooms`
  */
 export async function searchRooms(
   rooms: Iterable<SearchedRoom>,
@@ -52,7 +56,7 @@ export async function searchRooms(
     if (++read > readMax) break;
     const content = (decodeText(one.record.text) ?? '').toLowerCase().normalize();
     if (words.every((word) => content.includes(word))) found.push(one);
-    // One more than wanted shows that there are more.
+    // Look for one match more than wanted, to find out whether `more` is true.
     if (found.length > max) break;
     if (read % sliceMessages === 0) await setImmediate();
   }
@@ -65,23 +69,27 @@ export async function searchRooms(
   return { found: fits, more: read > readMax || fits.length < found.length };
 }
 
-/** The messages of all rooms in the reverse order of the log. They may be deleted or forgotten between two steps. */
+/**
+ * Merges the messages of all rooms, in reverse log order. The state may change while the generator is suspended, so
+ * messages can be deleted or discarded between two steps.
+ */
 function* newestFirst(rooms: Iterable<SearchedRoom>): Generator<Found, void, void> {
-  // As a priority queue: the room whose next message has the greatest index comes first. Of the rooms that have not
-  // been read yet, it has only the first.
+  // `Deadlines` serves as a priority queue here. The keys are negated log indexes, so the room whose next message is
+  // newest comes out first. `rooms` is already in that order, so the queue needs only one unvisited room at a time.
   const waiting = new Deadlines<SearchedRoom>();
-  const unread = rooms[Symbol.iterator]();
+  const unvisited = rooms[Symbol.iterator]();
   const admitNext = (): SearchedRoom | undefined => {
-    const next = unread.next();
+    const next = unvisited.next();
     if (next.done === true) return undefined;
     waiting.set(next.value, -next.value.index);
     return next.value;
   };
 
-  let firstUnread = admitNext();
+  let lastAdmitted = admitNext();
   for (let room = waiting.takeDue(Infinity); room !== undefined; room = waiting.takeDue(Infinity)) {
-    if (room === firstUnread) firstUnread = admitNext();
+    if (room === lastAdmitted) lastAdmitted = admitNext();
     const { label, name, messages } = room;
+    // Stay in this room for as long as its messages are newer than the next message of any other room.
     const otherIndex = -(waiting.earliest() ?? 0);
     let record = messages.record(room.sequence);
     for (; record !== undefined && record.index >= otherIndex; record = messages.record(record.sequence - 1)) {

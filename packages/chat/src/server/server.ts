@@ -1,3 +1,15 @@
+// The gRPC server of the chat. `createChatServer` takes a state machine and a replicated log from its caller, usually
+// @grp/chat-server, and serves clients on top of them.
+//
+// This file is the transport layer. It decodes requests, extracts session tokens, applies the limits per address, and
+// converts errors to gRPC statuses. The actual work happens elsewhere:
+// - Unary calls, which have one request and one response, go to `ChatOperations` (operations.ts).
+// - Each `Converse` stream is handled by a `Conversation` (conversation.ts).
+// - Periodic housekeeping is done by `Upkeep` (upkeep.ts).
+//
+// The service is instantiated twice. The instance for network clients uses `log`, so a follower refuses their changes
+// and redirects them to the leader. Callers in this process, such as the web page and the operator's HTTP API, cannot
+// follow a redirect. Their instance uses `forwardingLog`, which passes commands on to the leader.
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { GrpError, type Address, type Cancel, type Clock, type Logger, causeText } from '@grp/core';
@@ -56,9 +68,9 @@ import { Upkeep } from './upkeep.ts';
 /** The certificate of a server, in PEM. */
 export type ChatServerTls = Omit<GrpcServerTls, 'ca'> & { readonly ca?: Buffer };
 
-/** The options of a server of the chat. */
+/** The options of `createChatServer`. */
 export interface ChatServerOptions {
-  /** `host:port`; port 0 takes a free one. */
+  /** The address to listen on, as `host:port`. Port 0 picks a free port. */
   readonly bind: Address;
   readonly machine: ChatMachine;
   readonly log: ReplicatedLog;
@@ -66,15 +78,21 @@ export interface ChatServerOptions {
   readonly hasher?: PasswordHasher;
   readonly logger?: Logger;
   readonly tls?: ChatServerTls;
-  /** The listener of a node. With it, the server opens no socket of its own, and the listener does TLS. */
+  /** A node's listener for clients. If it is given, it opens the socket and handles TLS in place of the server. */
   readonly listener?: ClientListener<Socket> | undefined;
-  /** The same log for `local` and for the calls of operators, so that they also work on a follower (default: `log`). */
+  /**
+   * A view of `log` that forwards commands to the leader (default: `log` itself). It is used for `local` and for the
+   * operator's methods, so that they also work on a follower.
+   */
   readonly forwardingLog?: ForwardingLog | undefined;
   /** Whether a new account needs an invitation (default false). */
   readonly invitedOnly?: boolean | undefined;
-  /** Whether the client at `peer` may name this visitor, whose address then counts in the limits (default: none may). */
+  /**
+   * Decides whether the client at `peer` is a trusted front end that may act for this visitor. If so, rate limits apply
+   * to the visitor's address instead of the client's. By default, no client is trusted.
+   */
   readonly trustsVisitor?: ((visitor: ChatVisitor, peer: string) => boolean) | undefined;
-  /** The URL of the web page on this node, which clients put into the links of invitations (default: there is none). */
+  /** Returns the URL of this node's web page, if it has one. Clients use it to build invitation links. */
   readonly webPage?: (() => string | undefined) | undefined;
   readonly config?: Partial<ServerConfig>;
 }
@@ -95,39 +113,41 @@ const optionChecks: OptionChecks<ChatServerOptions> = {
   config: is.anything,
 };
 
-/** Read operations of a server for other front ends. They need the token of a session. */
+/** The read operations that a server offers to other front ends, such as an HTTP API. Each needs a session token. */
 export type ChatReads = Pick<ChatOperations, 'history' | 'rooms' | 'roomPage' | 'users'>;
 
 /** One server of the chat. The caller provides the log, which connects it with the other servers. */
 export interface ChatServer {
-  /** For other front ends. Use it only while `log.serving` is true. */
+  /** Reads the chat on behalf of another front end. Use it only while `log.serving` is true. */
   readonly reads: ChatReads;
-  /** For a `ChatClient` in this process. */
+  /** Lets a `ChatClient` in this process use the server without a network connection. */
   readonly local: LocalChat;
   /**
-   * Creates an account without an invitation, so only operators may use it.
+   * Creates an account without requiring an invitation. Expose this to operators only.
    * @throws GrpError CHAT_NAME_INVALID, CHAT_NAME_TAKEN, CHAT_PASSWORD_SIZE, and errors of the log
    */
   createAccount(name: string, password: string, signal: AbortSignal): Promise<void>;
   /**
-   * Sets the password of somebody who has forgotten it, and ends all sessions of the account. It asks for no password, so only
-   * operators may use it. @throws GrpError CHAT_USER_UNKNOWN, CHAT_PASSWORD_SIZE, and errors of the log
+   * Sets a new password without asking for the old one, and ends all sessions of the account. Expose this to operators
+   * only.
+   * @throws GrpError CHAT_USER_UNKNOWN, CHAT_PASSWORD_SIZE, and errors of the log
    */
   resetPassword(name: string, password: string, signal: AbortSignal): Promise<void>;
   /**
-   * Deletes an account with its sessions, its invitations, and those to its private rooms. It asks for no password, so
-   * only operators may use it.
+   * Closes an account without asking for its password. This ends its sessions, its invitations, and all invitations to
+   * its private rooms. Expose this to operators only.
    * @throws GrpError CHAT_USER_UNKNOWN, and errors of the log
    */
   closeAccount(name: string, signal: AbortSignal): Promise<void>;
   /**
-   * Deletes a room with its messages, whoever owns it. Only operators may use it.
+   * Deletes a room with its messages, whoever owns it. Expose this to operators only.
    * @throws GrpError CHAT_ROOM_UNKNOWN, CHAT_UPGRADE_NEEDED, and errors of the log
    */
   deleteRoom(room: string, signal: AbortSignal): Promise<void>;
   /**
-   * Makes the chat forget messages that are older than `ageMs`, from now on; 0 turns this off. Without a room, it
-   * counts for all rooms and conversations. If a room has both, the shorter one counts. Only operators may use it.
+   * Makes the chat discard messages that are older than `ageMs`, from now on. An `ageMs` of 0 removes the limit.
+   * Without `room`, the limit applies to all rooms and conversations. If a room also has a limit of its own, the
+   * shorter one wins. Expose this to operators only.
    * @throws GrpError CHAT_ROOM_UNKNOWN, CHAT_UPGRADE_NEEDED, and errors of the log
    */
   setRetention(
@@ -135,17 +155,23 @@ export interface ChatServer {
     signal: AbortSignal,
   ): Promise<void>;
   /**
-   * For a leader with `log.leadingTerm`: checks a command from the `forwardingLog` of another server. Undefined: propose
-   * it now, without an `await`. Otherwise, resolves with the refusal, or without one if it must be checked again.
+   * Checks the access rules for a command that another server's `forwardingLog` has sent. Call it on the leader, whose
+   * log must implement `leadingTerm`.
+   *
+   * If it returns undefined, propose the command immediately, without an `await` in between. Otherwise, the promise
+   * resolves with the error that refuses the command, or with undefined if `admit` must be called again.
    */
   admit?(command: Uint8Array): Promise<GrpError | undefined> | undefined;
-  /** @throws GrpError CHAT_PORT_IN_USE */
+  /** Starts listening, and resolves with the port. @throws GrpError CHAT_PORT_UNUSABLE */
   start(): Promise<{ readonly port: number }>;
-  /** Call this when `log.serving` may have changed, to update the health service and end open streams. */
+  /**
+   * Call this when `log.serving` may have changed. It updates the health service, and ends all open streams if the log
+   * is not serving.
+   */
   noteServing(): void;
   /** Uses this certificate for new connections. Only for a server with `tls`. */
   setTls(tls: ChatServerTls): void;
-  /** Finishes the current calls within `graceMs`, then closes all connections. Can be called again. */
+  /** Gives calls in progress up to `graceMs` to finish, and then closes all connections. It is idempotent. */
   close(graceMs?: number): Promise<void>;
 }
 
@@ -160,7 +186,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
   const upkeep = new Upkeep({ log, view: () => machine.view, clock, logger, sessionMs: config.sessionMs });
   const logins = loginLimits(config, clock);
   const parts = { machine, clock, hasher, config: { ...config, invitedOnly }, streams, logins, webPage };
-  // Clients on the network go to the leader themselves.
+  // One service for network clients, which follow redirects to the leader, and one (`own`) for callers in this process.
   const { operations, unary, converse } = createService(log, upkeep, parts);
   const own = createService(forwardingLog ?? log, upkeep.through(forwardingLog ?? log), parts);
   const health = new Health([serviceName]);
@@ -215,7 +241,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
       upkeep.close();
       health.set(false);
       await server.close(graceMs);
-      upkeep.close(); // a start that was still under way may have begun it in the meantime
+      upkeep.close(); // a concurrent `start` may have restarted it during the wait
       endStreams(streams);
     },
   };
@@ -235,7 +261,7 @@ function loginLimits(config: ServerConfig, clock: Clock): LoginLimits {
   return new LoginLimits({ failuresMax, failuresTotalMax, windowMs, now: () => clock.now() });
 }
 
-/** The service that responds to requests, and writes their changes to this log. */
+/** Creates the handlers for unary calls and for streams, which propose their changes to `log`. */
 function createService(
   log: ReplicatedLog,
   upkeep: Upkeep,
@@ -248,7 +274,7 @@ function createService(
   return { operations, unary: unaryResponder(log, handlers, webPage), converse };
 }
 
-/** What a client gets for an error. Errors that are no refusals go to the log. */
+/** Converts an error to the status that the client gets. Logs unexpected errors, whose details the client won't see. */
 function statusOf(cause: unknown, method: string, log: ReplicatedLog, logger: Logger): GrpcStatus {
   if (!(cause instanceof GrpError)) {
     const message = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
@@ -261,7 +287,10 @@ function statusOf(cause: unknown, method: string, log: ReplicatedLog, logger: Lo
   );
 }
 
-/** Reads an optional detail of a response, whose failure must not replace that response. */
+/**
+ * Calls a user-supplied function for an optional detail of a response. If it throws, emits a warning and returns
+ * undefined, so that the response is still sent.
+ */
 function askOrWarn(what: string, read: () => string | undefined): string | undefined {
   try {
     return callNow(what, read);
@@ -299,7 +328,8 @@ function operatorCalls(
     },
     async setRetention(retention, signal) {
       checkOptions('ChatServer.setRetention', { signal }, { signal: is.signal });
-      // With a misspelt `room`, all rooms would lose their messages.
+      // Refuse unknown keys. A misspelt `room` would otherwise apply the limit to all rooms, and discard their
+      // messages.
       const checks = { room: is.string, ageMs: required(is.whole()) };
       const { room, ageMs } = checkOptions('ChatServer.setRetention', retention, checks, { unknown: 'refuse' });
       await operations.setRetention(room, ageMs, signal);
@@ -307,7 +337,7 @@ function operatorCalls(
   };
 }
 
-/** Responds to a request that has one response. @param peer the client's address, for limits */
+/** Handles an encoded unary request, and resolves with the encoded response. `peer` is the key for rate limits. */
 type UnaryResponder = (method: MethodName, request: Uint8Array, caller: Caller, peer: string) => Promise<Uint8Array>;
 
 function unaryResponder(log: ReplicatedLog, unary: UnaryHandlers, webPage: ServiceParts['webPage']): UnaryResponder {
@@ -320,7 +350,7 @@ function unaryResponder(log: ReplicatedLog, unary: UnaryHandlers, webPage: Servi
     }),
   };
   return async (method, bytes, caller, peer) => {
-    // A server that recovers only responds to `listServers`.
+    // While the server is recovering, it answers only `listServers`, with which clients can find another server.
     if (!log.serving && method !== 'listServers') throw chatError('CHAT_RECOVERING');
     const [, request, response] = methods[method] as readonly [string, Shape<object>, Shape<object>];
     const handler = handlers[method] as (call: object) => Promise<object | undefined>;
@@ -328,8 +358,9 @@ function unaryResponder(log: ReplicatedLog, unary: UnaryHandlers, webPage: Servi
   };
 }
 
-/** The methods with one request and one response, by path. */
+/** Returns the unary gRPC methods, keyed by path. */
 function unaryMethods(respond: UnaryResponder, trusts: ChatServerOptions['trustsVisitor']): GrpcMethods {
+  // Rate limits apply to the client's address, or to that of the visitor for whom a trusted front end is acting.
   const addressOf = ({ metadata, peer }: GrpcCall): string => {
     const [address, proof] = metadata.get(visitorHeader)?.slice(0, 513).split(' ') ?? [];
     const isTrusted = address !== undefined && callNow('trustsVisitor', () => trusts?.({ address, proof }, peer));
@@ -347,7 +378,10 @@ function unaryMethods(respond: UnaryResponder, trusts: ChatServerOptions['trusts
   );
 }
 
-/** The same methods, which first refuse a call that is meant for another chat. */
+/**
+ * Wraps the methods so that they refuse a call whose metadata names a different chat ("store"). This protects a client
+ * that has been redirected to the wrong cluster. See docs/adr/0037-a-client-knows-its-store.md.
+ */
 function onlyForOwnStore(log: ReplicatedLog, served: GrpcMethods): GrpcMethods {
   const checked =
     (method: GrpcMethod): GrpcMethod =>
@@ -359,7 +393,7 @@ function onlyForOwnStore(log: ReplicatedLog, served: GrpcMethods): GrpcMethods {
   return new Map([...served].map(([path, method]) => [path, checked(method)]));
 }
 
-/** Their clients continue at another server. */
+/** Ends the streams with an error that makes their clients continue on another server. */
 function endStreams(streams: ReadonlySet<StreamCall>): void {
   for (const stream of streams) stream.fail(chatError('CHAT_RECOVERING'));
 }
@@ -374,14 +408,18 @@ function streamCallOf(call: GrpcCall): StreamCall {
   };
 }
 
-/** Rights are checked before each message. A stream in a quiet room ends within this time after it has lost them. */
+/**
+ * How often each stream's access rights are checked. They are also checked before each message, so this timer is what
+ * ends a stream in a quiet room.
+ */
 const rightsCheckMs = 1_000;
-/** So many checks take longer than an election. */
+/** After this many consecutive checks without a leader, which take longer than an election, `cutOffCheck` acts. */
 const leaderlessChecksMax = 3;
 
 /**
- * Returns a check for a server that is cut off from the majority. Such a server gets no messages, and its clients could
- * not tell this from a quiet room. Some logs never name a leader, so a read must fail, too.
+ * Returns a periodic check that calls `onCutOff` if this server is cut off from the majority. Such a server gets no new
+ * messages, which its clients could not tell from a quiet room. A missing leader is not proof enough, because some logs
+ * never report one, so a read barrier must fail as well.
  */
 function cutOffCheck(log: ReplicatedLog, onCutOff: () => void): () => Promise<void> {
   const isLeaderless = (): boolean => askOrWarn('log.leader', () => log.leader()) === undefined;
@@ -399,14 +437,17 @@ function cutOffCheck(log: ReplicatedLog, onCutOff: () => void): () => Promise<vo
   };
 }
 
-/** The method `Converse`, whose streams are limited in total and by address. */
+/**
+ * Returns the handler for `Converse`. It limits the number of streams, in total and per address, and runs one timer for
+ * the periodic checks while any stream is open.
+ */
 function streamMethod(
   operations: ChatOperations,
   { followsMax, streamsMax, streamsPerAddressMax }: ServerConfig,
   { machine, log, clock }: Pick<ChatServerOptions, 'machine' | 'log' | 'clock'>,
   streams: Set<StreamCall>,
 ): (call: StreamCall) => CallHandlers {
-  /** By address, in the form of `addressKey`. */
+  /** The number of open streams, by `addressKey`. */
   const streamsOf = new Map<string, number>();
   const conversations = new Set<Conversation>();
   const checkCutOff = cutOffCheck(log, () => endStreams(streams));
@@ -432,7 +473,7 @@ function streamMethod(
     const { fail, send: write } = call;
     const conversation = new Conversation({ operations, machine, log, caller, followsMax, write, fail });
     if (conversations.add(conversation).size === 1) scheduleCheck();
-    // A stream without a valid session ends, so that others can use its slot.
+    // End a stream without a valid session right away, so that it does not occupy a slot.
     operations.admit(caller).catch(fail);
     return {
       onMessage: (bytes) => conversation.take(decodeAskedSend(bytes) ?? decode(ConverseRequest, bytes)),
@@ -452,7 +493,7 @@ function streamMethod(
   };
 }
 
-/** Clients use separate connections for streams and other requests. */
+/** A client uses one connection for its stream and another for unary calls. */
 const connectionsPerStream = 2;
 
 /** @throws StatusError if the bytes are invalid */
@@ -471,15 +512,15 @@ const registrationWindowMs = 3_600_000;
 
 type UnaryName = Exclude<MethodName, 'listServers'>;
 
-/** A call without the details of gRPC. */
+/** A decoded unary call, without the details of gRPC. */
 interface Call<Name extends UnaryName> {
   readonly request: RequestOf<Name>;
   readonly caller: Caller;
-  /** The client's address, for limits. */
+  /** The client's address as an `addressKey`, for rate limits. */
   readonly peer: string;
 }
 
-/** The handlers of all methods with one request and one response. Without a result, the response is empty. */
+/** The handlers of the unary methods. A handler that resolves with undefined sends an empty response. */
 type UnaryHandlers = {
   readonly [Name in UnaryName]: (call: Call<Name>) => Promise<{} extends ResponseOf<Name> ? unknown : ResponseOf<Name>>;
 };
@@ -499,7 +540,7 @@ function unaryHandlers(
     login: ({ request: { name, password }, caller, peer }) =>
       logins.guess({ name, address: peer }, () => operations.login(name, password, caller)),
     logout: ({ caller }) => operations.logout(caller),
-    // Wrong passwords also count here. Otherwise, somebody with a stolen token could find the password by trying.
+    // Wrong passwords are limited here too. Otherwise, somebody with a stolen token could guess the password.
     changePassword: ({ request: { requestId, oldPassword, newPassword }, caller, peer }) =>
       logins.guess({ name: sessionOf(caller), address: peer }, () =>
         operations.changePassword(requestId, { old: oldPassword, new: newPassword }, caller),
@@ -548,13 +589,16 @@ function unaryHandlers(
   };
 }
 
+/** Returns the handler for `register`, which enforces `invitedOnly` and the hourly limit per address. */
 function registration(operations: ChatOperations, config: HandlerConfig, now: () => number): UnaryHandlers['register'] {
   const registrations = new AttemptWindows(registrationWindowMs, now);
   return async ({ request, caller, peer }) => {
     const { requestId, name, password, invitation } = request;
     if (config.invitedOnly && invitation === '') throw chatError('CHAT_INVITATION_NEEDED');
 
-    // An open chat ignores an invitation that has ended. One that ends meanwhile counts, because the page relies on it.
+    // If the chat is open to everybody, an invitation that has already ended is ignored. One that is valid now is
+    // checked again by `register`, even in an open chat, because the web page relies on that to admit only invited
+    // people.
     let isInvited = invitation !== '';
     if (isInvited) {
       await operations.admitGuest(requestId, invitation, caller).catch((cause: GrpError) => {
@@ -571,7 +615,10 @@ function registration(operations: ChatOperations, config: HandlerConfig, now: ()
   };
 }
 
-/** The key for wrong passwords within a session, because this server may not know the session's account yet. */
+/**
+ * The name under which a logged-in user's wrong passwords are counted. It is derived from the token, because this
+ * server's replica may not know the session's account yet.
+ */
 function sessionOf({ token = '' }: Caller): string {
   return `session ${token}`;
 }

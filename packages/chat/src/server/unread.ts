@@ -1,13 +1,19 @@
+// Counts unread messages for the list of rooms. A user's own messages and deleted ones should not count, but finding
+// them means reading each message. To bound that work, only the newest messages are inspected, and any older ones after
+// the read mark are assumed to be unread.
 import { hasSameBytes, utf8 } from '../fields.ts';
 import type { Account, MessageList } from '../model.ts';
 
-/** Messages that are read to count the unread ones: in one room, in one response, and in each room after that. */
+/**
+ * How many messages are inspected: at most `roomMax` per room and `responseMax` per response. When that budget is used
+ * up, each further room still gets `roomMin`.
+ */
 export const unreadLimits = { roomMax: 1_000, responseMax: 4_000, roomMin: 16 } as const;
 
-/** Counts the messages after a read mark. */
+/** Counts the unread messages in a room. `read` is the sequence number of the last message marked as read. */
 export type CountUnread = (messages: MessageList, read: number) => number;
 
-/** For one response. Own and deleted messages do not count, if they are among the newest ones within `unreadLimits`. */
+/** Creates a counter for one response. All calls of the counter share the budget `unreadLimits.responseMax`. */
 export function unreadCounter(account: Account): CountUnread {
   const own = utf8(account.name);
   let left: number = unreadLimits.responseMax;

@@ -1,3 +1,18 @@
+// The housekeeping that a chat server does on its own initiative. It discards ("forgets") messages that are older than
+// their retention period, deletes abandoned private rooms, frees the space of deleted messages, and repairs the damage
+// done by wrong clocks. Some of this runs in a round once a minute, and some when a request needs it. Each change is a
+// command in the log, so that all replicas make it.
+//
+// Three kinds of time are involved:
+// - The wall clock of this server, which may be wrong or may jump.
+// - The log's time (`view.nowMs`), which follows the timestamps of the commands. Before the state reaches
+//   `newestVersion`, it can only move forward, so a single command from a clock that is far ahead leaves it stuck in
+//   the future.
+// - The "steady time" (`steadyMs`), which starts at the log's time and follows the wall clock at a limited speed. It is
+//   used where a jump of the clock would otherwise destroy data.
+//
+// The commands in this file need `newestVersion`. The log's format level, which says what commands it may contain, can
+// be raised that far only if all servers are running and understand it. Until then, the housekeeping is skipped.
 import { causeText, GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
 import { encodeShape } from '@grp/core/wire';
 import { randomBytes } from 'node:crypto';
@@ -20,23 +35,28 @@ interface UpkeepOptions {
 }
 
 const roundMs = 60_000;
-/** Sessions that last too long are shortened if two checks find them, because this clock may be behind for a moment. */
+/** How often the server looks for sessions that expire too far in the future (see `#sessionsEnd`). */
 const sessionsCheckMs = 3_600_000;
-/** After older servers have prevented a repair, they are asked again after this time. */
+/** After an attempt to raise the format level has been refused, the next attempt waits for this long. */
 const askAgainMs = 10_000;
 
-/** The changes that a server makes by itself: it corrects the time of the log, forgets messages, and frees names. */
+/** Proposes a server's housekeeping commands. */
 export class Upkeep {
-  /** All commands of this server pass it. */
+  /** The access check that all commands of this server go through. */
   readonly gate: Gate;
   readonly #options: UpkeepOptions;
   #cancel: Cancel | undefined;
+  /** When raising the format level was last refused, on the monotonic clock. */
   #refusedAt = -Infinity;
+  /** The run of `mendTime` that is in progress. Concurrent callers share it. */
   #repairing: Promise<void> | undefined;
+  /** The run of `freeSpace` that is in progress. Concurrent callers share it. */
   #freeing: Promise<boolean> | undefined;
-  /** The deleted messages that were left when space was last freed. */
+  /** How many deleted messages the last `freeSpace` could not drop. It does not try again until the count changes. */
   #deletedLeft = 0;
+  /** The time and the result of the last check in `#sessionsEnd`. */
   #sessions = { checkedAt: -Infinity, wereTooLong: false };
+  /** The last value of the steady time, and the monotonic time at which it was computed. Shared by `through`. */
   #steady: { last?: { readonly timeMs: number; readonly readAt: number } } = {};
 
   constructor(options: UpkeepOptions, gate = new Gate(options.view)) {
@@ -44,20 +64,21 @@ export class Upkeep {
     this.#options = options;
   }
 
-  /** For the same server's requests that take another way to the log. A server has only one steady time. */
+  /** Returns an `Upkeep` for the same server that proposes to `log`. It shares the gate and the steady time. */
   through(log: ReplicatedLog): Upkeep {
     const other = new Upkeep({ ...this.#options, log }, this.gate);
     other.#steady = this.#steady;
     return other;
   }
 
+  /** Runs a round of housekeeping every `roundMs`, until `close` is called. */
   start(): void {
     const { clock, logger } = this.#options;
     this.#cancel?.();
     const cancel = clock.wakeAt(clock.now() + roundMs, () => {
       void this.#round()
         .catch((cause: unknown) => {
-          // Only the leader can change the log, and all servers try it.
+          // Every server runs the round, but only the leader can propose, so these errors are expected.
           const isUsual = cause instanceof GrpError && ['conflict', 'no-quorum'].includes(cause.kind);
           if (!isUsual) logger.log('warn', 'chat.upkeep-failed', { problem: causeText(cause) });
         })
@@ -71,20 +92,23 @@ export class Upkeep {
     this.#cancel = undefined;
   }
 
-  /** Whether commands of this version may be proposed without raising the level. */
+  /** Whether commands of this version may be proposed without raising the format level first. */
   has(version: number): boolean {
     const { log, view } = this.#options;
     return Math.max(view().version, log.levels?.current ?? log.commandVersion?.() ?? newestVersion) >= version;
   }
 
-  /** Call it before each proposal: the steady time must begin before this server's clock has written to the log. */
+  /**
+   * Initializes the steady time from the log's time, unless that has been done. Call this before each proposal, because
+   * the log's time is no longer an independent reference once this server's clock has been written to it.
+   */
   beginSteadyTime(): void {
     if (this.#steady.last !== undefined) return;
     const { log, view, clock } = this.#options;
     if (log.serving) this.#steady.last = { timeMs: view().nowMs || clock.wallMs(), readAt: clock.now() };
   }
 
-  /** The time at which a first retention begins. It starts at that of the log, and follows this clock without jumps. */
+  /** Returns the steady time in Unix ms. It moves towards the wall clock, but never backwards and never in a jump. */
   steadyMs(): number {
     const { view, clock } = this.#options;
     this.beginSteadyTime();
@@ -96,44 +120,53 @@ export class Upkeep {
     return Math.floor(timeMs);
   }
 
-  /** Whether the time of the log is far ahead of this clock, and cannot go back by itself. */
+  /** Whether the log's time is far ahead of `wallMs`, and the state's version is too old to let it go back. */
   isTimeStuck(wallMs: number): boolean {
     const { version, nowMs } = this.#options.view();
     return version < newestVersion && nowMs > wallMs + clockErrorMaxMs;
   }
 
-  /** Lets the time of the log go back, unless a server has an older release. */
+  /**
+   * Unsticks the log's time by raising the format level and proposing a command with the current time. Does nothing if
+   * the level cannot be raised.
+   */
   mendTime(): Promise<void> {
     const { view, clock, logger } = this.#options;
     const repair = async (): Promise<void> => {
       const aheadMs = Math.round(view().nowMs - clock.wallMs());
-      if (!(await this.#reachNewest())) return;
-      await this.#upkeep({});
+      if (!(await this.#raiseToNewest())) return;
+      await this.#proposeUpkeep({});
       logger.log('warn', 'chat.time-set-back', { aheadMs, hint: 'The clock of a server is or was wrong.' });
     };
-    return (this.#repairing ??= repair().finally(() => (this.#repairing = undefined)));
+    this.#repairing ??= repair().finally(() => (this.#repairing = undefined));
+    return this.#repairing;
   }
 
-  /** Frees the space of deleted messages in a full chat. False: there is none to free. */
+  /**
+   * Makes room in a full chat by dropping the deleted messages at the start of each room. Resolves with false if it did
+   * not try, because no messages were deleted since the last time or the format level cannot be raised.
+   */
   freeSpace(): Promise<boolean> {
     const { view } = this.#options;
     const free = async (): Promise<boolean> => {
-      if (view().deletedMessages === this.#deletedLeft || !(await this.#reachNewest())) return false;
-      await this.#upkeep({ dropsDeleted: true });
-      await this.forgetOld(true);
+      if (view().deletedMessages === this.#deletedLeft || !(await this.#raiseToNewest())) return false;
+      await this.#proposeUpkeep({ dropsDeleted: true });
+      await this.forgetOld({ dropsDeleted: true });
       this.#deletedLeft = view().deletedMessages;
       return true;
     };
-    return (this.#freeing ??= free().finally(() => (this.#freeing = undefined)));
+    this.#freeing ??= free().finally(() => (this.#freeing = undefined));
+    return this.#freeing;
   }
 
-  /** Deletes a room that nobody can enter any more, so that its name is free. */
+  /** Deletes the room if it is abandoned, so that its name can be used again. */
   async freeName(wanted: string): Promise<void> {
-    if (this.isAbandoned(wanted) && (await this.#reachNewest())) {
+    if (this.isAbandoned(wanted) && (await this.#raiseToNewest())) {
       await this.#propose({ case: 'purgeRoom', value: { room: wanted, ifAbandoned: true } });
     }
   }
 
+  /** Whether nobody can enter the room any more: it is private, and has neither members nor valid invitations. */
   isAbandoned(wanted: string): boolean {
     const { view, clock } = this.#options;
     const asked = parseRoom(wanted);
@@ -141,20 +174,25 @@ export class Upkeep {
     return room !== undefined && view().isAbandoned(room, clock.wallMs());
   }
 
-  /** Forgets all messages that are due, in several log entries if there are many. */
-  async forgetOld(dropsDeleted = false): Promise<void> {
+  /**
+   * Discards all messages that are past their retention period, in several log entries if there are many. With
+   * `dropsDeleted`, also discards the deleted messages at the start of each room.
+   */
+  async forgetOld({ dropsDeleted = false } = {}): Promise<void> {
     const isDue = (view: ChatView): boolean => !view.retention.due(view.rooms(), view.nowMs, dropsDeleted).next().done;
-    while (isDue(this.#options.view())) await this.#upkeep({ dropsDeleted });
+    while (isDue(this.#options.view())) await this.#proposeUpkeep({ dropsDeleted });
   }
 
   async #round(): Promise<void> {
     const { log, view } = this.#options;
-    const steadyMs = this.steadyMs(); // in each round, or it could save up for a jump
+    // Read the steady time in every round. The step that it may take grows with the time since the last reading, so
+    // after a long gap it could jump.
+    const steadyMs = this.steadyMs();
     if (log.serving && this.has(newestVersion)) await this.#deleteAbandoned(steadyMs);
     if (!log.serving || view().version < newestVersion) return;
     const sessionsEndMs = this.#sessionsEnd();
     if (view().retention.ages.size === 0 && sessionsEndMs === 0) return;
-    await this.#upkeep({ elapsedMs: roundMs, sessionsEndMs });
+    await this.#proposeUpkeep({ elapsedMs: roundMs, sessionsEndMs });
     await this.forgetOld();
   }
 
@@ -168,7 +206,11 @@ export class Upkeep {
     }
   }
 
-  /** The latest end of a session, if a clock that was ahead has made longer ones. Otherwise 0. */
+  /**
+   * Detects sessions that last too long because they were opened by a clock that was ahead. Returns the time to which
+   * they should be cut back, or 0 to leave them alone. Two consecutive checks must find such sessions, because it may
+   * be this server's clock that is briefly behind.
+   */
   #sessionsEnd(): number {
     const { view, clock, sessionMs } = this.#options;
     const { checkedAt, wereTooLong } = this.#sessions;
@@ -179,8 +221,11 @@ export class Upkeep {
     return wereTooLong && areTooLong ? endMs : 0;
   }
 
-  /** False: some servers do not run, or have an older release. */
-  async #reachNewest(): Promise<boolean> {
+  /**
+   * Raises the format level to `newestVersion` if necessary. Resolves with false if that is not possible, because a
+   * server is down or runs an older release.
+   */
+  async #raiseToNewest(): Promise<boolean> {
     const { log, clock, logger } = this.#options;
     if (this.has(newestVersion)) return true;
     if (log.levels === undefined || clock.now() < this.#refusedAt + askAgainMs) return false;
@@ -191,7 +236,7 @@ export class Upkeep {
     return false;
   }
 
-  #upkeep(value: Partial<ChangeOf<'upkeep'>>): Promise<void> {
+  #proposeUpkeep(value: Partial<ChangeOf<'upkeep'>>): Promise<void> {
     return this.#propose({ case: 'upkeep', value: { elapsedMs: 0, sessionsEndMs: 0, dropsDeleted: false, ...value } });
   }
 
