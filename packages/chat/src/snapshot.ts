@@ -43,7 +43,7 @@ export function captureState(state: ChatState): Iterable<Uint8Array> {
   return chunksOf(recordsOf(state, before), cancel);
 }
 
-/** Keeps the values from the start of a snapshot for everything that the state has modified in place since. */
+/** Saves the old value of anything that the state modifies in place while a snapshot is being written. */
 class OldValues implements StateChanges {
   readonly passwords = new Map<Account, { readonly passwordHash: string; readonly passwordIndex: number }>();
   /** The members of each changed room, as pairs of the account's index and the last sequence number it had read. */

@@ -46,7 +46,7 @@ import type { ChatView } from './view.ts';
 /** What an account, a room, a message or an invitation adds to `sizeBytes`, in addition to its name or text. */
 export const overheadBytes = 200;
 /**
- * What a deleted message or room adds to `sizeBytes` from version 4 on. It is close to their true size. In earlier
+ * What a deleted message or room adds to `sizeBytes` from version 4 on, which is close to its true size. In earlier
  * versions, a deleted message still costs `overheadBytes`.
  */
 const tombstoneBytes = 64;
@@ -55,7 +55,7 @@ const tombstoneBytes = 64;
 export const invitedVersion = 2;
 /**
  * The newest format version. It adds deleting rooms, forgetting messages, and moving the time of the log backwards.
- * Versions are numbered after the log's format levels, and the chat has no version 3.
+ * Version numbers match the log's format levels. The chat has no version 3.
  */
 export const newestVersion = 4;
 export const versions: readonly number[] = [1, invitedVersion, newestVersion];
@@ -400,8 +400,8 @@ export class ChatState implements ChatView {
   }
 
   /**
-   * Makes room for a new session of the account. Ends the sessions that `#canDrop` allows, and then the oldest ones if
-   * the account would exceed `sessionsPerAccountMax`.
+   * Makes room for a new session of the account. Removes its expired sessions if `#canDrop` allows that, and then its
+   * oldest sessions if it would exceed `sessionsPerAccountMax`.
    */
   #dropSessions(account: Account): void {
     const own: string[] = [];
@@ -415,8 +415,9 @@ export class ChatState implements ChatView {
   }
 
   /**
-   * Whether a session or an invitation can be removed because it has expired. From version 4 on, expiry alone is not
-   * enough, because the time of the log may be wrong and go back later. The limits per account bound their number.
+   * Whether a session or an invitation can be removed because it has expired. From version 4 on, this is always
+   * false, because the time of the log may be wrong and go back later. The limits per account keep expired entries from
+   * piling up.
    */
   #canDrop({ expiresAtMs }: Session | Invitation): boolean {
     return this.version < newestVersion && expiresAtMs <= this.nowMs;
@@ -440,7 +441,8 @@ export class ChatState implements ChatView {
 
   /**
    * Marks an account as closed and removes it from its private rooms. Where it was the owner, the next member takes
-   * over. Those rooms and their invitations are recorded in `endings`, so that server/closing.ts can clean them up.
+   * over. All rooms that it leaves are recorded in `endings` with their invitations, so that server/closing.ts can
+   * revoke the invitations and delete the rooms that are now abandoned.
    */
   #closeAccount({ index }: Account): void {
     this.#closedAccounts.add(index);
@@ -603,7 +605,7 @@ export class ChatState implements ChatView {
     const room = wanted === allRooms ? { name: allRooms } : this.#namedRoom(wanted);
     if ('error' in room) return failed(room.error);
     const { retention } = this;
-    // The clock by which messages age stands still while there is no retention, so the first retention restarts it.
+    // The clock by which messages age is not kept up to date while no retention is set, so bring it forward now.
     if (retention.ages.size === 0) retention.begin(Math.min(this.nowMs, startMs));
     retention.set(room.name, ageMs);
     return this.#done(index);
@@ -611,8 +613,8 @@ export class ChatState implements ChatView {
 
   /**
    * Applies the maintenance that servers propose by themselves (server/upkeep.ts). It forgets the messages that are
-   * due. If `sessionsEndMs` is not 0, it also shortens the sessions that would last longer, which a wrong clock has
-   * created.
+   * due. If `sessionsEndMs` is not 0, it also caps the expiry of all sessions at that time. This repairs sessions that
+   * were created while a server's clock was ahead.
    */
   #upkeep(index: number, { elapsedMs, sessionsEndMs, dropsDeleted }: ChangeOf<'upkeep'>): Outcome {
     this.retention.advance(this.nowMs, elapsedMs);
@@ -763,6 +765,6 @@ function failed(error: OutcomeError): Outcome {
 export interface StateChanges {
   /** Called before the password of an account changes. */
   readonly account: (account: Account) => void;
-  /** Called before the members of a room change, or how far they have read. */
+  /** Called before a change to the members of a room or to their read marks. */
   readonly membership: (room: Room) => void;
 }

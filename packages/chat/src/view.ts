@@ -1,5 +1,6 @@
 // The read-only interface to the chat's state. Servers answer reads from it, and `ChatState` (state.ts) implements it.
-// The indexes and `endings` are optional, because programs may implement this interface themselves.
+// `accountNames`, `roomIndex`, `recentRooms` and `endings` are optional, because programs may implement this interface
+// themselves.
 import type { StateConfig } from './config.ts';
 import type { Account, DeletedRoom, Endings, Invitation, MessageRecord, OutcomeError, Room, Session } from './model.ts';
 import type { RecentRooms } from './recent-rooms.ts';
@@ -38,7 +39,7 @@ export interface ChatView {
   readonly recentRooms?: RecentRooms;
   /** What this server has seen of deleted rooms and closed accounts. It is not replicated, so servers can differ. */
   readonly endings?: Endings;
-  /** Returns how many rooms with this name were deleted, and their last sequence number. Undefined if none was. */
+  /** Returns how many rooms with this name were deleted and the last sequence number they used, if there were any. */
   deletedRoom(name: string): DeletedRoom | undefined;
   deletedRooms(): Iterable<DeletedRoom>;
   /**

@@ -386,9 +386,7 @@ class Connection {
   /** The connection attempt in progress, which concurrent requests share. */
   #opening: Promise<Client | string> | undefined;
   #lastConnectFailed = false;
-  /**
-   * When the first request after the server's last sign of life was started. Undefined if there has been none since.
-   */
+  /** When we began to wait for the server. The first request sets this, and `heard` clears it. */
   #silentSince: number | undefined;
 
   constructor(options: ConnectionOptions) {

@@ -7,7 +7,7 @@
 //
 // Every request is treated as safe to repeat, and may even be sent to two servers concurrently. Writes carry a random
 // request id that stays the same in all attempts, so the servers execute them only once. The exceptions are `logout`,
-// which is idempotent, and `login`, where a repeat only creates an unused session.
+// which is idempotent, and `login`, where a repeat creates an extra session that nobody uses.
 //
 // `watch` uses a stream instead (watch.ts), and `Directory` (directory.ts) keeps the list of servers up to date.
 // Clients that `as` creates have their own session, but share the connections and the list of servers with their
@@ -86,7 +86,10 @@ export interface ChatClientOptions {
 
 /** The options of a call. */
 export interface CallOptions {
-  /** The timeout for each request, including its retries. Default: 30 s, which is longer than an election. */
+  /**
+   * The timeout for a request, including its retries. A call that reads several pages applies it to each page.
+   * Default: 30 s, which is longer than an election.
+   */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -186,13 +189,13 @@ function checked<Options extends CallOptions>(
 const markTimeoutMs = 2_000;
 /** The requests for which a server hashes a password. On a busy server, this takes a few hundred ms. */
 const hashingMethods: readonly string[] = ['register', 'login', 'changePassword', 'deleteAccount'];
-/** Those requests get this many times the usual `attemptMs` and `hedgeMs`. */
+/** The `hashingMethods` get this many times the usual `attemptMs` and `hedgeMs`. */
 const hashingFactor = 4;
 /** A search can take seconds on a busy server. This factor lengthens `attemptMs`, but not `hedgeMs`. */
 const searchFactor = 4;
 /**
  * The client refuses longer texts itself. This is far above any text limit that a server can be given, and below the
- * default limit for a gRPC message.
+ * default of the servers' `messageBytesMax`.
  */
 const textBytesMax = 200_000;
 
@@ -332,7 +335,7 @@ export class ChatClient {
   }
 
   /**
-   * Joins a room. If it does not exist, it is created as a public room.
+   * Joins a room or a conversation. A room that does not exist is created as a public room.
    * @param given `invitation` is the token of an invitation. With it, the account joins the invitation's room, and
    *   `room` is ignored.
    */
@@ -652,8 +655,8 @@ export class ChatClient {
     const isLocal = this.#shared.local?.isReady() === true;
     const hedgeMs = isLocal ? attemptMs : parts.timings.hedgeMs * factor;
     const isLongWork = method === 'search' || hashingMethods.includes(method);
-    // With `onSlow`, a slow response makes later requests start at another server. That would not help a write, which
-    // has a request id and must go to the leader, or a request that is slow on every server.
+    // With `onSlow`, a slow response can make later requests start at another server. That would not help a write
+    // (a request with an id), which must go to the leader, or a request that is slow on every server.
     const canSwitchIfSlow = !isLocal && !isLongWork && !('requestId' in request);
     const onSlow = canSwitchIfSlow ? this.#shared.failovers.slow : undefined;
     let upgradeProblem: string | undefined;

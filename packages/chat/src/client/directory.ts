@@ -73,9 +73,7 @@ export class Directory {
     for (const server of this.servers.all) if (await this.#ask(server)) return;
   }
 
-  /**
-   * Asks one server for the list. Returns false if it did not respond, so that the caller should try another server.
-   */
+  /** Asks one server for the list. Returns false if it did not respond and the caller should try another server. */
   async #ask(server: string): Promise<boolean> {
     const { clock } = this.#options;
     const { signal } = this.#isOver;

@@ -28,7 +28,7 @@ interface HistoryRange {
   readonly local: boolean;
 }
 
-/** Returns the messages in a range, and as `read` the sequence number up to which the account has read the room. */
+/** Reads the messages in a range. The result's `read` is the sequence number up to which the account has read. */
 export async function historyPages(call: Call, { room, start, limit, local }: HistoryRange, options: Wait) {
   const messages: ChatMessage[] = [];
   let next = start;

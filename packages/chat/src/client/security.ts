@@ -24,7 +24,7 @@ export interface ChatClientTls {
   readonly key?: string | undefined;
 }
 
-/** Channel credentials, as the functions in `credentials` of `@grpc/grpc-js` create them. */
+/** Channel credentials from `@grpc/grpc-js`, such as the result of `credentials.createSsl()`. */
 export interface GrpcCredentials {
   _isSecure(): boolean;
 }

@@ -145,8 +145,8 @@ function probedIn({ response }: ConverseResponse, sequence: number): Probed {
 }
 
 /**
- * Opens a stream whose first message is the one with the sequence number `from`. Keeps trying servers, without a
- * deadline, until one responds. Several attempts may be in flight, and the streams of all but the winner are cancelled.
+ * Opens a stream that starts at the sequence number `from`, inclusive. Keeps trying servers, without a deadline, until
+ * one responds. Several attempts may be in flight, and the streams of all but the winner are cancelled.
  */
 async function follow(options: WatchOptions, from: number): Promise<Followed> {
   const { channels, token, room, incarnation, timings } = options;
