@@ -1,30 +1,34 @@
-// What can fill up in a node, and the warning that comes before it does.
+// Warns operators before a node runs out of something, such as heap, file descriptors or room for keys.
+//
+// The roles and the process describe each limited resource as a `Capacity`. The host exports these as metrics
+// (host-metrics.ts), and turns those that are at least 80% full into warnings and log lines (status.ts).
 import { readFileSync } from 'node:fs';
 import type { Logger, Millis } from '@grp/core';
 import type { BudgetStatus } from '@grp/core/edge';
 import { bytesText } from '../api/text.ts';
 import type { Impaired } from './codes.ts';
 
-/** Something that can fill up. The host shows it as metrics, and warns from 80 % on. */
+/** A resource that can fill up. The host exports it as metrics, and warns once it is 80% full. */
 export interface Capacity {
-  /** Such as `keys`. The code of the warning is this name and `-limit`. */
+  /** A short name, such as `keys`. The warning's code is this name followed by `-limit`, such as `keys-limit`. */
   readonly name: string;
   readonly used: number;
   readonly max: number;
-  /** Default: a count. */
+  /** The unit of `used` and `max`. If it is absent, they are plain counts. */
   readonly unit?: 'bytes';
-  /** What an operator can do, as the end of a sentence. */
+  /** What an operator can do to make room, such as `delete keys`. This clause ends the text of the warning. */
   readonly wayOut: string;
 }
 
-/** A capacity of a role, or of the process (`node`). */
+/** A capacity together with the role that it belongs to. The role `node` stands for the process as a whole. */
 export interface RoleCapacity extends Capacity {
   readonly role: string;
 }
 
 /**
- * A replicated state against the memory of its smallest server; nothing, if its size is not known.
- * @param remove how to make the state smaller
+ * Describes how much of its memory budget a replicated state uses. Every server must hold the whole state, so the
+ * server with the least memory sets the budget. Returns one capacity, or an empty list if the budget is not known.
+ * @param remove advice on how to make the state smaller, such as `delete keys`
  */
 export function memoryCapacity(name: string, budget: BudgetStatus | undefined, remove: string): readonly Capacity[] {
   if (budget === undefined) return [];
@@ -35,18 +39,23 @@ export function memoryCapacity(name: string, budget: BudgetStatus | undefined, r
   return [{ name, used, max: Math.max(1, maxBytes), unit: 'bytes', wayOut }];
 }
 
-/** The capacity that is nearest to its limit. */
+/** Returns the capacity that is closest to its limit, measured as a fraction of that limit. */
 export function fullest(first: Capacity, ...others: readonly Capacity[]): Capacity {
   return others.reduce((one, other) => (other.used / other.max > one.used / one.max ? other : one), first);
 }
 
+/** The fraction of a limit at which the warning starts. */
 const nearShare = 0.8;
 
-/** A store refuses a large value a little before its last byte. */
+/**
+ * A store starts to refuse large values shortly before it reaches its limit. So a capacity in bytes is treated as full
+ * within 1 MiB or 5% of the limit, whichever is less.
+ */
 function isFull({ used, max, unit }: Capacity): boolean {
   return used >= max - (unit === 'bytes' ? Math.min(1_048_576, max / 20) : 0);
 }
 
+/** Returns the warning for a capacity, or undefined if it is less than 80% full. */
 export function capacityWarning(capacity: Capacity): Impaired | undefined {
   const { name, used, max, unit, wayOut } = capacity;
   if (used < max * nearShare) return undefined;
@@ -58,12 +67,16 @@ export function capacityWarning(capacity: Capacity): Impaired | undefined {
   };
 }
 
-/** A use that goes up and down around a mark, as the heap does, is logged again only after this time below it. */
+/**
+ * A warning is logged again only after it has been absent for this long. Otherwise, usage that keeps crossing the
+ * threshold, as that of the heap does, would flood the log.
+ */
 const quietMs = 600_000;
 
-/** Logs once that a limit is near, and once that it is reached. */
+/** Logs one line when a capacity gets near its limit, and another when it is full. */
 export class CapacityLog {
   readonly #logger: Logger;
+  /** When each logged warning was last present. Near and full have separate keys. */
   readonly #seenAt = new Map<string, Millis>();
 
   constructor(logger: Logger) {
@@ -83,7 +96,7 @@ export class CapacityLog {
   }
 }
 
-/** The limit of open files. Undefined: the system does not report it, or there is no limit. */
+/** Returns the process's limit on open files, or undefined if there is none or the system does not report it. */
 export function descriptorsMax(): number | undefined {
   try {
     return Number(/^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]) || undefined;

@@ -1,41 +1,51 @@
-// The codes with which a node says that it is not ready, or warns, and what each one means for those who read it.
+// The health codes, with which a node tells programs what is wrong with it. There are two lists: reasons why the node
+// is not ready, and warnings about problems that it can keep working with. Both appear in the node's status.
+//
+// A code can have traits, which tell the console and the command line how to treat it. They look them up with
+// `healthTraits`.
 
-/** The definition of a health code. */
+/** How programs that read a node's status should treat a health code. */
 export interface HealthTraits {
-  /** It is normal at a start, or follows from the failure of another node. So it is no incident of this node. */
+  /**
+   * The condition is normal during startup, or results from the failure of another node. The console therefore does not
+   * record it as an incident of this node.
+   */
   readonly isTransient?: true;
-  /** It does not end by itself, so it is reported at once. */
+  /** The condition is not expected to pass quickly, so the console reports it without a grace period. */
   readonly isLasting?: true;
-  /** The role holds requests back until it has a quorum. */
+  /** The role delays requests until it has a quorum. The command line uses this to explain why a node seems slow. */
   readonly lacksQuorum?: true;
 }
 
-/** Every kind of reason why a node is not ready. The console has a rule for each. */
+/** The reasons why a node is not ready. Each needs a rule in `reasonRules` of @grp/console-server. */
 const notReady = {
-  /** The role has not finished its start: it reads its data, or joins a group. */
+  /** The role is still starting. For example, it is loading its data or joining a group. */
   starting: { isTransient: true },
   stopping: { isTransient: true },
   /** The data disk is full, hangs, or has an error. */
   disk: {},
+  /** None of the seeds, the addresses through which the node joins the cluster, has responded yet. */
   'no-seed': { isTransient: true },
-  /** The other members do not reach this node at its own address. */
+  /** The other members cannot reach this node at the address that it advertises. */
   unreached: {},
-  /** A multicast group takes no messages here. */
+  /** This node cannot send to its multicast group at present. */
   group: { isTransient: true, lacksQuorum: true },
-  /** A group of servers waits for the servers with which it is to begin. */
+  /** The Raft group has not been created yet, because it is waiting for its initial servers. */
   unfounded: { isTransient: true, lacksQuorum: true },
-  /** This server must first be added to its group. */
+  /** This server is waiting to be added to its Raft group. */
   'not-added': {},
+  /** This server has been removed from its Raft group. */
   removed: {},
-  /** The group of this server continues without it. */
+  /** The Raft group has been continued from a different server, without this one. */
   superseded: { isLasting: true },
   'no-leader': { isTransient: true, lacksQuorum: true },
-  /** The log has lost entries, and fetches them. */
+  /** This server's log has lost entries, which it must fetch from the other servers. */
   recovering: { isTransient: true },
+  /** This server has not caught up with the leader yet, or its new disk still lacks replicas of files. */
   behind: { isTransient: true },
   /** The file server has not joined the file store. */
   'no-store': {},
-  /** The data directory belongs to another group than that of the other nodes. */
+  /** The data directory belongs to a different group from the one that the other nodes run. */
   'other-group': {},
   /** The state of this server differs from that of the majority. */
   differs: { isLasting: true },
@@ -43,63 +53,67 @@ const notReady = {
   lagging: { isLasting: true },
 } satisfies Record<string, HealthTraits>;
 
-/** Why a role is not ready, for programs. */
+/** A machine-readable reason why a role is not ready. */
 export type NotReadyCode = keyof typeof notReady;
 
 /** Why a role is not ready. */
 export interface Unready {
-  /** Other roles than those of grp can have codes of their own. */
+  /** One of grp's codes, or any other string for a role that an application defines. */
   readonly code: NotReadyCode | (string & {});
-  /** A text for operators, with what to do. */
+  /** An explanation for operators, including what to do about it. */
   readonly reason: string;
-  /** The command that helps, with which `reason` ends. */
+  /** The command that fixes the problem, if there is one. It also appears in `reason`. */
   readonly command?: string;
 }
 
-/** Every kind of problem with which a node still works. */
+/** The warnings: problems that do not keep a node from being ready. */
 const warnings = {
-  /** The process does not get the CPU in time. */
+  /** The process's timers fire late, because it does not get enough CPU time. */
   slow: {},
   /** The data disk is almost full. */
   'disk-low': {},
-  /** Writes to the data disk take long. */
+  /** Writes to the data disk are slow. */
   'disk-slow': {},
   /** Stored content is corrupt. */
   damage: { isLasting: true },
-  /** The certificate ends soon, or has ended. */
+  /** The TLS certificate expires soon, or has expired. */
   certificate: {},
-  /** The servers of a group have different states or outcomes. */
+  /** The replicas in a Raft group disagree about the state, or about the result of a command. */
   replicas: {},
-  /** A snapshot needs a format level to which its group cannot rise, so the log grows. */
+  /**
+   * The log keeps growing, because a snapshot would need a newer storage format (a "format level") to which the group
+   * cannot upgrade.
+   */
   'snapshot-blocked': { isLasting: true },
-  /** A running node of the cluster has another group with the same name. */
+  /** A running node of the cluster has a different Raft group with the same name. */
   'other-group': {},
-  /** Raft reaches the leader, but the requests of a role do not reach its port. */
+  /** Raft messages reach the leader, but a role's requests to the leader's port for that role get no response. */
   'leader-port': { isLasting: true },
   /** A member of a group responds, but is too slow for the load. The reason names it. */
   'slow-peer': { isLasting: true },
-  /** A new role waits until enough nodes have it. */
+  /** A role is being added to a running cluster, and is waiting until enough nodes have been restarted with it. */
   unfounded: notReady.unfounded,
+  /** The node is handing over its votes and data before it is removed for good, or has finished doing so. */
   retiring: { isLasting: true },
-  /** `allow` is set, but all networks reach the ports for clients. */
+  /** The option `allow` is set but `allowClients` is not, so the client ports still accept every network. */
   'open-clients': { isLasting: true },
 } satisfies Record<string, HealthTraits>;
 
-/** A problem of a role that still works. */
+/** A warning: a problem that does not keep a role from working. */
 export interface Impaired {
   readonly code: keyof typeof warnings | (string & {});
   readonly reason: string;
 }
 
-/** All codes of grp for a node that is not ready. */
+/** All of grp's own codes for a node that is not ready. */
 export const notReadyCodes = Object.keys(notReady) as readonly NotReadyCode[];
 
-/** All codes of grp for warnings. */
+/** The codes of grp's own warnings, apart from those for capacities, which end in `-limit`. */
 export const warningCodes = Object.keys(warnings) as readonly (keyof typeof warnings)[];
 
 const definitions = new Map<string, HealthTraits>(Object.entries({ ...warnings, ...notReady }));
 
-/** The definition of a code. That of another role or a newer release has no traits. */
+/** Returns the traits of a code. An unknown code, such as one from a custom role or a newer release, has none. */
 export function healthTraits(code: string): HealthTraits {
   return definitions.get(code) ?? {};
 }

@@ -1,3 +1,9 @@
+// Defines the Prometheus metrics that every node has, whatever its roles: readiness, warnings, capacities, the data
+// disk and the process. `OpenHost` calls `createMetrics`, and the roles then add their own metrics to the same
+// registry.
+//
+// Each `registry.add` takes a function that reads some facts, and a table of the metrics that are derived from them. If
+// the function returns undefined, those metrics have no values in that scrape.
 import { performance } from 'node:perf_hooks';
 import type { HandshakeReport } from '@grp/transport-udp';
 import type { RoleCapacity } from './capacity.ts';
@@ -9,7 +15,7 @@ import type { NodeWarning, NotReady } from './status.ts';
 interface NodeMetricsOptions {
   readonly name: string;
   readonly version: string;
-  /** Wall-clock ms. */
+  /** When the node started, in Unix ms. */
   readonly startedAt: number;
   readonly notReady: () => readonly NotReady[];
   readonly warnings: () => readonly NodeWarning[];
@@ -19,17 +25,17 @@ interface NodeMetricsOptions {
   readonly timerDelayMs: () => number;
   /** The disk of the data directory, if there is one. */
   readonly disk: () => DiskStatus | undefined;
-  /** Undefined: the node has no key. */
+  /** Returns undefined if the node has no cluster key, and so does not encrypt. */
   readonly handshakes?: () => HandshakeReport | undefined;
   readonly eventClients: () => number;
   readonly eventsDropped: () => number;
-  /** Undefined: the logger does not count them. */
+  /** Returns undefined if the logger does not count the lines that it drops. */
   readonly logLinesDropped?: () => number | undefined;
 }
 
 /**
- * The metrics registry of a node, with metrics of the node and its process. Process metrics have the usual names of
- * Prometheus clients, so that existing dashboards work. Values are read only at a scrape.
+ * Adds the metrics of the node and its process to `registry`, and returns it. The process metrics use the standard
+ * names of Prometheus client libraries, so that existing dashboards work. Values are read only during a scrape.
  */
 export function createMetrics(options: NodeMetricsOptions, registry = new Registry()): Registry {
   registry.add(() => options, {
@@ -58,7 +64,7 @@ export function createMetrics(options: NodeMetricsOptions, registry = new Regist
       (all) => all.map(({ role, name, max }) => [{ role, limit: name }, max]),
     ],
   });
-  refusalMetrics(options, registry);
+  addRefusalMetrics(options, registry);
   registry.add(() => options.handshakes?.(), {
     grp_node_handshakes_total: [
       'Encrypted streams by handshake: tls, old, or old-refused if the old one is switched off.',
@@ -98,11 +104,11 @@ export function createMetrics(options: NodeMetricsOptions, registry = new Regist
       (count) => count,
     ],
   });
-  processMetrics(registry);
+  addProcessMetrics(registry);
   return registry;
 }
 
-function refusalMetrics(options: NodeMetricsOptions, registry: Registry): void {
+function addRefusalMetrics(options: NodeMetricsOptions, registry: Registry): void {
   registry.add(() => options.connectionsRefused?.(), {
     grp_node_connections_refused_total: [
       'Connections that were closed to keep file descriptors free.',
@@ -117,7 +123,7 @@ function refusalMetrics(options: NodeMetricsOptions, registry: Registry): void {
   });
 }
 
-function processMetrics(registry: Registry): void {
+function addProcessMetrics(registry: Registry): void {
   registry.add(() => process.cpuUsage(), {
     process_cpu_user_seconds_total: ['CPU time spent in user code.', ({ user }) => user / 1_000_000],
     process_cpu_system_seconds_total: ['CPU time spent in the kernel.', ({ system }) => system / 1_000_000],
@@ -129,7 +135,7 @@ function processMetrics(registry: Registry): void {
     nodejs_heap_size_total_bytes: ['JavaScript heap reserved.', ({ heapTotal }) => heapTotal],
     nodejs_external_memory_bytes: ['Memory outside the JavaScript heap.', ({ external }) => external],
   });
-  // Not through the thread pool, which a hung disk fills.
+  // The descriptors are counted synchronously, because a hung disk can block all threads of the thread pool.
   registry.add(() => (process.platform === 'linux' ? openDescriptors(processLimits.descriptors ?? 0) : undefined), {
     process_open_fds: ['Open file descriptors (Linux).', (count) => count],
   });

@@ -1,39 +1,43 @@
-// What `grp bench` and the other benchmarks say of the machine, and how they calculate.
+// Helpers that `grp bench` and the other benchmarks share, to describe the machine and to summarize measurements.
 import { readFileSync } from 'node:fs';
 import { cpus, loadavg, release, type } from 'node:os';
 
-/** The hardware and software that a report names, and the load before and after the run. */
+/** Describes this machine for a benchmark report. Call it after the run, with the result of `load` from before. */
 export function machineOf(loadBefore: number) {
   const processor = cpus()[0]?.model.trim() ?? 'unknown';
   const system = `${type()} ${release()}`;
   return { processor, cores: cpus().length, system, node: process.versions.node, loadBefore, loadAfter: load() };
 }
 
-/** Processes that want to run, on average over the last minute. */
+/** Returns the system's one-minute load average. */
 export function load(): number {
   return round(loadavg()[0] ?? 0, 1);
 }
 
-/** CPU seconds that processes have used so far, as Linux counts them. */
+/** Returns the total CPU time, in seconds, that these processes have used so far. Works only on Linux. */
 export function readCpuSeconds(pids: readonly number[]): number {
   let ticks = 0;
   for (const pid of pids) {
     try {
+      // After the command name in parentheses, fields 11 and 12 are the user and system time, in ticks of 10 ms.
       const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
       ticks += Number(fields[11] ?? 0) + Number(fields[12] ?? 0);
     } catch {
-      // It has ended.
+      // The process has exited.
     }
   }
   return ticks / 100;
 }
 
-/** Rounds to so many digits after the point. */
+/** Rounds to `digits` decimal places. */
 export function round(value: number, digits: number): number {
   return Math.round(value * 10 ** digits) / 10 ** digits;
 }
 
-/** By nearest rank: a value that was measured; 0 for none. */
+/**
+ * Returns a percentile by the nearest-rank method, so the result is one of `values`, or 0 if there are none.
+ * @param share the percentile as a fraction, such as 0.99
+ */
 export function percentile(values: readonly number[], share: number): number {
   const sorted = values.toSorted((a, b) => a - b);
   return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? 0;

@@ -1,14 +1,15 @@
-// The limits that the system and Node.js set for this process.
+// The limits that the operating system and Node.js put on this process (heap, container memory and open files), and how
+// much of each is in use.
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { memoryLimits } from '@grp/storage/node';
 import { descriptorsMax, type Capacity } from './capacity.ts';
 
-/** These do not change while the process runs. */
+/** The limits are read once, when this module is loaded. */
 export const processLimits = { ...memoryLimits, descriptors: descriptorsMax() };
 
-/** The resident memory. Asking for it needs a file descriptor; without one, this is the heap. */
+/** Returns the resident set size. Reading it needs a file descriptor, so if none is free, returns the heap size. */
 export function residentBytes(): number {
   try {
     return process.memoryUsage.rss();
@@ -17,20 +18,23 @@ export function residentBytes(): number {
   }
 }
 
-/** Garbage counts, too. V8 collects it before it fills half of the free heap, so 80 % means that 60 % are alive. */
+/**
+ * Returns the bytes in use in the heap, apart from the young generation. This includes garbage. However, V8 collects
+ * before garbage fills half of the free heap, so when the warning starts at 80%, at least 60% is live data.
+ */
 function heapBytes(): number {
-  const lasting = getHeapSpaceStatistics().filter(({ space_name: name }) => !name.startsWith('new_'));
-  return lasting.reduce((sum, space) => sum + space.space_used_size, 0);
+  const oldSpaces = getHeapSpaceStatistics().filter(({ space_name: name }) => !name.startsWith('new_'));
+  return oldSpaces.reduce((sum, space) => sum + space.space_used_size, 0);
 }
 
-/** Counting thousands of descriptors takes milliseconds, so a count is used for this time. */
-const countMs = 5_000;
+/** Counting thousands of descriptors takes milliseconds, so the count is cached for this long. */
+const countCacheMs = 5_000;
 let counted = { at: -Infinity, count: 0 };
 
-/** The number of open file descriptors, on Linux. `max` if none is left to count them. */
+/** Returns the number of open file descriptors, on Linux. Returns `max` if counting them fails. */
 export function openDescriptors(max: number): number {
   const now = performance.now();
-  if (now >= counted.at + countMs) counted = { at: now, count: countDescriptors(max) };
+  if (now >= counted.at + countCacheMs) counted = { at: now, count: countDescriptors(max) };
   return counted.count;
 }
 
@@ -38,10 +42,11 @@ function countDescriptors(max: number): number {
   try {
     return readdirSync('/proc/self/fd').length;
   } catch {
-    return max; // none is left for this
+    return max; // Listing the directory needs a descriptor too, so assume that all are in use.
   }
 }
 
+/** Returns the usage of the heap, and of container memory and file descriptors if their limits are known. */
 export function processCapacities(): readonly Capacity[] {
   const { heapBytes: heapMax, containerBytes, descriptors } = processLimits;
   const wayOut = 'delete data, or raise --max-old-space-size in NODE_OPTIONS';

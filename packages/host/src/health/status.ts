@@ -1,3 +1,15 @@
+// Works out whether a node is healthy, and defines the status document in which it reports that (`HostStatus`).
+//
+// A node runs several roles, which are services such as `swim` or `kv`. `Readiness` collects two kinds of findings from
+// the roles, their Raft groups, the data disk and the process:
+// - Reasons why the node is not ready. The node is ready, as `/readyz` reports it, when there are none.
+// - Warnings, which are problems that the node can keep working with.
+//
+// Findings are computed afresh on each call, and `Readiness` remembers only when each one first appeared and what it
+// has already reported. It also polls once a second, in order to log changes and emit events for them. The same timer
+// drives `ProcessWatch`, which measures the process itself.
+//
+// `OpenHost` (lifecycle/open-host.ts) owns the `Readiness`, and assembles the status document.
 import { readFileSync } from 'node:fs';
 import type { Cancel, Clock, Logger, Millis, NodeId } from '@grp/core';
 import type { HandshakeReport } from '@grp/transport-udp';
@@ -11,40 +23,46 @@ import type { Impaired, Unready } from './codes.ts';
 import { residentBytes } from './process-limits.ts';
 import { isRoleReady, type RunningRole } from '../roles/running-role.ts';
 
-/** `starting`: the node was not started yet, or the first attempt to join is running. */
+/** A node is `starting` both before `start()` is called and during its first attempt to join the cluster. */
 export type NodeState = 'starting' | 'running' | 'stopping' | 'stopped';
 
-/** The status of a node, as in `/v1/node/status`. Roles can add fields. */
+/** The status of a node, as `/v1/node/status` returns it. Roles can add fields. */
 export interface HostStatus {
   readonly name: string;
-  /** Identifies this start of the node: `name#startedAt`. */
+  /** Identifies this run of the node, in the form `name#startedAt`. It changes with every restart. */
   readonly id: NodeId;
   readonly state: NodeState;
   readonly roles: readonly string[];
   readonly pid: number;
   readonly version: string;
-  /** ISO 8601. */
+  /** When the node started, in ISO 8601 format. */
   readonly startedAt: string;
   readonly uptimeMs: number;
   /** The URL of the HTTP API, if a role serves it. */
   readonly http?: string;
-  /** The ports of the roles and of their front ends. */
+  /** The ports of the roles, including front ends such as the HTTP API, by name. */
   readonly ports: Readonly<Record<string, number>>;
-  /** The names of its raft groups. Requests that name no group mean the first one. Nodes of 0.2.0 do not report it. */
+  /**
+   * The names of the node's Raft groups. A request that names no group goes to the first one. Nodes of release 0.2.0 do
+   * not report this field.
+   */
   readonly raftGroups?: readonly string[];
-  /** Until the node has joined: its seeds, such as `10.0.0.1:7946 (connection refused)`. Empty in the first second. */
+  /**
+   * The seeds through which the node has failed to join, each with its problem, such as `10.0.0.1:7946 (connection
+   * refused)`. Empty until the first check, a second after the start. Absent once the node has joined.
+   */
   readonly silentSeeds?: readonly string[];
-  /** Its data directory remembers other members from an earlier start, so it needs no seed. Otherwise absent. */
+  /** True if the data directory remembers members from an earlier run, so no seed is needed. Otherwise absent. */
   readonly wasMember?: boolean;
-  /** The address that the node tells other nodes, and why. Nodes of earlier versions do not report it. */
+  /** The address that the node advertises to others, and why it was chosen. Older releases do not report it. */
   readonly advertised?: Advertised;
-  /** What roles say about themselves for the console, by role. */
+  /** A few words about each role for the console, such as `12 queues`, by the name of the role. */
   readonly summaries?: Readonly<Record<string, string>>;
   /** Whether all roles can work. */
   readonly ready: boolean;
-  /** The reasons while `ready` is false. */
+  /** Why the node is not ready. Empty if `ready` is true. */
   readonly notReady: readonly NotReady[];
-  /** Problems of a node that still works. Nodes of earlier versions do not report this and the fields below. */
+  /** Problems that do not keep the node from working. Older releases omit this field and those below it. */
   readonly warnings?: readonly NodeWarning[];
   /** The disk of the data directory; null without a data directory. */
   readonly disk: DiskStatus | null;
@@ -52,7 +70,7 @@ export interface HostStatus {
   readonly process?: ProcessStatus;
   /** The fingerprint of the cluster key with which the node encrypts; null without a key. */
   readonly key?: string | null;
-  /** The handshakes of its encrypted streams since it started. Only a node with a key has this field. */
+  /** Counts of the handshakes on encrypted streams since the node started. Present only if the node has a key. */
   readonly handshakes?: HandshakeReport & { readonly oldHandshake: 'accept' | 'refuse' };
   /** The command that starts a node of this cluster, with `{name}` for its name; null if it is unknown. */
   readonly startCommand?: string | null;
@@ -63,35 +81,39 @@ export interface HostStatus {
 /** The resources that the process of a node uses, and its clock. */
 export interface ProcessStatus {
   readonly memoryBytes: number;
-  /** CPU cores in use, on average over the last seconds. */
+  /** The number of CPU cores in use, averaged over about five seconds. */
   readonly cores: number;
   /** The wall-clock time of the node, in Unix ms. */
   readonly wallMs: number;
-  /** When this clock was last changed by more than a second, by the new time; otherwise the start of the node. */
+  /**
+   * When the wall clock last jumped by more than a second, as read after the jump, in Unix ms. If it has not jumped,
+   * this is when the node started.
+   */
   readonly clockSetMs: number;
 }
 
+/** Where a finding comes from, and how long it has been present. */
 interface Since {
-  /** `disk` is the data disk, `node` the process as a whole. */
+  /** The name of a role or Raft group, or `disk` for the data disk, or `node` for the process as a whole. */
   readonly role: string;
-  /** Since when, in ISO 8601. */
+  /** When the finding was first seen, in ISO 8601 format. */
   readonly since: string;
 }
 
 /** A reason why a node is not ready. */
 export interface NotReady extends Unready, Since {}
 
-/** A problem of a node that still works. */
+/** A problem that does not keep a node from working. */
 export interface NodeWarning extends Impaired, Since {}
 
 interface ReadinessParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly state: () => NodeState;
-  /** The roles that have been built. */
+  /** The roles that have been opened so far. The map grows while the node opens. */
   readonly roles: ReadonlyMap<string, Pick<RunningRole, 'ready' | 'notReady' | 'warning'>>;
   readonly capacities?: () => readonly RoleCapacity[];
-  /** The raft groups of the roles. */
+  /** Returns the Raft groups of the roles, each with its warnings. See `HostedGroup` for the fields. */
   readonly groups?: () => readonly {
     readonly name: string;
     readonly damage: string | undefined;
@@ -100,47 +122,53 @@ interface ReadinessParts {
   }[];
   /** The data disk, if there is one. */
   readonly disk: Pick<DataDisk, 'problem' | 'warning'> | undefined;
-  /** The certificate that clients see now, if there is one. */
+  /** Returns the TLS files currently in use for clients, if any, so that an expiring certificate is noticed. */
   readonly tls?: () => TlsFiles | undefined;
-  /** Says that ports for clients are more open than the options suggest. */
+  /** Returns a warning if the client ports are open to more networks than the options suggest. */
   readonly openClients?: () => Impaired | undefined;
-  /** Whether a role is being added to a working cluster, and waits for other nodes to get it. */
+  /**
+   * Whether a role is being added to a working cluster, and is waiting for other nodes to be restarted with it. Such a
+   * role causes only a warning. If it made this node not ready, a rolling restart would stop here and never reach the
+   * nodes that the role is waiting for.
+   */
   readonly isAwaited?: (role: string) => boolean;
+  /** Returns the seeds through which the node has failed to join, each with its problem. */
   readonly silentSeeds?: () => readonly string[] | undefined;
   /** Ports of other members that this node cannot reach. */
   readonly closedPorts?: () => readonly string[];
-  /** Says that the node retires. */
+  /** Returns a warning if the node is retiring, that is, handing over its votes and data before it is removed. */
   readonly retirement?: () => Impaired | undefined;
-  /** Called when the node becomes ready, or is not ready for other reasons than before. */
+  /** Called when the node becomes ready, or when the set of roles that are not ready changes. */
   readonly onChange: (event: NodeEventBody) => void;
 }
 
 const stillStarting: Unready = { code: 'starting', reason: 'it is still starting' };
-/** If this node were not ready, a rolling restart would never reach the nodes that it waits for. */
-const awaited = (role: string): Impaired => ({
+/** The warning for a role for which `ReadinessParts.isAwaited` is true. */
+const awaitedWarning = (role: string): Impaired => ({
   code: 'unfounded',
   reason: `the role ${role} is new, and works when enough nodes have been restarted with it`,
 });
-/** Time between checks, for roles that do not report a change. */
+/** The polling interval. Polling is needed because roles do not report every change. */
 const checkMs = 1_000;
 
-/** Elections take less than a second, unless a majority is missing. */
+/** A missing leader is logged only after this long. An election takes under a second if a majority is running. */
 const electionMs = 3_000;
 
-/** Average delay of timers from which on a node counts as slow. */
+/** A node is reported as slow when its timers fire at least this late on average. */
 const slowMs = 200;
 
-/** Measures the process: whether it gets the CPU in time, what it uses, and whether its clock was changed. */
+/** Measures how late the process's timers fire and how much CPU it uses, and notices when the wall clock jumps. */
 export class ProcessWatch {
   readonly #clock: Clock;
-  /** The first check is never late, however long the roles take to open. */
+  /** When the next check should run. It starts as `Infinity`, so that slowly opening roles don't look like a delay. */
   #dueAt: Millis = Infinity;
-  /** The difference between the two kinds of time, which changes only if somebody sets the clock. */
+  /** The wall clock minus the monotonic clock. A sudden change means that the wall clock has been set. */
   #offset: Millis;
   #clockSetMs: number;
+  /** The start of the current interval over which CPU usage is measured. */
   #last: { readonly at: Millis; readonly cpuMicros: number };
   #cores = 0;
-  /** Average delay of the checks. */
+  /** How late the checks run, as an exponential moving average. */
   delayMs = 0;
 
   constructor(clock: Clock) {
@@ -150,7 +178,7 @@ export class ProcessWatch {
     this.#last = { at: clock.now(), cpuMicros: cpuMicros() };
   }
 
-  /** Returns the time of the next check. */
+  /** Updates the measurements. Returns the time at which the caller must call this again. */
   check(): Millis {
     const [now, wallMs] = [this.#clock.now(), this.#clock.wallMs()];
     this.delayMs = this.delayMs * 0.9 + Math.max(0, now - this.#dueAt) * 0.1;
@@ -161,7 +189,8 @@ export class ProcessWatch {
       this.#last = { at: now, cpuMicros: cpuMicros() };
       this.#cores = (this.#last.cpuMicros - before) / 1_000 / (now - at);
     }
-    return (this.#dueAt = now + checkMs);
+    this.#dueAt = now + checkMs;
+    return this.#dueAt;
   }
 
   status(): ProcessStatus {
@@ -190,7 +219,10 @@ function cpuMicros(): number {
   return user + system;
 }
 
-/** The command with which the service manager starts this process again; undefined if there is none. */
+/**
+ * Returns the command with which an operator can restart this process under Kubernetes or systemd, or undefined if
+ * neither is detected.
+ */
 export function serviceCommand(): string | undefined {
   if (process.env['KUBERNETES_SERVICE_HOST'] !== undefined) return 'kubectl delete pod {name}';
   try {
@@ -201,14 +233,16 @@ export function serviceCommand(): string | undefined {
   }
 }
 
-/** Checks whether all roles of a node can work, and what is missing. */
+/** Collects the reasons why a node is not ready and its warnings, and reports changes in its readiness. */
 export class Readiness {
   readonly #parts: ReadinessParts;
-  /** The roles that were not ready in the last event, and in the last log line. */
+  /** The roles that were not ready in the last event, joined by commas. */
   #reported: string | undefined;
+  /** The same list for the last log line, and that line's level. It can lag, as brief elections are not logged. */
   #logged: { readonly roles: string; readonly level: 'info' | 'warn' } | undefined;
+  /** Whether the node has ever been ready. */
   #wasReady = false;
-  /** For each problem: since when, in ISO 8601. */
+  /** When each current finding was first seen, in ISO 8601 format. See `#withSince` for the keys. */
   readonly #since = { missing: new Map<string, string>(), warnings: new Map<string, string>() };
   #cancel: Cancel = () => {};
   readonly #capacityLog: CapacityLog;
@@ -220,12 +254,12 @@ export class Readiness {
     this.process = new ProcessWatch(parts.clock);
   }
 
-  /** Empty: the node is ready. */
+  /** Returns the reasons why the node is not ready. An empty list means that it is ready. */
   missing(): readonly NotReady[] {
-    return this.#dated('missing', this.#reasons());
+    return this.#withSince('missing', this.#reasons());
   }
 
-  /** Problems with which the node still works. */
+  /** Returns the current warnings. Also logs any capacity that has newly come near its limit or reached it. */
   warnings(): readonly NodeWarning[] {
     const { roles, disk, clock, isAwaited, retirement } = this.#parts;
     const tls = this.#parts.tls?.();
@@ -234,7 +268,7 @@ export class Readiness {
     const all = [
       ...[...roles].map(([role, running]) => ({
         role,
-        found: isAwaited?.(role) ? awaited(role) : running.warning?.(),
+        found: isAwaited?.(role) ? awaitedWarning(role) : running.warning?.(),
       })),
       { role: 'node', found: retirement?.() } as const,
       ...(this.#parts.groups?.() ?? []).flatMap(({ name: role, damage, strangerWarning, slownessWarning }) => [
@@ -248,13 +282,17 @@ export class Readiness {
       { role: 'node', found: this.#parts.openClients?.() } as const,
       { role: 'node', found: tls && certificateWarning(tls, clock.wallMs()) } as const,
     ];
-    return this.#dated(
+    return this.#withSince(
       'warnings',
       all.flatMap(({ role, found }) => (found === undefined ? [] : [{ role, ...found }])),
     );
   }
 
-  #dated<One extends { readonly role: string; readonly code: string }>(
+  /**
+   * Adds to each finding the time at which it was first seen, and forgets the findings that are gone. A role that is
+   * not ready keeps its time when the reason changes. Warnings are tracked per role and code.
+   */
+  #withSince<One extends { readonly role: string; readonly code: string }>(
     kind: 'missing' | 'warnings',
     found: readonly One[],
   ): readonly (One & { readonly since: string })[] {
@@ -278,15 +316,15 @@ export class Readiness {
         found.push({ role, ...(running.notReady?.() ?? stillStarting) });
       }
     }
-    this.#nameUnreached(found);
+    this.#appendUnreachable(found);
     const problem = disk?.problem();
     if (problem !== undefined) found.push({ role: 'disk', code: 'disk', reason: problem });
     if (found.length === 0 && state() === 'starting') found.push({ role: 'node', ...stillStarting });
     return found;
   }
 
-  /** Adds the silent seeds and the closed ports, each to the first reason that they can explain. */
-  #nameUnreached(found: Omit<NotReady, 'since'>[]): void {
+  /** Appends the unresponsive seeds and unreachable ports in place, each list to the first reason it may explain. */
+  #appendUnreachable(found: Omit<NotReady, 'since'>[]): void {
     const { silentSeeds, closedPorts } = this.#parts;
     const waiting = found.find(({ code }) => code !== 'starting');
     const seeds = silentSeeds?.()?.join(', ') ?? '';
@@ -295,14 +333,17 @@ export class Readiness {
       found[found.indexOf(waiting)] = { ...waiting, reason: `${before}: ${seeds}` };
     }
     const ports = closedPorts?.().join(', ') ?? '';
-    // A reason with a command ends with it.
+    // Skip reasons that have a command, because the command should stay at the end of the text.
     const stuck = found.find(({ command }) => command === undefined);
     if (stuck !== undefined && ports !== '') {
       found[found.indexOf(stuck)] = { ...stuck, reason: `${stuck.reason}; it cannot reach ${ports}` };
     }
   }
 
-  /** Tells if other roles are missing than at the last call. The log does not have elections that are over in a moment. */
+  /**
+   * Calls `onChange` and writes a log line if the set of roles that are not ready has changed. Brief elections cause an
+   * event, but are left out of the log.
+   */
   note(): void {
     if (this.#parts.state() !== 'running') return;
     const { clock, logger, onChange } = this.#parts;
@@ -312,10 +353,11 @@ export class Readiness {
     const reasons = missing.map(({ role, code, reason }) => ({ role, code, reason }));
     if (roles !== this.#reported) onChange({ noun: 'node', type: isReady ? 'ready' : 'not-ready', reasons });
     this.#reported = roles;
-    const isBrief = ({ code, since }: NotReady): boolean =>
+    const isBriefElection = ({ code, since }: NotReady): boolean =>
       code === 'no-leader' && Math.abs(clock.wallMs() - Date.parse(since)) < electionMs;
-    if (roles === this.#logged?.roles || (!isReady && missing.every(isBrief))) return;
-    // Until the node is ready for the first time, this is normal. Later, a log with only the warnings also has the end of each problem.
+    if (roles === this.#logged?.roles || (!isReady && missing.every(isBriefElection))) return;
+    // Not being ready is normal until the node has been ready once, and is a warning after that. `node.ready` repeats
+    // the level of the line before it, so that a log that keeps only warnings also shows when each problem ended.
     const problemLevel = this.#wasReady ? 'warn' : 'info';
     const level = isReady ? (this.#logged?.level ?? 'info') : problemLevel;
     this.#wasReady ||= isReady;
@@ -324,10 +366,11 @@ export class Readiness {
     this.#logged = { roles, level };
   }
 
-  /** Checks regularly, until `stop`. */
+  /** Polls every `checkMs` until `stop` is called. */
   watch(): void {
     this.note();
-    if (this.#parts.state() === 'running') this.warnings(); // so that `since` is right although nobody has asked
+    // Collect the warnings even if nobody asks for them, so that their `since` is accurate.
+    if (this.#parts.state() === 'running') this.warnings();
     this.#cancel = this.#parts.clock.wakeAt(this.process.check(), () => this.watch());
   }
 

@@ -1,4 +1,4 @@
-/** All bytes of a stream, of which no more is read than that. Undefined: it is longer than `bytesMax`. */
+/** Reads a whole stream into a buffer. Stops reading and returns undefined as soon as it exceeds `bytesMax`. */
 export async function readWhole(stream: AsyncIterable<Uint8Array>, bytesMax: number): Promise<Buffer | undefined> {
   const chunks: Uint8Array[] = [];
   let size = 0;

@@ -1,3 +1,12 @@
+// Broadcasts events to readers of event streams, such as `grp node events` and the console.
+//
+// An `EventHub` encodes each published event once, and writes it to every reader that has asked for its kind.
+// `streamEvents` attaches an HTTP response as a reader, but any `EventSink` can subscribe.
+//
+// A slow reader must neither block the publisher nor use unbounded memory. While its sink applies backpressure, the
+// reader is "blocked", and its events wait in a bounded queue that drops the oldest first. When the sink drains, the
+// reader gets a `dropped` event that says how many it has missed, followed by the queue. A reader that stays blocked
+// for `blockedBeatsMax` ping intervals is disconnected.
 import type { Cancel, Clock } from '@grp/core';
 import { isoTime } from '../api/documents.ts';
 import type { HostConfig } from '../config.ts';
@@ -5,44 +14,46 @@ import { httpError } from '../errors.ts';
 import type { HttpReply } from './router.ts';
 import { blockedBeatsMax, serverSentEvents, streamsOf, type StreamFormat } from './streams.ts';
 
-/** The output of an event stream: an HTTP response, or a test. */
+/** The destination of one reader's events, such as an HTTP response or a stream to another node. */
 export interface EventSink {
-  /** False: write no more before `Subscription.drained`. */
+  /** Returns false to apply backpressure. The hub then queues events until `Subscription.drained` is called. */
   write(text: string): boolean;
   end(): void;
   /** Ends the stream and drops buffered text. */
   destroy(): void;
 }
 
-/** An event without schema and time, which the hub adds. */
+/** An event as it is published. The hub adds the schema and the time. */
 export interface NodeEventBody {
-  /** The role it is about, or `node`. */
+  /** The role that the event is about, or `node`. */
   readonly noun: string;
   readonly type: string;
   readonly [field: string]: unknown;
 }
 
-/** A reader of the stream. If it is slow, a limited number of texts waits for it. */
+/** The hub's state for one subscriber. */
 interface Reader {
   readonly sink: EventSink;
-  /** The requested nouns and types; undefined: all. */
+  /** The reader gets an event if its noun or its type is in this set. If the set is undefined, it gets all events. */
   readonly kinds: ReadonlySet<string> | undefined;
+  /** The encoded events that are queued while the reader is blocked, oldest first. */
   readonly waiting: string[];
   /** The total length of `waiting`, in UTF-16 units. */
   waitingSize: number;
-  /** Events that were dropped since the reader last accepted text. */
+  /** How many events have been dropped from `waiting` since the sink last drained. */
   missedCount: number;
   isBlocked: boolean;
+  /** How many pings have found the reader blocked since the sink last drained. */
   silentPings: number;
 }
 
-/** The functions for a reader of the stream. */
+/** A subscriber's handle. Call `drained` when the sink can accept text again, and `cancel` to unsubscribe. */
 export interface Subscription {
   drained(): void;
   cancel(): void;
 }
 
-/** The format of the events of a hub. */
+/** How a hub encodes and frames its events. */
 export interface HubStyle {
   readonly format: StreamFormat;
   /** Encodes an event with its wall-clock time as JSON. */
@@ -54,14 +65,14 @@ const nodeEvents: HubStyle = {
   encode: (event, wallMs) => JSON.stringify({ schema: 'grp.node.event/1', at: isoTime(wallMs), ...event }),
 };
 
-/** The event streams of a node. Each reader gets the kinds of events that it has requested. */
+/** Broadcasts events to its readers. Each reader gets the kinds of events that it has requested. */
 export class EventHub {
   readonly #clock: Clock;
   readonly #config: HostConfig;
   readonly #style: HubStyle;
   readonly #readers = new Set<Reader>();
   #cancelPing: Cancel | undefined;
-  /** Events that were dropped since the start, because readers were slow. */
+  /** The total number of events that have been dropped for slow readers. */
   droppedCount = 0;
   #closed = false;
 
@@ -93,7 +104,7 @@ export class EventHub {
     }
   }
 
-  /** Undefined: there are already `eventClientsMax` readers, or the node is stopping. */
+  /** Adds a reader. Returns undefined if there are already `eventClientsMax` readers, or the hub is closed. */
   subscribe(sink: EventSink, kinds: ReadonlySet<string> | undefined): Subscription | undefined {
     if (this.#closed || this.#readers.size >= this.#config.eventClientsMax) return undefined;
     const counts = { waitingSize: 0, missedCount: 0, silentPings: 0 };
@@ -112,7 +123,7 @@ export class EventHub {
   /** Ends all streams and accepts no more. Further calls do nothing. */
   close(): void {
     this.#closed = true;
-    // A reader that does not read the rest is disconnected.
+    // A blocked reader may never read its buffered text, so disconnect it instead of ending its stream gracefully.
     for (const { sink, isBlocked } of this.#readers) sink[isBlocked ? 'destroy' : 'end']();
     this.#readers.clear();
     this.#disarmPing();
@@ -122,6 +133,7 @@ export class EventHub {
     return this.#style.format.frame(this.#style.encode(event, this.#clock.wallMs()));
   }
 
+  /** Drops the oldest queued events until the queue is within its limits for both count and size. */
   #trim(reader: Reader): void {
     const { eventBufferMax, eventBufferBytesMax } = this.#config;
     const { waiting } = reader;
@@ -146,7 +158,10 @@ export class EventHub {
     reader.isBlocked = !isFree;
   }
 
-  /** Shows that the stream still works, also to readers that do not come over HTTP. */
+  /**
+   * Sends a keep-alive ping, or disconnects a reader that has been blocked for too long. HTTP streams have a heartbeat
+   * of their own (streams.ts), but other sinks rely on this one.
+   */
   #ping(reader: Reader): void {
     const { ping } = this.#style.format;
     if (reader.isBlocked) {
@@ -169,8 +184,9 @@ export class EventHub {
 }
 
 interface EventStreamOptions {
-  /** Undefined: there are `max` readers already. */
+  /** Subscribes the response to a hub. Returns undefined if the hub accepts no more readers. */
   readonly subscribe: (sink: EventSink) => Subscription | undefined;
+  /** The hub's limit on readers. It is used only for the error message. */
   readonly max: number;
   /** Default: server-sent events. */
   readonly format?: StreamFormat;
@@ -178,7 +194,10 @@ interface EventStreamOptions {
   readonly isGzipped?: boolean;
 }
 
-/** Responds with a stream of events. @throws GrpError NODE_EVENTS_FULL */
+/**
+ * Responds to a request with a stream of events.
+ * @throws GrpError NODE_EVENTS_FULL if the hub or the HTTP server has reached its limit on streams
+ */
 export function streamEvents(reply: HttpReply, options: EventStreamOptions): void {
   const { subscribe, max, format = serverSentEvents, isGzipped = false } = options;
   const stream = streamsOf(reply).open(reply, format, isGzipped);

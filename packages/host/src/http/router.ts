@@ -1,3 +1,5 @@
+// The types with which roles add routes to a node's HTTP API. They describe a small subset of Fastify's interface, so
+// that a role can have routes without depending on Fastify.
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { TokenRight } from '@grp/core/edge';
 
@@ -26,22 +28,23 @@ export interface HttpReply {
   header(name: string, value: string): HttpReply;
   /** Sends a document, bytes or a stream. */
   send(payload: unknown): unknown;
-  /** From now on, the handler writes to `raw` itself. */
+  /** Takes the response over from the framework. The handler must then write to `raw` itself. */
   hijack(): unknown;
 }
 
 /** How the requests of a route are checked. */
 interface RouteOptions {
-  /** JSON Schemas. */
+  /** The JSON Schemas that the body and the query must match. */
   readonly schema?: { readonly body?: object; readonly querystring?: object };
   /** Largest body, in bytes (default: the setting `bodyBytesMax`). */
   readonly bodyLimit?: number;
   /** Whether a GET route also responds to HEAD (default true). */
   readonly exposeHeadRoute?: boolean;
-  /** As in a `Route`. */
+  /** These fields have the same meaning as in `Route`. */
   readonly config?: { readonly summary?: string; readonly right?: TokenRight; readonly logs?: readonly string[] };
   /** Runs before the body is read, and must call `done`. */
   readonly onRequest?: (request: HttpRequest, reply: HttpReply, done: () => void) => void;
+  /** Runs before the request is checked against `schema`, and may convert its values. */
   readonly preValidation?: (request: HttpRequest) => Promise<void>;
 }
 
@@ -53,8 +56,8 @@ interface AddRoute {
 }
 
 /**
- * Takes the routes of a role. This is a small part of Fastify's interface, so that a role with routes does not install
- * Fastify. Most roles pass it to `serve`.
+ * Registers the HTTP routes of a role. Most roles pass it to `serve` instead of calling it directly. It is a small
+ * subset of Fastify's interface.
  */
 export interface Router {
   readonly get: AddRoute;

@@ -1,3 +1,9 @@
+// Turns a role's table of routes (see api/route.ts) into HTTP handlers. For each route, `serve` derives a JSON Schema
+// from the declared arguments and flags, and registers a handler that calls the route's `answer` and sends the result.
+// A GET request has its input in the query, and a POST request in a JSON body.
+//
+// The file also has helpers for handlers that are written by hand: parsers for query parameters, and abort signals that
+// fire when the client has disconnected or is about to time out.
 import { defined, type Clock } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { checkValue, guarded, is, warn } from '@grp/core/edge';
@@ -6,10 +12,13 @@ import type { Route } from '../api/route.ts';
 import { httpError } from '../errors.ts';
 import type { HttpReply, HttpRequest, Router } from './router.ts';
 
-/** The query of a URL, after `checkQuery`. */
+/** The query parameters of a URL. The values are single strings once `checkQuery` has rejected repeated names. */
 export type Query = Readonly<Record<string, string | undefined>>;
 
-/** Reads a whole number from the query; undefined if it is missing. @throws GrpError NODE_REQUEST_INVALID */
+/**
+ * Reads an integer from the query. Returns undefined if the parameter is missing.
+ * @throws GrpError NODE_REQUEST_INVALID if it is not an integer from `min` to `max`
+ */
 export function parseWhole(query: Query, key: string, min: number, max: number): number | undefined {
   const text = query[key];
   if (text === undefined) return undefined;
@@ -18,7 +27,10 @@ export function parseWhole(query: Query, key: string, min: number, max: number):
   throw invalid(`${key} must be a whole number from ${min} to ${max}`);
 }
 
-/** Reads a boolean from the query. @throws GrpError NODE_REQUEST_INVALID */
+/**
+ * Reads a boolean from the query. A missing parameter is false, and one without a value is true.
+ * @throws GrpError NODE_REQUEST_INVALID
+ */
 export function parseSwitch(query: Query, key: string): boolean {
   const text = query[key];
   if (text === undefined || text === 'false' || text === '0') return false;
@@ -26,7 +38,7 @@ export function parseSwitch(query: Query, key: string): boolean {
   throw invalid(`${key} must be true or false`);
 }
 
-/** Refuses unknown and repeated names, because a condition with a typing error would otherwise be ignored. */
+/** Throws if a query parameter is unknown or repeated. Otherwise, a misspelled condition would be silently ignored. */
 export function checkQuery(query: Query, known: readonly string[]): void {
   const unknown = Object.keys(query).find((key) => !known.includes(key));
   if (unknown !== undefined) throw invalid(`${JSON.stringify(unknown.slice(0, 40))} is none of ${known.join(', ')}`);
@@ -34,40 +46,41 @@ export function checkQuery(query: Query, known: readonly string[]): void {
   if (twice !== undefined) throw invalid(`${twice} is given more than once`);
 }
 
-/** Reads a header that may occur only once. */
+/** Returns the value of a header, or undefined if it is missing or is a list. */
 export function headerOf({ headers }: HttpRequest, name: string): string | undefined {
   const value = headers[name];
   return typeof value === 'string' ? value : undefined;
 }
 
-/** The error for an invalid request. */
+/** Creates a NODE_REQUEST_INVALID error that names the problem. */
 export function invalid(problem: string): Error {
   return httpError('NODE_REQUEST_INVALID', { context: { problem } });
 }
 
-/** The header with the time in ms that a client waits without progress. */
+/** The header in which a client says how many ms it will wait without progress before it gives up. */
 const timeoutHeader = 'grp-timeout-ms';
 const timeoutMsMax = 2_147_483_647;
-/** The share of this time after which the node responds. The rest is for the way back. */
-const share = 0.9;
+/** The node gives up after this fraction of the client's timeout, which leaves time for the response to arrive. */
+const timeoutShare = 0.9;
 const checksPerTimeout = 10;
 
 /** How long a client waits for its response. */
 export interface ClientTimeout {
-  /** Aborts when the client has disconnected, and shortly before its time is over. */
+  /** Aborts when the client disconnects, or shortly before its timeout expires. */
   readonly signal: AbortSignal;
-  /** Whether it has aborted because the time is nearly over. Then the client still gets the reason. */
+  /** Whether `signal` aborted because the timeout was about to expire. If so, the client can still be told why. */
   readonly ranOut: () => boolean;
-  /** The client's time in ms; infinite if it has sent none. */
+  /** The client's timeout in ms, or `Infinity` if it did not send one. */
   readonly ms: number;
-  /** The response has started, so the time no longer counts. */
+  /** Stops the timer. Call this once the response has started. */
   readonly end: () => void;
 }
 
 /**
- * Reads how long the client of a request waits. With this header, the node can respond with a reason, such as a missing
- * majority, before the client gives up. Bytes in both directions count as progress.
- * @throws GrpError NODE_REQUEST_INVALID
+ * Reads the client's timeout from the `grp-timeout-ms` header, and starts a timer for it. This lets the node respond
+ * with a useful error, such as a missing majority, before the client gives up. It is an idle timeout: traffic on the
+ * socket in either direction restarts it.
+ * @throws GrpError NODE_REQUEST_INVALID if the header is malformed
  */
 export function readClientTimeout(request: HttpRequest, reply: HttpReply, clock: Clock): ClientTimeout {
   const given = request.headers[timeoutHeader];
@@ -76,9 +89,9 @@ export function readClientTimeout(request: HttpRequest, reply: HttpReply, clock:
   const ms = typeof given === 'string' && /^\d{1,10}$/.test(given) ? Number(given) : 0;
   if (ms < 1 || ms > timeoutMsMax) throw invalid(`${timeoutHeader} must be a whole number from 1 to ${timeoutMsMax}`);
   const late = new AbortController();
-  const cancel = whenStill(
+  const cancel = watchForStall(
     clock,
-    ms * share,
+    ms * timeoutShare,
     () => request.raw.socket.bytesRead + request.raw.socket.bytesWritten,
     () => late.abort(),
   );
@@ -87,23 +100,24 @@ export function readClientTimeout(request: HttpRequest, reply: HttpReply, clock:
 }
 
 /**
- * Calls back when there was no progress for `ms`. It checks at intervals, so that each byte costs nothing.
- * @param moved returns a number that grows with every byte
+ * Calls `onStall` once there has been no progress for `ms`. It polls, so that transferring bytes has no extra cost.
+ * Returns a function that cancels the watch.
+ * @param bytesMoved returns a counter that grows with every byte transferred
  */
-function whenStill(clock: Clock, ms: number, moved: () => number, onStill: () => void): () => void {
-  let [seen, since] = [moved(), clock.now()];
+function watchForStall(clock: Clock, ms: number, bytesMoved: () => number, onStall: () => void): () => void {
+  let [seen, since] = [bytesMoved(), clock.now()];
   let cancel = clock.wakeAt(since + ms / checksPerTimeout, check);
   function check(): void {
     const now = clock.now();
-    const count = moved();
+    const count = bytesMoved();
     if (count !== seen) [seen, since] = [count, now];
-    if (now - since >= ms) onStill();
+    if (now - since >= ms) onStall();
     else cancel = clock.wakeAt(Math.min(now + ms / checksPerTimeout, since + ms), check);
   }
   return () => cancel();
 }
 
-/** Aborts when the client disconnects before it has its response. */
+/** Returns a signal that aborts if the client disconnects before the response is complete. */
 export function goneSignal(reply: HttpReply): AbortSignal {
   const gone = new AbortController();
   reply.raw.once('close', () => {
@@ -112,19 +126,20 @@ export function goneSignal(reply: HttpReply): AbortSignal {
   return gone.signal;
 }
 
-/** A table with any entries. The schema checks the input before `answer` is called. */
+/** A table of routes with any input and result types. `any` is safe, as a schema checks the input of `answer`. */
 type Api<Role> = Readonly<Record<string, AnyRoute<Role>>>;
 // eslint-disable-next-line typescript/no-explicit-any
 type AnyRoute<Role> = Route<Role, any, any, any>;
 
-// An instance of Fastify has a method `then`, so `is.objectWith` would take it for a promise.
+// A Fastify instance has a `then` method, so `is.objectWith` would mistake it for a promise.
 const isRouter = is.such('a router', (value) => typeof (value as Partial<Router> | undefined)?.get === 'function');
 const isRoute = is.such('a result of get or post', (value) => is.objectWith('answer').holds(value));
 const isApi = is.either(is.recordOf(isRoute), is.listOf(isRoute));
 
 /**
- * Serves the routes of one role.
- * @param clock if given, the signal of a request also aborts shortly before the client stops waiting
+ * Registers a table of routes with `router`.
+ * @param role is passed to each route's `answer` as its first argument
+ * @param clock if given, a request's signal also aborts shortly before the client's timeout expires
  */
 export function serve<Role>(router: Router, api: Api<Role>, role: Role, clock?: Clock): void {
   checkValue('serve', 'router', router, isRouter);
@@ -133,19 +148,19 @@ export function serve<Role>(router: Router, api: Api<Role>, role: Role, clock?: 
   servePerRequest(router, api, () => role, { clock });
 }
 
-/** What all routes of a table have in common. */
+/** Options that apply to all routes of a table. */
 interface ServeOptions {
   /** As for `serve`. */
   readonly clock?: Clock | undefined;
-  /** Further values for the `config` of each route, which the server's guard reads. */
+  /** Extra values for the `config` of each route, which the HTTP server's access checks read. */
   readonly config?: object;
-  /** Turns a document into the body of the response (default: it is sent as JSON). */
+  /** Turns the result of `answer` into the body of the response. By default, the result is sent as JSON. */
   readonly encode?: (document: object, request: HttpRequest, reply: HttpReply) => Promise<unknown>;
 }
 
 /**
- * Like `serve`, for entries that need more of a request than its values, such as a header.
- * @param roleOf returns the first argument of `answer`; runs after the values have passed their checks
+ * Like `serve`, but for routes that need more from a request than its arguments and flags, such as a header.
+ * @param roleOf returns the first argument of `answer`. It is called for each request, after the input is validated.
  */
 export function servePerRequest<Role>(
   router: Router,
@@ -163,6 +178,7 @@ export function servePerRequest<Role>(
       const document = await answer(roleOf(request, reply), input, { signal, onAnswered });
       return reply.code(status).send(encode === undefined ? document : await encode(document, request, reply));
     };
+    // By default, a GET route that declares no input ignores its query instead of rejecting unknown parameters.
     const takesNothing = route.args === undefined && route.flags === undefined;
     const input =
       method === 'GET' ? inQuery({ ignoresUnknown: takesNothing, ...route }) : { schema: { body: inputSchema(route) } };
@@ -175,11 +191,12 @@ export function servePerRequest<Role>(
   }
 }
 
+/** The fields of a route that describe which input it takes. */
 type Taken = Partial<Pick<AnyRoute<never>, 'args' | 'flags' | 'ignoresUnknown'>>;
 
 /**
- * The options of a route with its input in the query. Numbers, booleans and lists are converted, and all values are
- * checked.
+ * Returns the router options for a route that takes its input from the query. Query values arrive as strings, so a hook
+ * converts integers, booleans and lists before the schema validates them.
  */
 export function inQuery(taken: Taken) {
   const fields = Object.entries<Field<unknown>>({ ...taken.args, ...taken.flags });
@@ -198,7 +215,7 @@ export function inQuery(taken: Taken) {
   };
 }
 
-/** The schema of all values of a request. */
+/** Builds the JSON Schema for a route's input. Flags are optional, and arguments are required by default. */
 function inputSchema({ args = {}, flags = {}, ignoresUnknown = false }: Taken): object {
   const fields = Object.entries<Fields[string]>({ ...args, ...flags });
   return {

@@ -1,4 +1,13 @@
-// HTTP responses that stay open as long as their client wants: events, watches, the chat and the console.
+// Manages "streams": HTTP responses that stay open for as long as the client wants, such as those for events, watches,
+// the chat and the console.
+//
+// Each HTTP server has one `HttpStreams`. It limits the number of streams, so that they cannot use up the connections
+// and file descriptors that ordinary requests need. It also runs one heartbeat timer for all of them. A heartbeat pings
+// idle streams so that proxies keep them open, and disconnects clients that have stopped reading.
+//
+// A route calls `HttpStreams.open` to get an `HttpStream`. The headers are not sent until `begin` or the first write,
+// so up to then the route can still respond with an error. The stream counts against the limit until its response ends
+// or its client disconnects.
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
@@ -15,15 +24,15 @@ export interface StreamFormat {
   /** Text before the first event. */
   readonly opening: string;
   readonly frame: (json: string) => string;
-  /** A text without meaning that shows that the stream still works; empty if the format has none. */
+  /** A keep-alive text that readers ignore, or an empty string if the format has none. */
   readonly ping: string;
 }
 
 /** Server-sent events, which browsers can read. */
 export const serverSentEvents: StreamFormat = {
   contentType: 'text/event-stream; charset=utf-8',
-  // Tells the reader that it gets all events from now on, and that it should connect again after a second if the stream
-  // breaks.
+  // `: open` tells the reader that it will get all events from now on. `retry` tells it to reconnect after one second
+  // if the stream breaks.
   opening: ': open\nretry: 1000\n\n',
   frame: (json) => `data: ${json}\n\n`,
   ping: ': ping\n\n',
@@ -40,42 +49,44 @@ export const jsonLines: StreamFormat = {
 /** A client that has read nothing for this many heartbeats is disconnected. */
 export const blockedBeatsMax = 4;
 /**
- * The streams of one port, and those of the whole process, take at most these shares of the open files. Both are below
- * the limits of `ConnectionGuard`, so requests still find room: of 1,024 files, it allows 512 connections, and 384 of
- * them may be streams.
+ * Streams may use a quarter of the file descriptors on one port, and three eighths in the whole process. Both limits
+ * are below those that `ConnectionGuard` puts on connections, which leaves room for ordinary requests. For example,
+ * with 1,024 descriptors the guard allows 512 connections, of which 384 may be streams.
  */
 const portStreamsMax = Math.floor((descriptorsMax() ?? Infinity) / 4);
 const processStreamsMax = Math.floor(((descriptorsMax() ?? Infinity) * 3) / 8);
+/** The number of open streams on all HTTP servers of this process. */
 const inProcess = { count: 0 };
 
 /** The part of a reply that a stream needs. A plain `node:http` server has no `hijack`. */
 type StreamReply = Pick<HttpReply, 'raw'> & Partial<Pick<HttpReply, 'hijack'>>;
 
-/** One long response. Until `begin`, its route can still respond with an error. */
+/** One long-lived response. Until `begin` is called, its route can still respond with an error instead. */
 class HttpStream {
   readonly #reply: StreamReply;
   readonly #format: StreamFormat;
+  /** Where text is written: either the response itself, or a gzip stream that is piped into it. */
   readonly #out: Writable;
   readonly #gone = new AbortController();
   #hasBegun = false;
-  /** Heartbeats since the last write, or since the client has last read. */
+  /** The number of heartbeats since the last `write` or drain event. Pings do not reset it. */
   #quietBeats = 0;
 
   constructor(reply: StreamReply, format: StreamFormat, isGzipped: boolean) {
     const { raw } = reply;
     this.#reply = reply;
     this.#format = format;
-    // Each text is sent at once, not only when a block is full.
     this.#out = isGzipped ? flushingGzip() : raw;
     this.onDrain(() => (this.#quietBeats = 0));
 
     const leave = (): void => this.#gone.abort();
     if (isGzipped) this.onGone(() => this.#out.destroy());
     raw.on('close', leave).on('error', leave);
-    // The client may have left while the route waited for something. Then there is no further event.
+    // If the client disconnected while the route was awaiting something, the close event has already fired.
     if (raw.destroyed || raw.req.socket.destroyed) leave();
 
-    // A pipelined response that waits for its turn gets no event when the connection ends.
+    // With HTTP pipelining, a response has no socket until the earlier responses are done. It gets no close event if
+    // the connection ends during that time, so watch the request's socket instead.
     if (raw.socket !== null) return;
     const { socket } = raw.req;
     socket.once('close', leave);
@@ -87,7 +98,7 @@ class HttpStream {
     return this.#gone.signal;
   }
 
-  /** Calls back when `signal` aborts; at once if it has. */
+  /** Calls `cleanUp` when `signal` aborts, or immediately if it already has. */
   onGone(cleanUp: () => void): void {
     if (this.signal.aborted) cleanUp();
     else this.signal.addEventListener('abort', cleanUp, { once: true });
@@ -98,7 +109,7 @@ class HttpStream {
     this.#out.on('drain', resume);
   }
 
-  /** Sends the headers. Further calls do nothing. */
+  /** Sends the headers and the format's opening text. Further calls do nothing. */
   begin(): void {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
@@ -119,7 +130,7 @@ class HttpStream {
     if (opening !== '') this.#out.write(opening);
   }
 
-  /** False: write no more before `onDrain` calls back. */
+  /** Returns false if the client is gone, or if the caller should wait for `onDrain` before it writes more. */
   write(text: string): boolean {
     this.begin();
     this.#quietBeats = 0;
@@ -127,15 +138,16 @@ class HttpStream {
   }
 
   /**
-   * Writes the texts as fast as the client reads them, and ends the response. The texts must end when `signal` aborts.
-   * @throws the error of the texts if the response has not begun; afterwards, an error breaks the connection
+   * Writes the texts as fast as the client reads them, and then ends the response. `texts` must end when `signal`
+   * aborts.
+   * @throws the error from `texts` if the response has not begun. After that, an error closes the connection instead.
    */
   async send(texts: AsyncIterable<string>): Promise<void> {
     try {
       for await (const text of texts) {
         if (this.write(text)) continue;
         await once(this.#out, 'drain', { signal: this.signal });
-        // A fast client drains within the same turn of the event loop, and would keep all others waiting.
+        // Yield to the event loop. A fast client drains within the same turn, and would starve everything else.
         await setImmediate();
       }
       this.end();
@@ -155,7 +167,10 @@ class HttpStream {
     this.#reply.raw.destroy();
   }
 
-  /** Shows proxies that a quiet stream still works, and disconnects a client that no longer reads. */
+  /**
+   * Handles one heartbeat. Pings the stream if nothing was written since the previous heartbeat, so that proxies keep
+   * it open. Disconnects a client that has stopped reading, even if the response has already been ended.
+   */
   beat(): void {
     if (!this.#hasBegun) return;
     const { ping } = this.#format;
@@ -166,9 +181,14 @@ class HttpStream {
   }
 }
 
-/** The streams of one HTTP server. The server must accept more than `max` connections, so that requests find room. */
+/**
+ * The streams of one HTTP server. The server must accept more than `max` connections, so that there is room for
+ * ordinary requests.
+ */
 export class HttpStreams {
+  /** The limit on streams for this server: `#wanted`, or less if there are too few file descriptors. */
   readonly max: number;
+  /** The limit that the settings ask for. */
   readonly #wanted: number;
   readonly #clock: Clock;
   readonly #beatMs: number;
@@ -176,13 +196,17 @@ export class HttpStreams {
   #cancelBeat: Cancel | undefined;
 
   constructor(clock: Clock, { streamsMax, connectionsMax, eventPingMs }: HostConfig = hostConfig.resolve()) {
-    // Configurations for 0.3.0 raise only `connectionsMax` to get more streams.
+    // Configurations written for release 0.3.0 raise only `connectionsMax` to get more streams. Honour that unless
+    // `streamsMax` has been changed from its default.
     this.#wanted = streamsMax === hostConfig.defaults.streamsMax ? Math.max(streamsMax, connectionsMax) : streamsMax;
     this.max = Math.min(this.#wanted, portStreamsMax);
     this.#clock = clock;
     this.#beatMs = eventPingMs;
   }
 
+  /**
+   * Returns the current usage. The limit is below `max` if other servers have taken much of the process-wide allowance.
+   */
   capacity(): Capacity {
     const used = this.#open.size;
     const max = Math.min(this.max, used + processStreamsMax - inProcess.count);
@@ -194,14 +218,14 @@ export class HttpStreams {
   }
 
   /**
-   * Counts a response as a stream until it ends, or its client leaves.
+   * Turns a response into a stream, which counts against the limit until it ends or its client disconnects.
    * @param isGzipped compresses the stream; the client must accept gzip
-   * @throws GrpError NODE_EVENTS_FULL
+   * @throws GrpError NODE_EVENTS_FULL if the limit has been reached
    */
   open(reply: StreamReply, format: StreamFormat, isGzipped = false): HttpStream {
     const { used, max, wayOut } = this.capacity();
     if (used >= max) {
-      // Otherwise, refused clients would keep the connections that are meant for requests.
+      // Close the connection, or refused clients would hold on to connections that are meant for ordinary requests.
       reply.raw.setHeader('connection', 'close');
       throw httpError('NODE_EVENTS_FULL', { context: { max }, hint: `Close one, or ${wayOut}.` });
     }
@@ -225,12 +249,18 @@ export class HttpStreams {
   }
 }
 
-/** The streams of the server that has got a request. `createServer` of `@grp/http-server` decorates Fastify with them. */
+/**
+ * Returns the `HttpStreams` of the server that received a request. `createServer` in `@grp/http-server` attaches it to
+ * the Fastify instance.
+ */
 export function streamsOf(reply: HttpReply): HttpStreams {
   return (reply as HttpReply & { readonly server: { readonly grpStreams: HttpStreams } }).server.grpStreams;
 }
 
-/** Loads `node:zlib` only now, because each command loads this file. */
+/**
+ * Creates a gzip stream that flushes after every write, so that events do not wait for a block to fill. `node:zlib` is
+ * loaded on demand, because every command of the command line imports this file.
+ */
 function flushingGzip(): Gzip {
   const { constants, createGzip } = process.getBuiltinModule('node:zlib');
   return createGzip({ flush: constants.Z_SYNC_FLUSH });

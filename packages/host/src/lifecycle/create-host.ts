@@ -1,3 +1,9 @@
+// `createHost`, the entry point that builds one node of a cluster from its options.
+//
+// This file opens the resources that all roles share, such as the data directory, the sockets and the event history. It
+// then hands them to `OpenHost` (open-host.ts), which opens the roles. Each resource is added to the list `opened`
+// together with a function that closes it. That list is run in reverse, either here if opening fails, or by `Lifecycle`
+// when the node stops.
 import { isRecord, parseAddress, systemClock, systemRandom } from '@grp/core';
 import { guardedLogger, opening, settlesWithin } from '@grp/core/edge';
 import { asPassed } from '@grp/core/internal';
@@ -26,8 +32,8 @@ import { resolveOptions } from '../options/resolve-options.ts';
 import { arrangeRoles, isReplicated, listedRoles } from '../roles/role-list.ts';
 
 /**
- * Creates one node of a cluster: locks its data directory, opens its ports, and opens its roles. Call `start()` to join the
- * cluster.
+ * Creates one node of a cluster: locks its data directory, opens its ports, and opens its roles. Call `start()` to join
+ * the cluster.
  * @throws GrpError for an invalid option (kind `usage`), a port or directory in use (`conflict`), or an unreadable file
  * @example
  * await using host = await createHost({ join: ['10.0.0.1:7946'], dataDir: 'data', roles: [swim(), kv()] });
@@ -37,6 +43,8 @@ import { arrangeRoles, isReplicated, listedRoles } from '../roles/role-list.ts';
  */
 export async function createHost(options: HostOptions): Promise<Host> {
   const given = checkHostOptions(options);
+  // Hints and log lines are written for the command line, and name flags such as `--data-dir`. For any other caller,
+  // they are reworded to name options such as `dataDir`. The command line identifies itself by marking its logger.
   const isCommand = given.logger !== undefined && readsFlags in asPassed(given.logger);
   if (isCommand) return opening(given.signal, () => assembleHost(given, realParts()));
 
@@ -49,15 +57,18 @@ export async function createHost(options: HostOptions): Promise<Host> {
   }
 }
 
-/** The parts of a host that is not in a test. */
+/** Returns the real clock, randomness, cipher and network. Tests pass their own parts to `assembleHost` instead. */
 export function realParts(): HostParts {
   return { clock: systemClock(), random: systemRandom(), aead: nodeAead(), openNetwork, injectFaults, resolveSeeds };
 }
 
-/** Servers of a cluster file that start together can find the same port free. The one that loses it chooses again. */
+/**
+ * Servers from one cluster file choose their own ports. If they start concurrently on one machine, two may find the
+ * same port free. The loser of that race chooses again, for up to this many attempts in total.
+ */
 const portAttemptsMax = 4;
 
-/** Like `createHost`, with its parts as a parameter. */
+/** Like `createHost`, but uses the given parts, and expects options that have already been checked. */
 export async function assembleHost(given: HostOptions, parts: HostParts): Promise<Host> {
   const choosesPorts = given.clusterConfig !== undefined && given.bind === undefined;
   for (let attempt = 1; ; attempt++) {
@@ -75,7 +86,7 @@ function isPortTaken(error: unknown): boolean {
   return isRecord(error) && (error['code'] === 'EADDRINUSE' || isPortTaken(error['cause']));
 }
 
-/** If something cannot be opened, closes everything before it. */
+/** Makes one attempt to open the node. If a step fails, closes everything that was opened before it. */
 async function assembleOnce(given: HostOptions, parts: HostParts): Promise<Host> {
   const options = await resolveOptions(await withStoredName(given), parts);
   const { clock } = parts;
@@ -98,6 +109,8 @@ async function assembleOnce(given: HostOptions, parts: HostParts): Promise<Host>
     const recorder = await openRecorder(name, options, parts, networks);
     if (recorder !== undefined) opened.push({ what: 'recording', run: () => recorder.close() });
     const own = networks.advertised && parseAddress(networks.advertised.address).host;
+    // This must precede `History.open`. A directory with a history but no stored address is treated as coming from an
+    // older release.
     const addressKeeper = await openAddressKeeper(dataDir, own, { clock, logger: options.logger });
     if (addressKeeper !== undefined) opened.push({ what: 'address', run: () => addressKeeper.close() });
     const history = await History.open({ clock, bytesMax: config.historyBytesMax, folder: dataDir?.file('history') });
@@ -117,7 +130,10 @@ async function assembleOnce(given: HostOptions, parts: HostParts): Promise<Host>
   }
 }
 
-/** A node with a raft log keeps the name under which the others know it, also at a new address. */
+/**
+ * If a node with a Raft log is given no name, fills in the name stored in its data directory. The node thus keeps the
+ * name by which the other servers know it, even at a new address.
+ */
 async function withStoredName(given: HostOptions): Promise<HostOptions> {
   const { name, dataDir, roles } = given;
   if (name !== undefined || dataDir === undefined || !arrangeRoles(roles).some(isReplicated)) return given;
@@ -125,6 +141,7 @@ async function withStoredName(given: HostOptions): Promise<HostOptions> {
   return { ...given, name: await storedName(dataDir) };
 }
 
+/** Opens the file for a recording of this node's run, if the option `record` asks for one. */
 async function openRecorder(name: string, options: ResolvedOptions, { clock }: HostParts, networks: Networks) {
   const { given, config, logger } = options;
   if (given.record === undefined) return undefined;

@@ -1,3 +1,5 @@
+// Builds the `Host` object that `createHost` returns. It is a thin layer over `Lifecycle`, which checks the
+// application's arguments and adds timeouts and abort signals to the calls that wait.
 import { Events, type Clock, type GrpError, type WaitOptions } from '@grp/core';
 import {
   callbackError,
@@ -16,7 +18,7 @@ import type { Lifecycle } from './lifecycle.ts';
 
 const eventNames: readonly HostEvent['type'][] = ['ready', 'not-ready', 'stopping', 'published'];
 
-/** The events of a host for its program. */
+/** Creates the emitter behind `host.on` and `host.events`. An error thrown by a listener goes to `report`. */
 export function hostEvents(report: Report): Events<HostEvent> {
   return new Events((cause) => report(callbackError('A listener of the host', cause)), eventNames);
 }
@@ -26,6 +28,7 @@ interface HandleParts extends Pick<Host, 'name' | 'service' | 'status' | 'reload
   readonly events: Events<HostEvent>;
   readonly clock: Clock;
   readonly report: Report;
+  /** Rewords the reason why a role is not ready, so that it names options instead of command-line flags. */
   readonly reword: (role: string, reason: string) => string;
 }
 
@@ -35,20 +38,19 @@ const isRole = is.such(
 );
 const stopChecks = { leave: is.flag, timeoutMs: is.timeout };
 
-/** What a program gets from `createHost`. */
 export function hostHandle({ lifecycle, events, clock, report, reword, service, ...rest }: HandleParts): Host {
   const timedOut = (timeoutMs: number): Error => {
     const reasons = rest.status().notReady.map(({ role, reason }) => `${role}: ${reword(role, reason)}`);
     return nodeError('NODE_NOT_READY', { context: { timeoutMs, reasons: reasons.join('; ') || 'it is starting' } });
   };
-  const waiting = (call: 'start' | 'ready' | 'joined') => {
+  const withWaitOptions = (call: 'start' | 'ready' | 'joined') => {
     const limited = (options: WaitOptions): Promise<void> =>
       namingCaller(options, () =>
         within(checkOptions(`host.${call}`, options, waitChecks), { clock, timedOut }, () => lifecycle[call]()),
       );
     return (options?: WaitOptions): Promise<void> => (options === undefined ? lifecycle[call]() : limited(options));
   };
-  /** A node that is told to stop does so, also if the options are wrong. */
+  /** Invalid options are reported instead of thrown, because a node that is told to stop must stop regardless. */
   const stopOptions = (given: StopOptions | undefined): StopOptions => {
     try {
       return checkOptions('host.stop', given, stopChecks);
@@ -64,9 +66,9 @@ export function hostHandle({ lifecycle, events, clock, report, reword, service, 
       checkValue('host.service', 'role', role, isRole);
       return service(role);
     },
-    start: waiting('start'),
-    ready: waiting('ready'),
-    joined: waiting('joined'),
+    start: withWaitOptions('start'),
+    ready: withWaitOptions('ready'),
+    joined: withWaitOptions('joined'),
     on: events.on.bind(events),
     events: (options) => events.iterate(options),
     close: () => lifecycle.stop(),

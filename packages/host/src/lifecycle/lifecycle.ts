@@ -1,3 +1,15 @@
+// Starts and stops a node at most once, whatever the order of the calls, and bounds the time that stopping takes.
+// `OpenHost` supplies the actual work as a `Lifetime`, and host-handle.ts exposes the calls to the application.
+//
+// The states only move forward:
+// - `starting`: the initial state, both before `start` is called and while the roles start.
+// - `running`: `Lifetime.start` has resolved. The node may still be waiting for others, so `joined()` and `ready()` can
+//   resolve later.
+// - `stopping`: entered from either state above, by `stop` or `fail`. The node first leaves the cluster, and then runs
+//   its closing steps. Each step has a time limit, and one that hangs or fails is logged and does not hold up the rest.
+// - `stopped`: `closed` resolves, and calls that are still waiting in `start`, `joined` or `ready` reject.
+//
+// `RoleStops`, at the end of the file, makes sure that every role is told to stop even if one of them hangs.
 import { causeText, GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { settlesWithin } from '@grp/core/edge';
@@ -15,13 +27,13 @@ interface ClosingStep {
 /** The functions that start and stop all roles of a node. */
 export interface Lifetime {
   start(): Promise<void>;
-  /** Whether all roles have started. Then `ready()` resolves. */
+  /** Whether all roles have started. `Lifecycle.ready()` resolves once this is true. */
   started(): boolean;
-  /** Whether another node has responded, or this one looks for no others. Then `joined()` resolves. */
+  /** Whether another node has responded, or this node is not looking for any. `Lifecycle.joined()` then resolves. */
   joined(): boolean;
-  /** Leaves the cluster within `timeoutMs`, or until `signal` aborts. */
+  /** Stops the roles within `timeoutMs`, or until `signal` aborts. Tells the other nodes only if `leave` is true. */
   leave(options: { leave: boolean; timeoutMs: number; signal: AbortSignal }): Promise<void>;
-  /** The steps that close everything after `leave`, in order. Each has a time limit. If one fails, the others still run. */
+  /** Returns the steps that close everything after `leave`, in the order in which they must run. */
   closing(): readonly ClosingStep[];
 }
 
@@ -30,28 +42,31 @@ export interface LifecycleOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly leaveTimeoutMs: number;
-  /** A better error for one that ends the node, if there is one. */
+  /** Translates the cause of a fatal failure into a more helpful error. Returns undefined if it has none. */
   readonly reasonOf?: (cause: unknown) => GrpError | undefined;
   readonly onRunning?: () => void;
   readonly onStopping: () => void;
 }
 
-/** The time for each step that closes something, so that a disk that hangs does not keep the rest open. */
+/** The time limit for each closing step, so that a hung disk does not keep everything else open. */
 export const closeStepMs = 2_000;
-// Additional time for roles that measure `timeoutMs` themselves.
+/** Roles enforce `timeoutMs` themselves. Our own limit is this much longer, so that theirs expires first. */
 const leaveSlackMs = 500;
-/** Time between checks, because roles do not report every change. */
+/** The interval for polling whether the roles have started, because they do not report every change. */
 const checkMs = 1_000;
 
-/** The states start → running → stopping → stopped. Each occurs once, regardless of the order of calls. */
+/** The state machine of a node: starting → running → stopping → stopped. */
 export class Lifecycle {
   readonly #options: LifecycleOptions;
   readonly #ready = withResolvers<void>();
   readonly #joined = withResolvers<void>();
-  /** Rejects after `#stopped` has notified its listeners. */
+  /** Never resolves. Rejects once the node has stopped, which fails all calls that are still waiting. */
   readonly #ended = withResolvers<never>();
+  /** Resolves once the node has stopped, with the error that caused this, if any. */
   readonly #stopped = withResolvers<GrpError | undefined>();
+  /** Each listener is wrapped in an object, so that the same function can be registered twice. */
   readonly #stopListeners = new Set<{ readonly listener: (cause: GrpError | undefined) => void }>();
+  /** Aborted by `stop({ leave: false })`, which cuts short a leave that is already in progress. */
   readonly #hurry = new AbortController();
   state: NodeState = 'starting';
   #starting: Promise<void> | undefined;
@@ -63,7 +78,7 @@ export class Lifecycle {
     this.#notifyWhenStopped();
     for (const waiting of [this.#ready, this.#joined]) {
       this.#ended.promise.catch((cause: unknown) => waiting.reject(cause));
-      waiting.promise.catch(() => {}); // nobody may be waiting for it
+      waiting.promise.catch(() => {}); // Avoid an unhandled rejection if nobody is waiting.
     }
   }
 
@@ -85,11 +100,15 @@ export class Lifecycle {
     return this.#unlessStopped(this.#joined.promise);
   }
 
+  /** Once the node has begun to stop, new calls wait for it to finish and then reject, even if it was ready before. */
   #unlessStopped(promise: Promise<void>): Promise<void> {
     return this.#stopping === undefined ? promise : this.#ended.promise;
   }
 
-  /** `lifetime.started()` or `lifetime.joined()` may have become true. */
+  /**
+   * Resolves `joined()` and `ready()` if their conditions now hold, and polls until all roles have started. Call this
+   * whenever `lifetime.started()` or `lifetime.joined()` may have become true.
+   */
   noteStarted(): void {
     if (this.state !== 'running') return;
     const { clock, lifetime } = this.#options;
@@ -107,7 +126,7 @@ export class Lifecycle {
     return this.#stopping;
   }
 
-  /** Ends the node because of an error. */
+  /** Logs a fatal error and stops the node without leaving the cluster, unless it is already stopping. */
   fail(cause: unknown): void {
     const known = this.#options.reasonOf?.(cause) ?? (cause instanceof GrpError ? cause : undefined);
     const error = known ?? nodeError('NODE_FAILED', { context: { problem: causeText(cause) }, cause });
@@ -135,7 +154,7 @@ export class Lifecycle {
   async #start(): Promise<void> {
     const started = this.#options.lifetime.start();
     started.catch((cause: unknown) => this.fail(cause));
-    // If the node stops during the join, `start()` must reject.
+    // If the start fails, or the node is stopped in the meantime, `start()` rejects only once the node has stopped.
     const ended = this.#ended.promise;
     await Promise.race([started.catch(() => ended), ended]);
     if (this.#stopping !== undefined) return ended;
@@ -160,7 +179,7 @@ export class Lifecycle {
     this.state = 'stopped';
     logger.log('info', 'node.stopped');
     this.#stopped.resolve(cause);
-    // One turn later, so that listeners of `onStopped` learn the reason before waiting promises reject.
+    // Reject one turn later, so that `onStopped` listeners learn the cause before the waiting calls fail.
     setImmediate(() => this.#ended.reject(cause ?? nodeError('NODE_STOPPED')));
   }
 
@@ -176,15 +195,17 @@ export class Lifecycle {
 }
 
 /**
- * Stops the roles of a node in reverse order, each once.
+ * Stops each role of a node once, in the reverse of the order in which they were opened.
  *
- * Invariant: each role is stopped before anything is closed. If one hangs until the time for leaving is over, the others stop
- * in `lateSteps`, where each has a time limit of its own.
+ * Every role must be told to stop before any resource is closed. Normally, `run` stops them one after another within
+ * the time for leaving. If a role hangs beyond that time, `Lifecycle` stops waiting for `run`. The remaining roles are
+ * then stopped by `lateSteps`, where each has its own time limit.
  */
 export class RoleStops {
-  /** The roles whose `stop` was not called yet. */
+  /** The roles whose `stop` has not been called yet. */
   readonly #running: Map<string, RunningRole>;
   readonly #how: RoleStop;
+  /** Whether `lateSteps` has taken over. If the hung role returns after all, `run` must not stop any more roles. */
   #isLate = false;
 
   constructor(roles: ReadonlyMap<string, RunningRole>, how: RoleStop) {
@@ -192,7 +213,7 @@ export class RoleStops {
     this.#how = how;
   }
 
-  /** @throws the first error of a role, after all have stopped */
+  /** Stops the roles one after another. If any of them fail, stops the rest and then throws the first error. */
   async run(timeoutMs: number): Promise<void> {
     const failures: unknown[] = [];
     for (const name of this.#running.keys()) {
@@ -202,7 +223,7 @@ export class RoleStops {
     if (failures.length > 0) throw failures[0];
   }
 
-  /** Takes the remaining roles away from `run`. */
+  /** Ends `run`, and returns a closing step for each role that it has not reached. */
   lateSteps(): readonly ClosingStep[] {
     this.#isLate = true;
     const timeoutMs = Math.min(this.#how.timeoutMs, closeStepMs - leaveSlackMs);

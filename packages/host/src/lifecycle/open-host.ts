@@ -1,3 +1,17 @@
+// `OpenHost` is the centre of a node. It opens the node's roles, which are services such as `swim`, `kv` or the HTTP
+// API, connects them to the shared resources, and combines what they report into one status and one set of metrics.
+// create-host.ts constructs it once the data directory and the sockets are open.
+//
+// A node goes through these steps:
+// 1. `open` opens the roles in dependency order, giving each a `RoleContext`, and then lets them listen for clients. It
+//    returns the `Host` that the application uses. If it fails, create-host.ts calls `abandon`.
+// 2. `#start` starts the roles in the same order. From then on they contact other nodes, beginning with the seeds,
+//    which are the addresses through which a node joins its cluster.
+// 3. `#leave` gives up the node's votes in its Raft groups, and stops the roles in reverse order.
+// 4. Everything in the list `opened` is closed, also in reverse order.
+//
+// `Lifecycle` (lifecycle.ts) decides when steps 2 to 4 run, and limits the time for stopping. `Readiness`
+// (health/status.ts) decides whether the node is ready.
 import { defined, invariant, type Events, type NodeId } from '@grp/core';
 import { checkValue, is, reporterOf, settlesWithin, within, type Report } from '@grp/core/edge';
 import manifest from '../../package.json' with { type: 'json' };
@@ -37,10 +51,10 @@ import { keyFingerprint } from '../options/secrets.ts';
 import { PortWatch, SeedWatch } from '../network/silent-seeds.ts';
 import { Readiness, serviceCommand, type HostStatus } from '../health/status.ts';
 
-/** Everything that was opened so far. It is closed in reverse order. */
+/** The resources opened so far, each with a function `run` that closes it. They are closed in reverse order. */
 export type Opened = { readonly what: string; readonly run: () => Promise<void> }[];
 
-/** What is open before the first role. */
+/** What create-host.ts opens before the first role. */
 interface Resources {
   readonly name: string;
   readonly options: ResolvedOptions<Role>;
@@ -54,9 +68,9 @@ interface Resources {
   readonly opened: Opened;
 }
 
-/** The share of the time for leaving in which a node waits until others have taken its votes. */
+/** The fraction of the time for leaving that a node may spend waiting for its Raft groups to remove its votes. */
 const votesShare = 0.7;
-/** If the opening fails or is cancelled, a role gets this time to finish what it does. */
+/** If opening the node fails or is cancelled, a role gets this long to finish what it is doing, or to stop. */
 const graceMs = 2_000;
 
 const isEvent = is.such('an object with the strings noun and type', (value) => {
@@ -64,16 +78,20 @@ const isEvent = is.such('an object with the strings noun and type', (value) => {
   return typeof noun === 'string' && typeof type === 'string';
 });
 
-/** Opens the roles of a node, takes them through their lifecycle, and puts their findings together. */
+/** Opens, starts and stops the roles of a node, and combines their status. */
 export class OpenHost {
   readonly #resources: Resources;
+  /** When the node was created, by the wall clock. `#startedMs` is the same moment on the monotonic clock. */
   readonly #startedAt: number;
   readonly #startedMs: number;
   readonly #startCommand: string | null;
+  /** The open roles by name, in the order in which they were opened. */
   readonly #roles = new Map<string, RunningRole>();
-  /** The port of each role. Roles that open their own port add it here. */
+  /** The port of each role. If a role opens its own port, `#openRole` adds it. */
   readonly #ports: Record<string, number>;
+  /** Sends events to the readers of event streams, such as `grp node events`. */
   readonly #events: EventHub;
+  /** Sends events to the application's listeners in this process. */
   readonly #listeners: Events<HostEvent>;
   readonly #report: Report;
   readonly #clients: ClientPorts;
@@ -83,7 +101,7 @@ export class OpenHost {
   readonly #portWatch: PortWatch;
   readonly #forwarding: OwnForwarding;
   readonly #registry: Registry;
-  /** Undefined: the limit of file descriptors is not known. */
+  /** Keeps connections from using up all file descriptors. Undefined if the limit on descriptors is not known. */
   readonly #connections =
     processLimits.descriptors === undefined
       ? undefined
@@ -92,15 +110,16 @@ export class OpenHost {
           () => this.#allPorts(),
           () => ({ clock: this.#resources.parts.clock, logger: this.#resources.options.logger }),
         );
+  /** The additional ports that roles have opened in `listen`, by name. */
   #endpoints: Endpoints = {};
-  /** The addresses of other members from before this start. */
+  /** The addresses of other members that the data directory remembers from an earlier run. */
   #remembered: readonly string[] = [];
   #membership: Membership | undefined;
-  /** Undefined: no role is replicated. */
+  /** Undefined if no role is replicated. */
   #raft: RaftHost | undefined;
-  /** Undefined: nobody has asked about a node that is to go. */
+  /** Handles requests to check, retire or forget a departing node. Created on first use by `#openDeparture`. */
   #departure: Departure | undefined;
-  /** Defined once the node stops. */
+  /** Set when the node begins to stop. */
   #stops: RoleStops | undefined;
 
   constructor(resources: Resources) {
@@ -122,7 +141,8 @@ export class OpenHost {
       leaveTimeoutMs: config.leaveTimeoutMs,
       reasonOf: (cause) => forbiddenIn(given.dataDir, cause),
       onRunning: () => {
-        // From now on, no call waits for the error that ends the node. The log has it already.
+        // `start()` is about to resolve, so there may be no call left to reject with a fatal error. Pass such an error
+        // to `onError` instead. The reporter gets no logger, because `Lifecycle` has already logged the error.
         void this.#lifecycle.closed.then((cause) => cause && reporterOf({ onError: given.onError })(cause));
         this.#readiness.note();
       },
@@ -149,14 +169,14 @@ export class OpenHost {
       tls: () => this.#clients.tls(),
       openClients: () => this.#clients.warning(),
       isAwaited: (role) => this.#isAwaited(role),
-      // If the membership has others, a seed has responded, and the cause is another one.
+      // If other members are known, the node has found its cluster, so the seeds don't explain why it isn't ready.
       silentSeeds: () => ((this.#membership?.members().length ?? 0) > 1 ? undefined : this.#seeds.silent()),
       closedPorts: () => this.#portWatch.closed(),
       retirement: () => this.#departure?.warning(),
       onChange: (event) => {
         history.note(event);
         const { type, reasons } = event;
-        // Later, because the node is in the middle of a change, and a listener may stop it.
+        // Defer the listeners, because the node is in the middle of a state change and a listener may stop it.
         queueMicrotask(() => this.#listeners.emit((type === 'ready' ? { type } : { type, reasons }) as HostEvent));
       },
     });
@@ -185,7 +205,7 @@ export class OpenHost {
     createMetrics(facts, this.#registry);
   }
 
-  /** Opens the roles one after the other, then their ports for clients. */
+  /** Opens the roles one after another, then opens their client ports, and returns the application's handle. */
   async open(): Promise<Host> {
     const { name, options, opened, history } = this.#resources;
     const control = this.#control();
@@ -220,25 +240,31 @@ export class OpenHost {
     });
   }
 
-  /** Stops the roles of a node that could not be opened, because they may have ports and timers. */
+  /**
+   * Cleans up after `open` has failed. Stops the roles opened so far, because they may already have ports and timers.
+   */
   async abandon(): Promise<void> {
     const how = { leave: false, timeoutMs: 0, signal: AbortSignal.abort() };
-    for (const role of this.#all().toReversed()) await this.#briefly(role.stop?.(how));
+    for (const role of this.#all().toReversed()) await this.#settlesInGrace(role.stop?.(how));
   }
 
-  /** False: the work has not ended in time. */
-  #briefly(work: unknown): Promise<boolean> {
+  /** Waits up to `graceMs` for `work`, ignoring its errors. Returns whether it settled in time. */
+  #settlesInGrace(work: unknown): Promise<boolean> {
     const ended = Promise.allSettled([work]);
     return settlesWithin(this.#resources.parts.clock, ended, { ms: graceMs });
   }
 
-  /** A role that never finishes its work must not keep `signal` from ending the opening. */
+  /**
+   * Waits for a role's `work` while the node is opening. If the `signal` passed to `createHost` aborts, waits only for
+   * another `graceMs` and then throws, so that a hung role cannot block the cancellation. Work that finishes in that
+   * time still returns its result, so that the role is registered and later closed.
+   */
   async #unlessCancelled<Result>(work: Result | Promise<Result>): Promise<Result> {
     const { options, parts } = this.#resources;
     const { signal } = options.given;
     const limits = { clock: parts.clock, timedOut: () => nodeError('NODE_STOPPED') };
     await within({ signal }, limits, async () => work).catch(async (cause: unknown) => {
-      if (!(await this.#briefly(work))) throw cause;
+      if (!(await this.#settlesInGrace(work))) throw cause;
     });
     return work;
   }
@@ -246,27 +272,29 @@ export class OpenHost {
   async #openRole(role: Role, host: HostControl): Promise<void> {
     const { networks, opened } = this.#resources;
     const { name, provides } = role.definition;
-    const lacks = (problem: string): never => {
+    const throwInvalid = (problem: string): never => {
       throw nodeError('NODE_ROLE_INVALID', { context: { role: name, problem } });
     };
     const raftHost = isReplicated(role) ? await this.#openRaft() : undefined;
-    const raft = (): RaftHost => raftHost ?? lacks('to keep a log, its definition needs replicated: true');
+    const raft = (): RaftHost => raftHost ?? throwInvalid('to keep a log, its definition needs replicated: true');
+    // Set if the role calls `replicate` while it opens. It wraps the role so that its Raft group starts and stops with
+    // it.
     let withGroup: ((running: RunningRole) => RunningRole) | undefined;
     const context: RoleContext = {
       ...this.#context(),
       host,
       raft,
       service: this.#service,
-      network: () => networks.of(name) ?? lacks('to use the network, its definition needs a port'),
+      network: () => networks.of(name) ?? throwInvalid('to use the network, its definition needs a port'),
       replicate(machine) {
-        if (withGroup !== undefined) lacks('it can replicate only one state');
+        if (withGroup !== undefined) throwInvalid('it can replicate only one state');
         const { state, runWith } = raft().replicate(name, machine);
         withGroup = runWith;
         return state;
       },
     };
     const given = await this.#unlessCancelled(blamed(name, () => role.definition.open(context, role.options as never)));
-    if (typeof given !== 'object' || given === null) lacks('open has returned no object');
+    if (typeof given !== 'object' || given === null) throwInvalid('open has returned no object');
     const own = guardRole(name, given, onceEach(this.#report));
     const running = withGroup?.(own) ?? own;
     this.#roles.set(name, running);
@@ -276,7 +304,10 @@ export class OpenHost {
     running.metrics?.(this.#registry);
   }
 
-  /** All replicated roles share one `RaftHost`. Other nodes do not load its code. */
+  /**
+   * Returns the `RaftHost` that all replicated roles share. It is imported on demand, so that a node without such roles
+   * does not load Raft.
+   */
   async #openRaft(): Promise<RaftHost> {
     if (this.#raft !== undefined) return this.#raft;
     const network = this.#resources.networks.of('raft');
@@ -293,6 +324,7 @@ export class OpenHost {
     return this.#raft;
   }
 
+  /** Builds the context that is common to all roles. `membership` is set only once the role providing it is open. */
   #context(): HostContext & Pick<RoleContext, 'options'> {
     const { name, options, parts, dataDir, recorder } = this.#resources;
     return {
@@ -316,6 +348,8 @@ export class OpenHost {
       fail: (cause) => this.#lifecycle.fail(cause),
       report: this.#report,
       noteReady: () => {
+        // A Raft group can work although no seed will ever respond, for example after it was recovered from a single
+        // server. Tell the roles that the node has joined, so that they stop waiting for a seed.
         if (this.#groups().some(({ needsNoSeed }) => needsNoSeed)) for (const role of this.#all()) role.noteJoined?.();
         this.#lifecycle.noteStarted();
         this.#readiness.note();
@@ -323,6 +357,7 @@ export class OpenHost {
     };
   }
 
+  /** Builds the view of the whole node that front ends, such as the HTTP API, use. */
   #control(): HostControl {
     const { networks, history } = this.#resources;
     return {
@@ -369,7 +404,10 @@ export class OpenHost {
     return replicated ? this.#groups().find((group) => group.name === name) : undefined;
   }
 
-  /** See `Readiness`. Another group that works shows that the cluster is not just starting. */
+  /**
+   * Whether a role is being added to a working cluster, and its Raft group is waiting for other nodes to get the role
+   * too. Some other group must be ready, which shows that the cluster is not simply starting for the first time.
+   */
   #isAwaited(role: string): boolean {
     const group = this.#groupOf(role);
     if (group === undefined || group.lacksGroup || !group.manager.awaitsOthers()) return false;
@@ -380,6 +418,7 @@ export class OpenHost {
     return this.#membership?.self.id ?? (`${this.#resources.name}#${this.#startedAt}` as NodeId);
   }
 
+  /** Tells the other members the DNS name under which TLS clients can reach this node. */
   #announceName(): void {
     const membership = this.#membership;
     if (membership !== undefined) announceTlsName(membership, this.#clients.name, this.#resources.options.logger);
@@ -391,6 +430,7 @@ export class OpenHost {
       void this.#portWatch.run(this.#membership, () => this.#readiness.missing().length === 0);
     }
     for (const role of this.#all()) {
+      // The node can be stopped during any await, and must then not start the remaining roles.
       if (this.#lifecycle.state === 'starting') await role.start?.();
       if (this.#lifecycle.state === 'starting' && role.service === this.#membership) this.#announceName();
     }
@@ -399,7 +439,10 @@ export class OpenHost {
     void this.#forwarding.run(this.#allPorts(), this.#membership);
   }
 
-  /** Whether this node works together with another one, which therefore reaches its address. */
+  /**
+   * Whether this node is ready and working with at least one other node. That shows that its advertised address is
+   * reachable, so `AddressKeeper` can store it for the next run.
+   */
   #isAmongOthers(): boolean {
     if (this.#lifecycle.state !== 'running' || this.#readiness.missing().length > 0) return false;
     const members = this.#membership === undefined ? [] : livingMembers(this.#membership);
@@ -411,6 +454,11 @@ export class OpenHost {
     return lists.some((list) => list.length > 1);
   }
 
+  /**
+   * Whether the node has found its cluster. It has not while a role or Raft group that must join an existing group has
+   * found none. Otherwise, it has joined if it has no seeds, if no role uses the seeds, or if any role has had a
+   * response.
+   */
   #hasJoined(): boolean {
     if (this.#all().some((role) => role.lacksGroup?.()) || this.#groups().some(({ lacksGroup }) => lacksGroup)) {
       return false;
@@ -419,14 +467,21 @@ export class OpenHost {
     return this.#resources.options.seeds.length === 0 || results.length === 0 || results.includes(true);
   }
 
-  /** Like `#hasJoined`, but it also counts for raft groups, which wait for other servers without a limit. */
+  /**
+   * Whether `SeedWatch` should keep diagnosing the seeds. This is the opposite of `#hasJoined`, except that it also
+   * covers Raft groups, which wait for other servers indefinitely. If no role has had a response, the node is still
+   * alone as long as none of its groups is ready or has met another server.
+   */
   #isAlone(): boolean {
     if (!this.#hasJoined()) return true;
     if (this.#groups().length === 0 || this.#all().some((role) => role.joined?.() === true)) return false;
     return this.#groups().every((group) => group.notReady() !== undefined && !group.manager.hasMetServer());
   }
 
-  /** The roles serve until the votes have moved, because the node's own programs and clients still use them. */
+  /**
+   * Gives up the node's Raft votes if it is leaving gracefully, and then stops the roles in the time that remains. The
+   * roles stop last, because the application and clients still use them while the votes are being moved.
+   */
   async #leave(how: RoleStop): Promise<void> {
     const { clock } = this.#resources.parts;
     const deadline = clock.now() + how.timeoutMs;
@@ -455,10 +510,12 @@ export class OpenHost {
       clock: parts.clock,
       report: onceEach(this.#report),
     });
+    // If the node has begun to stop, `#leave` may have run before the `Departure` existed, so close it here.
     if (this.#lifecycle.state === 'stopping' || this.#lifecycle.state === 'stopped') this.#departure.close();
     return this.#departure;
   }
 
+  /** Sends an event to the recording, the history and the event streams, and `hostEvent` to the application. */
   #publish(event: NodeEventBody, hostEvent: HostEvent = { type: 'published', event }): void {
     const { recorder, history } = this.#resources;
     if (recorder !== undefined) noteEvent(recorder, event);
@@ -479,6 +536,7 @@ export class OpenHost {
     return { ...this.#ports, ...Object.fromEntries(further) };
   }
 
+  /** Logs the node's ports, and warns about those that other machines can reach without protection. */
   #logListening(): void {
     const { options } = this.#resources;
     const urls = this.#urls();
