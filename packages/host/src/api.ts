@@ -1,4 +1,5 @@
-// What the tables of routes and flags need. This loads nothing of a running host, so the command line starts fast.
+// The entry point `@grp/host/api`, with what is needed to declare HTTP routes and command-line flags. The command line
+// imports it on every start, so it must not load the code of a running host.
 export { asDocument, isoTime, payloadBytes, payloadFields } from './api/documents.ts';
 export {
   anyText,

@@ -1,52 +1,79 @@
 import { defineConfig, setting, type ConfigOf } from '@grp/core';
 
-/** The settings of a host. Roles have their own. */
+/** The settings of the host itself. Each role has separate settings. */
 export const hostConfig = defineConfig(
   {
-    /** Longest time to leave the cluster. On a local network, a leave takes about a second. */
+    /** How long a stopping node may take to leave the cluster. On a local network, this takes about a second. */
     leaveTimeoutMs: setting(5_000, 'ms', [0, 120_000]),
-    /** Time for one attempt to join. The node tries again afterwards. */
+    /** How long one attempt to join the cluster may take. After a timeout, the node keeps trying. */
     joinTimeoutMs: setting(5_000, 'ms', [100, 120_000]),
-    /** First pause before the next attempt to join. Nodes of a cluster often start at the same time. */
+    /**
+     * The pause after the first failed attempt to join. It doubles with each further failure. It starts short because
+     * the nodes of a cluster often start at the same time.
+     */
     joinRetryMinMs: setting(250, 'ms', [10, 60_000]),
-    /** Longest pause before the next attempt to join. */
+    /** The longest pause between two attempts to join. */
     joinRetryMaxMs: setting(10_000, 'ms', [10, 600_000]),
-    /** How often the node stores the addresses of other nodes, for its next start. */
+    /** How often the node saves the addresses of the other nodes, so that it can find them after a restart. */
     peersWriteMs: setting(10_000, 'ms', [100, 3_600_000]),
     /**
-     * Largest body of an HTTP request, unless its route has another limit. Enough for a list of a few hundred
-     * addresses.
+     * The largest body of an HTTP request, unless the route sets its own limit. The default is enough for a list of a
+     * few hundred addresses.
      */
     bodyBytesMax: setting(65_536, 'bytes', [1_024, 16_777_216]),
-    /** Connections that each HTTP port keeps for requests. It accepts those for streamsMax in addition. */
+    /**
+     * How many connections each HTTP port reserves for ordinary requests. The connections for streams (see streamsMax)
+     * are accepted in addition.
+     */
     connectionsMax: setting(256, 'count', [4, 65_536]),
-    /** Open streams at each HTTP port: watches of clients, events, and browsers in the chat. */
+    /** How many streams each HTTP port keeps open, such as watches, event streams and chat sessions in browsers. */
     streamsMax: setting(2_500, 'count', [1, 1_000_000]),
-    /** With --web-behind-proxy: the proxies in a row that add to X-Forwarded-For, such as 2 for a CDN and nginx. */
+    /**
+     * With --web-behind-proxy, the number of proxies in front of the node that append to X-Forwarded-For. For example,
+     * it is 2 for a CDN followed by nginx.
+     */
     webProxyHops: setting(1, 'count', [1, 16]),
-    /** Time for an HTTP client to send its request. */
+    /** How long an HTTP client may take to send its request. */
     requestTimeoutMs: setting(10_000, 'ms', [100, 600_000]),
-    /** Event streams at the same time. Each can use eventBufferBytesMax. */
+    /** How many event streams may be open at the same time. Each can buffer up to eventBufferBytesMax. */
     eventClientsMax: setting(64, 'count', [1, 4_096]),
-    /** Events that wait for a slow client: one for each member of a large cluster. */
+    /**
+     * How many events are buffered for a slow client before the oldest are dropped. The default has room for one event
+     * about each member of a large cluster.
+     */
     eventBufferMax: setting(1_024, 'events', [1, 65_536]),
-    /** Bytes of events that wait for a slow client. All streams together use at most 64 MiB. */
+    /**
+     * How many bytes of events are buffered for a slow client before the oldest are dropped. With the default settings,
+     * all streams together buffer at most 64 MiB.
+     */
     eventBufferBytesMax: setting(1_048_576, 'bytes', [4_096, 67_108_864]),
-    /** Largest recording: about half a million events, so that a forgotten recording does not fill the disk. */
+    /**
+     * The size limit of a recording (--record), which prevents a forgotten recording from filling the disk. The default
+     * holds about half a million events.
+     */
     recordBytesMax: setting(67_108_864, 'bytes', [65_536, 17_179_869_184]),
-    /** Events of a recording that wait for the disk. Beyond this, they are only counted. */
+    /**
+     * How many bytes of a recording may be waiting to be written to disk. Further events are counted but not recorded.
+     */
     recordBufferBytesMax: setting(4_194_304, 'bytes', [65_536, 268_435_456]),
-    /** Events, figures and log lines of the last hours, in memory and again in the data directory. */
+    /**
+     * The size limit of the node's history of recent events, metrics and log lines. It applies separately to the copy
+     * in memory and to the copy in the data directory.
+     */
     historyBytesMax: setting(4_194_304, 'bytes', [65_536, 268_435_456]),
-    /** How often the node checks its data disk. A check that takes longer counts as a failure. */
+    /** How often the node checks its data disk. If a check takes longer than this, the disk is treated as failing. */
     diskCheckMs: setting(10_000, 'ms', [100, 3_600_000]),
-    /** Free disk space below which the node logs a warning. On disks below 10 GiB, the limit is a tenth of the disk. */
+    /**
+     * The node logs a warning if its free disk space falls below this value, or below a tenth of the disk's size if
+     * that is smaller.
+     */
     diskLowBytes: setting(1_073_741_824, 'bytes', [0, 1_099_511_627_776]),
     /**
-     * Free disk space below which the node is not ready. On disks below 6 GiB, the limit is a hundredth of the disk.
+     * The node stops being ready if its free disk space falls below this value, or below a hundredth of the disk's size
+     * if that is smaller.
      */
     diskFullBytes: setting(67_108_864, 'bytes', [0, 1_099_511_627_776]),
-    /** Time between pings on an open stream. Proxies close silent streams after 30 to 60 s. */
+    /** The interval between pings on an open stream. Proxies typically close a stream that is idle for 30 to 60 s. */
     eventPingMs: setting(15_000, 'ms', [100, 600_000]),
   },
   [['joinRetryMinMs must not exceed joinRetryMaxMs', (config) => config.joinRetryMinMs <= config.joinRetryMaxMs]],

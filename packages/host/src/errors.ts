@@ -1,7 +1,12 @@
+// The error codes of a host and its roles.
+//
+// Each table becomes a function that creates a `GrpError` from a code. A placeholder such as `$role` in a message or
+// hint is filled in from the error's `context`. Programs match on the codes, so the codes must stay stable. The `kind`
+// determines the exit code of the command line and the HTTP status.
 import { defineErrors } from '@grp/core';
 import { sharedTraits } from '@grp/core/edge';
 
-/** The errors of a host and its roles. Codes are stable; the kind gives exit code and HTTP status. */
+/** Creates an error of a host or of one of its roles. */
 export const nodeError = defineErrors({
   NODE_ROLES_EMPTY: { kind: 'usage', message: 'A node needs at least one role.', hint: 'Try --role swim.' },
   NODE_ROLE_UNKNOWN: { kind: 'usage', message: 'There is no role $role.', hint: 'Available roles: $available.' },
@@ -167,7 +172,7 @@ export const nodeError = defineErrors({
     message: '$folder contains no raft log$group.',
     hint: 'Use the data directory of a node with the role raft, kv, chat or dfs. Raft groups in this directory: $groups.',
   },
-  // Like the error of raft, with a hint for the HTTP API.
+  // The same code as in `@grp/raft`, but with a hint for users of the HTTP API.
   RAFT_NOT_LEADER: {
     kind: 'conflict',
     traits: sharedTraits.RAFT_NOT_LEADER,
@@ -190,7 +195,7 @@ export const nodeError = defineErrors({
     message: 'The node is stopping or has stopped.',
     hint: 'Start it again, or ask another node.',
   },
-  // The same code as in swim, so that programs see one code for this problem.
+  // The same code as in `@grp/swim`, so that programs have to handle only one code for this problem.
   SWIM_NAME_TAKEN: {
     kind: 'conflict',
     message: 'A running member at $address already has the name $name.',
@@ -198,7 +203,10 @@ export const nodeError = defineErrors({
   },
 });
 
-/** Errors that only the HTTP API returns. Some have a more exact status than their kind: see `httpStatusOf`. */
+/**
+ * Creates an error that only the HTTP API returns. Some of these errors get a more specific HTTP status than their kind
+ * implies. See `httpStatusOf` in `@grp/http-server`.
+ */
 export const httpError = defineErrors({
   NODE_ROUTE_UNKNOWN: {
     kind: 'not-found',

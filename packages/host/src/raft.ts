@@ -1,4 +1,5 @@
-// Raft groups, for roles of grp that run their group themselves. These names can change in any release.
+// The entry point `@grp/host/raft`, for the built-in roles that run their Raft group directly instead of through
+// `context.replicate`. These names can change in any release.
 export { encodeJson, newcomer } from '@grp/raft/internal';
 export { raftBackup } from '@grp/storage/internal';
 export { Departure } from './raft/departure.ts';

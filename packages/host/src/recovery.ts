@@ -1,4 +1,5 @@
-// Backups, and what can be done to the data directory of a stopped node. Raft is loaded only when it is needed.
+// The entry point `@grp/host/recovery`: backups, and the operations on the data directory of a stopped node, such as
+// restoring or forking its Raft groups. These functions load the Raft implementation only when they need it.
 export { backupParts, checkedBackup, readContent, firstPart, type RaftBackupFacts } from '@grp/storage/internal';
 export { readChunks, raftFactsOf, readBackup, recoveryError } from './raft/backup.ts';
 export { loadBackup, type LoadVerdict } from './raft/load-backup.ts';

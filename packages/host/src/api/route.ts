@@ -1,3 +1,9 @@
+// Declares the routes of the HTTP API.
+//
+// A role describes its API as a table of routes, which it creates with `get` and `post`. Each route is used on both
+// sides of the connection. In the node, `serve` (http/serve.ts) registers it, so that requests are validated and passed
+// to `answer`. The command line builds a command from the same route, which sends the request and prints the response
+// with `text`.
 import {
   checkOptions,
   checkValue,
@@ -12,63 +18,66 @@ import { isField, type Fields, type Input } from './fields.ts';
 type Path = `/v1/${string}/${string}`;
 
 /**
- * One request of the HTTP API, and the command that sends it: `/v1/raft/promote` is `grp raft promote`. Both follow
- * from this entry. `Role` is the part of the node that responds.
+ * Describes one request of the HTTP API and the command that sends it. For example, the route `/v1/raft/promote` also
+ * defines `grp raft promote`. `Role` is the type of the object in the node that handles the request.
  */
 export interface Route<Role, Args extends Fields, Flags extends Fields, Result> {
   readonly method: 'GET' | 'POST';
   readonly path: Path;
-  /** Other paths with the same response, for programs of earlier versions. */
+  /** Further paths that serve the same route, for clients of earlier releases. */
   readonly aliases?: readonly Path[];
-  /** One line for the help and for `GET /v1`. */
+  /** A one-line summary, shown in the command's help and by `GET /v1`. */
   readonly summary: string;
   readonly description?: string;
-  /** Examples: a description and the command. */
+  /** Examples for the help. Each key is a description, and its value is the command line. */
   readonly examples?: Readonly<Record<string, string>>;
-  /** Required values: the arguments of the command, in this order. */
+  /** The parameters that become positional arguments, in this order. They are required unless marked `optional`. */
   readonly args?: Args;
-  /** Optional values: the flags of the command. */
+  /** The optional parameters, which become the flags of the command. */
   readonly flags?: Flags;
-  /** The default of `--timeout` (5,000). If the request has `timeoutMs`, the node gets this value. */
+  /**
+   * The default of `--timeout` (5,000 if omitted). If `flags` has `timeoutMs`, the timeout is also sent to the node.
+   */
   readonly waitMs?: number;
-  /** Only the leader of the raft group can respond, so the command looks for it. Default: every node can respond. */
+  /** Set this if only the leader of the Raft group can respond, so that the command looks for the leader. */
   readonly asks?: 'leader';
-  /** The least right of a token that may send it (default `all`). */
+  /** The weakest right that a token needs for this request (default `all`). */
   readonly right?: TokenRight;
-  /** Logs each request that succeeds, with the name of its token and these values. They must not be secrets. */
+  /**
+   * If set, each successful request is logged with the name of its token and the values of these parameters. Don't list
+   * parameters that contain secrets.
+   */
   readonly logs?: readonly string[];
-  /** The status of the response (default 200). 202: the work has started but is not finished. */
+  /** The HTTP status of a success (default 200). Use 202 if the work continues after the response. */
   readonly status?: number;
+  /** The size limit of the request body (default: the host's setting `bodyBytesMax`). */
   readonly bodyBytesMax?: number;
   /**
-   * Ignores unknown values, and accepts a POST without a body, because programs of earlier versions send such requests.
-   * Default: they are refused, but a GET without values ignores its query.
+   * Set this to ignore unknown parameters and to accept a POST without a body, as clients of earlier releases may
+   * require. By default, such requests are refused, except that a GET route without parameters ignores its query.
    */
   readonly ignoresUnknown?: boolean;
-  /** Runs in the node, and returns the response. @throws GrpError */
+  /** Handles the request in the node, and returns the body of the response. It throws a `GrpError` to fail. */
   readonly answer: (role: Role, input: Input<Args, Flags>, request: RequestFacts) => Result | Promise<Result>;
-  /**
-   * Runs in the command line, and returns the response as text. Without it, the command has its own class or does not
-   * exist.
-   */
+  /** Formats the response for the command line. Omit it if the route has a hand-written command, or no command. */
   readonly text?: (result: Result, terminal: Terminal) => string;
 }
 
-/** Further data about a request. */
+/** What `answer` gets to know about a request, in addition to its parameters. */
 interface RequestFacts {
   /** Aborts when the client disconnects before it has its response. */
   readonly signal: AbortSignal;
-  /** Calls a function after the response was sent. */
+  /** Registers a function to run after the response has been sent. */
   readonly onAnswered: (run: () => void) => void;
 }
 
-/** Functions of the command line to print a response. Without a colour terminal, they return plain text. */
+/** The helpers that a route's `text` uses for formatting. If the terminal has no colours, they return plain text. */
 export interface Terminal {
-  /** A table with titles. All cells are safe to print. */
+  /** Formats a table with column titles. The cells are sanitized, so they may contain untrusted text. */
   readonly table: <Row>(rows: readonly Row[], columns: readonly Column<Row>[]) => string;
   readonly dim: (text: string) => string;
   readonly red: (text: string) => string;
-  /** A word such as `alive` or `down`, in its colour. */
+  /** Colours a state, such as `alive` or `down`, according to its meaning. */
   readonly state: (word: string) => string;
 }
 
@@ -76,12 +85,12 @@ export interface Terminal {
 export interface Column<Row> {
   readonly title: string;
   readonly text: (row: Row) => string;
-  /** Colours the finished cell. */
+  /** Adds colour to a cell that is already formatted. */
   readonly paint?: (cell: string, row: Row) => string;
   readonly align?: 'left' | 'right';
 }
 
-/** An entry of the table without the parts that `get` and `post` add. */
+/** A route without the properties that `get` and `post` fill in. */
 type Entry<Role, Args extends Fields, Flags extends Fields, Result> = Omit<
   Route<Role, Args, Flags, Result>,
   'method' | 'path'
@@ -112,7 +121,7 @@ function checkEntry(call: string, path: string, entry: object): void {
   checkOptions(`${call}('${path}')`, entry, entryChecks, { isKept: true });
 }
 
-/** A request that reads. Its input is in the query. */
+/** Declares a route that only reads. Its parameters are sent in the query string. */
 export function get<Role, Result extends object, Args extends Fields = {}, Flags extends Fields = {}>(
   path: Path,
   entry: Entry<Role, Args, Flags, Result>,
@@ -121,7 +130,7 @@ export function get<Role, Result extends object, Args extends Fields = {}, Flags
   return { method: 'GET', path, ...entry };
 }
 
-/** A request that changes something. Its input is a JSON object. */
+/** Declares a route that changes something. Its parameters are sent as a JSON object in the body. */
 export function post<Role, Result extends object, Args extends Fields = {}, Flags extends Fields = {}>(
   path: Path,
   entry: Entry<Role, Args, Flags, Result>,

@@ -1,4 +1,13 @@
-// The one listener of a node for all its clients: networks, TLS, tokens, and the record of refusals.
+// Applies one access policy to all ports on which a node serves clients, such as the HTTP API and S3.
+//
+// `ClientPorts` holds what these ports share: the allowed networks (`allowClients`), the TLS files, the tokens, and the
+// counts of refused clients. Roles see it as `context.clients`. A port is protected in one of two ways:
+// - Normally, the role calls `listener`. The resulting `OpenPort` checks the client's address and performs the TLS
+//   handshake. The role checks tokens itself, because each protocol sends them differently.
+// - Some ports are opened in other ways, such as the tracker's. For those, `ClientPorts` watches all connections that
+//   the process accepts, and closes those from networks that are not allowed. It adds no TLS there.
+//
+// Connections from loopback addresses pass the network check on every port.
 import { X509Certificate } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { isIP, type Socket } from 'node:net';
@@ -15,10 +24,13 @@ import { Refusals } from './refusals.ts';
 import type { TlsFiles } from './tls-files.ts';
 import { Tokens } from './tokens.ts';
 
-/** Node.js reports each accepted connection here, whichever package has opened the port. */
-const accepted = 'net.server.socket';
+/** The diagnostics channel on which Node.js publishes every connection that any server in the process accepts. */
+const acceptChannel = 'net.server.socket';
 
-/** Whether clients use the port of a role. Ports without a definition, such as that of S3, are for clients. */
+/**
+ * Whether a port serves clients rather than other nodes. See `RolePort.isForClients` for the default. A port that no
+ * role has declared, such as that of S3, serves clients.
+ */
 function isForClients(port: RolePort | undefined): boolean {
   if (port === undefined) return true;
   return (
@@ -26,24 +38,24 @@ function isForClients(port: RolePort | undefined): boolean {
   );
 }
 
-/** All ports of a node that clients use. */
+/** The client-facing ports of one node, and the policy that they share. */
 export class ClientPorts implements Clients {
   readonly tokens: Tokens;
   readonly #options: ResolvedOptions;
   readonly #allowed: { has(host: string): boolean };
   readonly #refusals: Refusals;
-  /** The numbers of all ports of the node, by name. */
-  readonly #numbers: () => Readonly<Record<string, number>>;
+  /** Returns the current port numbers of the whole node by name, including the ports between nodes. */
+  readonly #portNumbers: () => Readonly<Record<string, number>>;
   readonly #open = new Map<OpenPort, { readonly asksCertificate: boolean }>();
-  /** Where the ports listen, by name. */
+  /** The host on which each client port listens, by the name of the port. */
   readonly #hosts = new Map<string, string>();
   #tls: TlsFiles | undefined;
-  /** The name of this node that its certificate has. */
+  /** The first of this node's DNS names that its certificate covers, if any. */
   name: string | undefined;
 
   constructor(options: ResolvedOptions, clock: Clock, numbers: () => Readonly<Record<string, number>>) {
     this.#options = options;
-    this.#numbers = numbers;
+    this.#portNumbers = numbers;
     this.#allowed = allowList(options.given.allowClients);
     this.#refusals = new Refusals(clock, options.logger);
     this.tokens = new Tokens(options.tokens);
@@ -60,10 +72,15 @@ export class ClientPorts implements Clients {
       listen: async (at, service) => {
         const tls = this.#tls && filesFor(this.#tls, asksCertificate);
         const report = reporterOf({ onError: this.#options.given.onError, logger: this.#options.logger });
-        const port = new OpenPort(service, { tls, refused, report, admits: (socket) => this.#admits(name, socket) });
+        const port = new OpenPort(service, {
+          tls,
+          refused,
+          report,
+          admits: (socket) => this.#admitOrClose(name, socket),
+        });
         this.#open.set(port, { asksCertificate });
         await port.listen(at);
-        this.#listensAt(name, at.host);
+        this.#noteListening(name, at.host);
         return port;
       },
     };
@@ -73,7 +90,7 @@ export class ClientPorts implements Clients {
     return this.#tls;
   }
 
-  /** Uses these files on all ports. */
+  /** Switches all open ports to these TLS files, and keeps the files for ports that are opened later. */
   setTls(tls: TlsFiles): void {
     this.#tls = tls;
     const certificate = new X509Certificate(tls.cert);
@@ -87,36 +104,39 @@ export class ClientPorts implements Clients {
     return at === undefined || isIP(at.host) === 0 ? address : formatAddress(this.name, at.port);
   }
 
-  /** The host on which the port of a role listens. */
+  /** Returns the host on which the named port listens, or its configured host if it is not an open client port. */
   hostOf(name: string): string {
     return this.#hosts.get(name) ?? this.#options.hostOf(name);
   }
 
-  /** Checks the networks also on ports that do not come from `listener`: the tracker's, and those that roles open. */
+  /** Starts enforcing `allowClients` on the client ports that were not opened through `listener`. */
   start(): void {
-    if (this.#options.given.allowClients !== undefined) subscribe(accepted, this.#onAccepted);
+    if (this.#options.given.allowClients !== undefined) subscribe(acceptChannel, this.#onAccepted);
   }
 
-  /** Call it when all roles have opened their ports. */
+  /** Records the client ports that were not opened through `listener`. Call it after all roles have opened theirs. */
   noteOpened(): void {
     const { ports, hostOf } = this.#options;
     for (const [name, port] of ports) {
-      if (isForClients(port) && !this.#hosts.has(name)) this.#listensAt(name, hostOf(name));
+      if (isForClients(port) && !this.#hosts.has(name)) this.#noteListening(name, hostOf(name));
     }
   }
 
   /** Closes the ports that their roles have left open. */
   async stop(): Promise<void> {
-    unsubscribe(accepted, this.#onAccepted);
+    unsubscribe(acceptChannel, this.#onAccepted);
     for (const port of this.#open.keys()) port.abort();
     await Promise.all(Array.from(this.#open.keys(), (port) => port.close()));
   }
 
-  /** A node with `allow` alone looks more protected than it is. */
+  /**
+   * Returns a warning if `allow` is set without `allowClients`, and other hosts can reach a client port that `allow`
+   * does not cover. The operator probably believes that `allow` protects every port.
+   */
   warning(): Impaired | undefined {
     const { allow, allowClients } = this.#options.given;
     if (allow === undefined || allowClients !== undefined) return undefined;
-    // `allow` covers the sockets that the host opens, such as the tracker's.
+    // `allow` covers only the ports that the host opens on behalf of a role, such as the tracker's.
     const isCovered = (name: string): boolean => {
       const port = this.#options.ports.get(name);
       return port !== undefined && port.isOpenedByRole !== true;
@@ -130,12 +150,13 @@ export class ClientPorts implements Clients {
     };
   }
 
-  /** The refused clients since the start. */
+  /** Returns how many clients were refused since the start, as metric samples. */
   refusals(): readonly Sample[] {
     return this.#refusals.samples();
   }
 
-  #listensAt(name: string, host: string): void {
+  /** Records where a port listens, and logs a warning if this adds the port to those that `warning` reports. */
+  #noteListening(name: string, host: string): void {
     const before = this.warning()?.reason;
     this.#hosts.set(name, host);
     if (this.warning()?.reason === before) return;
@@ -143,11 +164,12 @@ export class ClientPorts implements Clients {
     this.#options.logger.log('warn', 'node.open-clients', { port: name, host, hint });
   }
 
-  #admits(name: string, socket: Socket): boolean {
+  /** Returns true if the client's address is allowed. Otherwise, closes the connection and returns false. */
+  #admitOrClose(name: string, socket: Socket): boolean {
     const { remoteAddress } = socket;
     const address = plainAddress(remoteAddress);
     if (remoteAddress !== undefined && (this.#allowed.has(address) || isLoopback(address))) return true;
-    // Without an address, the client has already left.
+    // A socket without an address has already been closed by the client, which is not a refusal.
     if (remoteAddress !== undefined) this.#refusals.note({ port: name, address, reason: 'network' });
     socket.destroy();
     return false;
@@ -156,16 +178,17 @@ export class ClientPorts implements Clients {
   readonly #onAccepted = (message: unknown): void => {
     const { socket } = message as { readonly socket: Socket };
     if (socket.destroyed) return;
-    const [name] = Object.entries(this.#numbers()).find(([, port]) => port === socket.localPort) ?? [];
-    if (name !== undefined && isForClients(this.#options.ports.get(name))) this.#admits(name, socket);
+    const [name] = Object.entries(this.#portNumbers()).find(([, port]) => port === socket.localPort) ?? [];
+    if (name !== undefined && isForClients(this.#options.ports.get(name))) this.#admitOrClose(name, socket);
   };
 }
 
+/** Removes the client CA for a port that does not ask clients for a certificate. */
 function filesFor(tls: TlsFiles, asksCertificate: boolean): TlsFiles {
   return asksCertificate ? tls : { ...tls, ca: undefined };
 }
 
-/** A socket that listens on `::` shows the address 10.0.0.1 as `::ffff:10.0.0.1`. */
+/** Unwraps an IPv4 address. A server that listens on `::` sees the client 10.0.0.1 as `::ffff:10.0.0.1`. */
 function plainAddress(address = 'unknown'): string {
   return address.replace(/^::ffff:(?=[\d.]+$)/i, '');
 }

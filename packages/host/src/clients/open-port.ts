@@ -1,3 +1,11 @@
+// One listening port for clients. `ClientPorts` creates it when a role starts to listen.
+//
+// A new connection passes through these steps:
+// 1. A plain TCP server accepts it. There is one such server for each address that the host name resolves to.
+// 2. The client's address is checked against the allowed networks, before any work is spent on TLS.
+// 3. If the node uses TLS, the socket is passed to a TLS server for the handshake. If the port has a client CA, the
+//    client must present a certificate from that CA.
+// 4. The connection is handed to the "service", which is the role's protocol server, such as the HTTP API.
 import { X509Certificate } from 'node:crypto';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
@@ -10,29 +18,33 @@ import { authoritiesIn, contextOf, type TlsFiles } from './tls-files.ts';
 /** What a port needs from its node. */
 interface PortParts {
   readonly tls: TlsFiles | undefined;
-  /** Whether the network of a new connection is allowed. If not, the connection is closed. */
+  /** Checks the client's address. If it is not allowed, closes the connection and returns false. */
   readonly admits: (socket: Socket) => boolean;
   readonly refused: ClientListener<Socket>['refused'];
   readonly report: Report;
 }
 
 const handshakeMs: Millis = 10_000;
-/** Errors of a host that has no such address. `localhost` often has an address of IPv6 on systems without IPv6. */
-const missingAddress: readonly string[] = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
+/**
+ * The errors from listening on an address that this machine does not have. For example, `localhost` often resolves to
+ * `::1` even where IPv6 is disabled.
+ */
+const missingAddressCodes: readonly string[] = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
 
-/** The sockets of one port for clients. It gives its service the connections that pass the network check and TLS. */
+/** Owns the servers and connections of one client port. */
 export class OpenPort implements ClientPort {
   port = 0;
   readonly #service: ClientService<Socket>;
   readonly #parts: PortParts;
-  /** One for each address of the host's name. */
+  /** One TCP server for each address that the host name resolves to. */
   readonly #servers: Server[] = [];
-  /** It does not listen, but gets its connections from `#servers`. */
+  /** Performs the TLS handshakes. It does not listen itself, but is fed the connections that `#servers` accept. */
   readonly #tls: TlsServer | undefined;
+  /** The CA that client certificates must come from. Undefined if clients need no certificate. */
   #ca: Buffer | undefined;
-  /** All connections, also those in their handshake. */
+  /** All open TCP connections, including those that are still in their TLS handshake. */
   readonly #sockets = new Set<Socket>();
-  /** Those with a client certificate. */
+  /** The connections that were authenticated with a client certificate. `setTls` checks them if the CA changes. */
   readonly #certified = new Set<TLSSocket>();
 
   constructor(service: ClientService<Socket>, parts: PortParts) {
@@ -54,7 +66,10 @@ export class OpenPort implements ClientPort {
     this.#tls.on('tlsClientError', (cause, socket) => this.#handshakeFailed(cause, socket));
   }
 
-  /** Listens on all addresses of the host's name. Rejects with the error of the system. */
+  /**
+   * Listens on every address that `host` resolves to, skipping those that this machine does not have. Rejects with the
+   * system's error if no address is left, or if listening fails for any other reason.
+   */
   async listen({ host, port }: HostPort): Promise<void> {
     const addresses = isIP(host) === 0 ? (await lookup(host, { all: true })).map(({ address }) => address) : [host];
     const missing: unknown[] = [];
@@ -63,7 +78,7 @@ export class OpenPort implements ClientPort {
       try {
         await this.#listenAt(address);
       } catch (cause) {
-        if (missingAddress.includes(systemErrorCode(cause) ?? '')) missing.push(cause);
+        if (missingAddressCodes.includes(systemErrorCode(cause) ?? '')) missing.push(cause);
         else {
           this.abort();
           await this.close();
@@ -74,9 +89,9 @@ export class OpenPort implements ClientPort {
     if (this.#servers.length === 0) throw missing[0];
   }
 
-  /** Uses these files for new connections, and ends those whose client certificate is no longer trusted. */
+  /** Uses these files for new connections, and closes the connections whose client certificate is no longer trusted. */
   setTls(tls: TlsFiles): void {
-    // This also makes new keys for session tickets, so no client resumes a session of the old CA.
+    // This also replaces the session ticket keys, so a client cannot resume a session that the old CA authorized.
     this.#tls?.setSecureContext(contextOf(tls));
     if (tls.ca === undefined || this.#ca?.equals(tls.ca) === true) return;
     this.#ca = tls.ca;
@@ -97,16 +112,18 @@ export class OpenPort implements ClientPort {
   }
 
   async #listenAt(host: string): Promise<void> {
-    // The guard of file descriptors sees a connection after this event, and may close it.
+    // `ConnectionGuard`, which protects the process from running out of file descriptors, sees a connection only after
+    // this callback. Wait one tick before serving the connection, because the guard may close it.
     const server = createServer({ noDelay: true }, (socket) => {
       if (this.#parts.admits(socket)) process.nextTick(() => this.#accept(socket));
     });
     if (this.#service.connectionsMax !== undefined) server.maxConnections = this.#service.connectionsMax;
     // Without `exclusive`, a worker of node:cluster would share the port with the other workers.
     await once(server.listen({ host, port: this.port, exclusive: true }), 'listening');
-    // A connection that the system could not accept must not end the process.
+    // Ignore failures to accept a connection. An unhandled 'error' event would crash the process.
     server.on('error', () => {});
     this.#servers.push(server);
+    // If port 0 was requested, the remaining addresses must use the port that the system has just picked.
     this.port = (server.address() as AddressInfo).port;
   }
 
@@ -118,7 +135,7 @@ export class OpenPort implements ClientPort {
     else this.#tls.emit('connection', socket);
   }
 
-  /** If the service throws or rejects, only this connection ends. */
+  /** Hands a connection to the service. If the service throws or rejects, only this connection is closed. */
   #serve(socket: Socket): void {
     const fail: Report = (error) => {
       socket.destroy();
@@ -128,7 +145,8 @@ export class OpenPort implements ClientPort {
   }
 
   #handshakeFailed(cause: Error, socket: TLSSocket): void {
-    // A closed TLS socket has no address. The socket below it keeps the one that `admits` has read.
+    // A closed TLS socket no longer knows its peer's address. The underlying TCP socket does, because it cached the
+    // address when `admits` read it.
     // oxlint-disable-next-line no-underscore-dangle
     const { remoteAddress } = (socket as { readonly _parent?: Socket })._parent ?? socket;
     const code = systemErrorCode(cause) ?? cause.message;
@@ -137,7 +155,7 @@ export class OpenPort implements ClientPort {
     else if (code === 'ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE') {
       refused(remoteAddress, 'certificate', 'it sent none');
     }
-    // Load balancers and probes connect and leave.
+    // A reset is not reported, because load balancers and health probes routinely connect and then hang up.
     else if (code !== 'ECONNRESET') refused(remoteAddress, 'tls', code);
     socket.destroy();
   }
@@ -148,12 +166,13 @@ function keepWhileOpen<One extends Socket>(sockets: Set<One>, socket: One): void
   socket.once('close', () => sockets.delete(socket));
 }
 
-/** Whether the chain of a client's certificate leads to one of these authorities. */
+/** Whether the client's certificate chain leads to one of these certificate authorities. */
 function isSignedBy(socket: TLSSocket, authorities: readonly X509Certificate[]): boolean {
   for (let link = socket.getPeerCertificate(true); link?.raw !== undefined; link = link.issuerCertificate) {
     const certificate = new X509Certificate(link.raw);
     if (authorities.some(({ publicKey }) => certificate.verify(publicKey))) return true;
-    // Node.js links the certificates by their names, so a client could send one that has not signed its own.
+    // Node.js links a chain by issuer names alone, so a client could append a certificate that never signed its own.
+    // Verify each signature before following the link.
     const issuer = link.issuerCertificate?.raw;
     if (link.issuerCertificate === link || !issuer || !certificate.verify(new X509Certificate(issuer).publicKey)) break;
   }

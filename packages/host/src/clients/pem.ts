@@ -1,22 +1,26 @@
-// Certificates and private keys in the forms in which people save them. The node and the command read them here.
+// Parses certificate and private key files, for both the node and the command line. It accepts files that were mangled
+// by editors, exports or copy and paste, and normalizes them to standard PEM. For a file that it cannot use, it says
+// what is wrong in plain words.
 import type { X509Certificate } from 'node:crypto';
 import { causeText, decodeText } from '@grp/core';
 
-/** Makes the error for a file. The problem is a clause such as "it has none". */
+/** Creates the error to throw for an unusable file. `problem` is a clause such as "it has none". */
 type Invalid = (problem: string) => Error;
 
-// Not imported, because every command loads this file, and most need no TLS.
+// `node:crypto` is loaded on demand, because every command loads this file and most commands need no TLS.
 const crypto = () => process.getBuiltinModule('node:crypto');
 
-/** The first byte of a file in DER. It is also the digit 0. */
+/** The first byte of a certificate in the binary DER format. It is also the ASCII digit "0". */
 const derSequence = 0x30;
 
 /**
- * The certificates of a file, as PEM that OpenSSL reads whole. The file may be DER, or PEM in UTF-8 or UTF-16 that is
- * indented, joined without line ends, or mixed with other text and keys.
+ * Returns all certificates of a file as standard PEM. The file may be DER, or PEM in UTF-8 or UTF-16. PEM may be
+ * indented, lack line breaks, or be mixed with keys and other text. Throws if there is no certificate, or one is
+ * corrupt.
  */
 export function parseCertificates(bytes: Uint8Array, invalid: Invalid): string {
-  // The second byte of DER announces a long length, and is no character.
+  // The second byte distinguishes DER from text that starts with "0". In a certificate, it introduces a multi-byte
+  // length, which puts it outside of ASCII.
   if (bytes[0] === derSequence && (bytes[1] ?? 0) > 0x80) return parseCertificate(bytes, invalid).toString();
   const text = decodePem(bytes);
   const blocks = parseBlocks(text, '(?:TRUSTED |X509 )?CERTIFICATE', invalid);
@@ -27,7 +31,7 @@ export function parseCertificates(bytes: Uint8Array, invalid: Invalid): string {
   return blocks.join('');
 }
 
-/** The private key of a file, as PEM that OpenSSL reads. */
+/** Returns the first private key of a file as standard PEM. Throws if it is missing, encrypted or corrupt. */
 export function parsePrivateKey(text: string, invalid: Invalid): string {
   if (/ENCRYPTED PRIVATE KEY-----|Proc-Type: *4,ENCRYPTED/.test(text)) {
     throw invalid('it needs a passphrase; save it without one');
@@ -44,7 +48,10 @@ export function parsePrivateKey(text: string, invalid: Invalid): string {
   return block;
 }
 
-/** The same certificates with that of the key first, as TLS needs it. Undefined: none belongs to the key. */
+/**
+ * Reorders the certificates so that the one that matches `key` comes first, as TLS requires. Returns undefined if none
+ * matches.
+ */
 export function chainFor(certificates: string, key: string): string | undefined {
   const privateKey = crypto().createPrivateKey(key);
   const blocks = splitPem(certificates);
@@ -52,12 +59,15 @@ export function chainFor(certificates: string, key: string): string | undefined 
   return own === undefined ? undefined : [own, ...blocks.filter((block) => block !== own)].join('');
 }
 
-/** The single certificates in a result of `parseCertificates`. */
+/** Splits a result of `parseCertificates` into its individual certificates. */
 export function splitPem(pem: string): readonly string[] {
   return pem.split(/(?=-----BEGIN )/);
 }
 
-/** Text around the blocks, such as the names in an exported bundle, may be in any encoding. */
+/**
+ * Decodes a PEM file, falling back to Latin-1. The blocks themselves are ASCII, but the text around them, such as the
+ * names in an exported bundle, may be in any encoding.
+ */
 function decodePem(bytes: Uint8Array): string {
   try {
     return decodeText(bytes, 'the file');
@@ -66,12 +76,12 @@ function decodePem(bytes: Uint8Array): string {
   }
 }
 
-/** The blocks whose label matches, each in the standard form. */
+/** Returns the PEM blocks whose label matches the regular expression `label`, rewrapped at 64 columns. */
 function parseBlocks(text: string, label: string, invalid: Invalid): readonly string[] {
   const starts = text.matchAll(new RegExp(`-----BEGIN (${label})-----([^-]*)(-----END \\1-----)?`, 'g'));
   return Array.from(starts, ([, name, body = '', end]) => {
     if (end === undefined) throw invalid(`it is cut off: a line -----END ${name}----- is missing`);
-    // A value that was copied out of JSON has `\n` for its line ends.
+    // Remove whitespace, and also the literal `\n` and `\r` in a value that was copied out of JSON.
     const lines = body.replaceAll(/\\[nr]|\s/g, '').match(/.{1,64}/g) ?? [];
     return `-----BEGIN ${name}-----\n${lines.join('\n')}\n${end}\n`;
   });

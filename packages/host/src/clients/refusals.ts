@@ -1,3 +1,5 @@
+// Counts the clients that a node refuses, for its metrics, and logs them. The log is rate-limited, so that a port scan
+// or a misconfigured client cannot flood it.
 import type { Clock, Logger, Millis } from '@grp/core';
 import type { RefusalReason } from '@grp/core/edge';
 import { TokenBucket } from '@grp/core/wire';
@@ -12,9 +14,14 @@ export interface Refusal {
   readonly detail?: string | undefined;
 }
 
-/** The same port, address and reason are logged once in this time, so that one program does not hide the others. */
+/**
+ * Each combination of port, reason and address is logged at most once in this interval, so that one client that keeps
+ * retrying does not crowd out the others.
+ */
 const repeatMs = 60_000;
-/** For all lines together. This also limits the entries that are kept to 80. */
+/**
+ * The limit for all log lines together. It also bounds `#loggedAt` to 80 entries: a burst of 20, plus 60 in a minute.
+ */
 const rate = { burst: 20, perSecond: 1 };
 const detailLengthMax = 200;
 
@@ -22,12 +29,12 @@ const detailLengthMax = 200;
 export class Refusals {
   readonly #clock: Clock;
   readonly #logger: Logger;
-  /** By port and reason. */
+  /** The number of refusals, keyed by "PORT REASON". */
   readonly #counts = new Map<string, number>();
-  /** The oldest line is first. */
+  /** When each "PORT REASON ADDRESS" was last logged. The oldest entry comes first. */
   readonly #loggedAt = new Map<string, Millis>();
   readonly #lines = new TokenBucket(rate.burst);
-  /** Refusals without a line since the last line. */
+  /** How many refusals were not logged since the last log line. The next line reports this number. */
   #unlogged = 0;
 
   constructor(clock: Clock, logger: Logger) {
@@ -44,6 +51,7 @@ export class Refusals {
       this.#loggedAt.delete(known);
     }
     const key = `${kind} ${address}`;
+    // `take` returns the time to wait, so a positive result means that the rate limit is exceeded.
     if (this.#loggedAt.has(key) || this.#lines.take(now, rate) > 0) {
       this.#unlogged++;
       return;
@@ -59,7 +67,7 @@ export class Refusals {
     this.#unlogged = 0;
   }
 
-  /** The counts since the start, with the labels `port` and `reason`. */
+  /** Returns the counts since the start as metric samples, with the labels `port` and `reason`. */
   samples(): readonly Sample[] {
     return [...this.#counts].map(([kind, count]) => {
       const [port = '', reason = ''] = kind.split(' ');

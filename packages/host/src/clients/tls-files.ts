@@ -1,4 +1,8 @@
-// The TLS files of a node: how they are read, and tried before they are used.
+// Reads and validates the TLS files of a node, at the start and on each reload.
+//
+// Mistakes in these files should be reported to the operator before they lock clients out. So `readTls` tries the files
+// in an in-memory handshake, `checkRenewal` refuses a reload that would make things worse, and `certificateWarning`
+// reports a certificate that is about to expire.
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { duplexPair } from 'node:stream';
@@ -9,7 +13,7 @@ import { nodeError } from '../errors.ts';
 import type { Impaired } from '../health/codes.ts';
 import { parseCertificates, chainFor, parsePrivateKey, splitPem } from './pem.ts';
 
-/** The options that name TLS files. */
+/** The options that name TLS files. `tlsCa` is the default for both `tlsClientCa` and `tlsTrust`. */
 interface TlsOptions {
   readonly tlsCert?: string | undefined;
   readonly tlsKey?: string | undefined;
@@ -18,15 +22,19 @@ interface TlsOptions {
   readonly tlsTrust?: string | undefined;
 }
 
-/** The certificate and key of the ports for clients, in PEM. */
+/** The certificate chain and private key that the client ports use, in PEM. */
 export interface TlsFiles {
   readonly cert: Buffer;
   readonly key: Buffer;
-  /** Clients must present a certificate that this CA has signed. */
+  /** If defined, clients must present a certificate that this CA has signed. */
   readonly ca: Buffer | undefined;
 }
 
-/** @throws GrpError NODE_OPTION_INVALID, NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS, NODE_TLS_INVALID */
+/**
+ * Reads the certificate, the key and the client CA, and checks that a handshake succeeds with them. Returns undefined
+ * if none of them is configured.
+ * @throws GrpError NODE_OPTION_INVALID, NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS, NODE_TLS_INVALID
+ */
 export async function readTls(options: TlsOptions): Promise<TlsFiles | undefined> {
   const { tlsCert, tlsKey, tlsCa, tlsClientCa = tlsCa } = options;
   if (tlsCert === undefined && tlsKey === undefined) {
@@ -47,13 +55,16 @@ export async function readTls(options: TlsOptions): Promise<TlsFiles | undefined
   const chain = chainFor(certificates.toString(), key);
   if (chain === undefined) throw invalid(`the key in ${tlsKey} is not that of the certificate in ${tlsCert}`);
   const files = { cert: Buffer.from(chain), key: Buffer.from(key), ca };
-  await shakeHands(files).catch((cause: unknown) => {
+  await tryHandshake(files).catch((cause: unknown) => {
     throw invalid(`no handshake succeeds with ${tlsCert}: ${causeText(cause)}`);
   });
   return files;
 }
 
-/** Reads the CA that signed the certificates of the other nodes. @throws GrpError as `readTls` */
+/**
+ * Reads the CA that signed the certificates of the other nodes, if one is configured.
+ * @throws GrpError NODE_FILE_UNREADABLE, NODE_TLS_INVALID
+ */
 export async function readTrust({ tlsCa, tlsTrust = tlsCa }: TlsOptions): Promise<Buffer | undefined> {
   return tlsTrust === undefined ? undefined : readCertificates(tlsTrust);
 }
@@ -63,13 +74,16 @@ async function readCertificates(file: string): Promise<Buffer> {
   return Buffer.from(parseCertificates(bytes, (problem) => invalid(`${file} has no valid certificate: ${problem}`)));
 }
 
-/** The options of a TLS server with these files. */
+/** Returns the options for a TLS server that uses these files. */
 export function contextOf({ cert, key, ca }: TlsFiles): SecureContextOptions {
   return { cert, key, minVersion: 'TLSv1.2', ...(ca && { ca }) };
 }
 
-/** A handshake in memory. It only shows that the server works, so its client checks no certificate. */
-async function shakeHands(files: TlsFiles): Promise<void> {
+/**
+ * Performs a TLS handshake in memory, and rejects if it fails. This only tests that a server can work with the files,
+ * so neither side verifies certificates.
+ */
+async function tryHandshake(files: TlsFiles): Promise<void> {
   const [near, far] = duplexPair();
   try {
     await new Promise((resolve, reject) => {
@@ -81,9 +95,13 @@ async function shakeHands(files: TlsFiles): Promise<void> {
   }
 }
 
+/** The OID of the extended key usage "TLS server authentication". Node.js lists extended usages in `keyUsage`. */
 const serverAuth = '1.3.6.1.5.5.7.3.1';
 
-/** Why clients that check certificates cannot connect, although a handshake succeeds. */
+/**
+ * Checks for problems that `tryHandshake` does not notice, but that lock clients out once certificates are verified.
+ * Maps the description of each problem to whether the files have it.
+ */
 function lockoutsOf({ cert, ca }: TlsFiles, wallMs: number): Readonly<Record<string, boolean>> {
   const { validFrom, validTo, keyUsage } = new X509Certificate(cert);
   return {
@@ -96,7 +114,11 @@ function lockoutsOf({ cert, ca }: TlsFiles, wallMs: number): Readonly<Record<str
   };
 }
 
-/** Refuses new files that would lock out the clients of the old ones. @throws GrpError NODE_TLS_INVALID */
+/**
+ * Throws if the new files have a problem that would lock clients out. A problem that the old files have too is
+ * tolerated, because the reload does not make it worse.
+ * @throws GrpError NODE_TLS_INVALID
+ */
 export function checkRenewal(old: TlsFiles, next: TlsFiles, wallMs: number): void {
   const before = lockoutsOf(old, wallMs);
   for (const [problem, holds] of Object.entries(lockoutsOf(next, wallMs))) {
@@ -104,14 +126,17 @@ export function checkRenewal(old: TlsFiles, next: TlsFiles, wallMs: number): voi
   }
 }
 
-/** The certificates in the file of a CA. */
+/** Parses all certificates in a CA file. */
 export function authoritiesIn(ca: Buffer): readonly X509Certificate[] {
   return splitPem(ca.toString()).map((block) => new X509Certificate(block));
 }
 
 const dayMs = 86_400_000;
 
-/** A certificate must be renewed in the last fifth of its time, at the latest 14 days before its end. */
+/**
+ * Returns a warning if the certificate has expired or expires soon. "Soon" means within 14 days, or within the last
+ * fifth of its lifetime if that is shorter, so that a short-lived certificate does not cause a permanent warning.
+ */
 export function certificateWarning({ cert }: TlsFiles, wallMs: number): Impaired | undefined {
   const { validFrom, validTo } = new X509Certificate(cert);
   const [from, to] = [Date.parse(validFrom), Date.parse(validTo)];

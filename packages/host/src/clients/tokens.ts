@@ -2,9 +2,12 @@ import { hash } from 'node:crypto';
 import type { Cancel } from '@grp/core';
 import { includesRight, type Token, type TokenCheck, type TokenRefusal, type TokenRight } from '@grp/core/edge';
 
-/** The current tokens of a node. A node that has started without tokens stays without them. */
+/**
+ * The access tokens that a node currently accepts from clients. A reload replaces them, but a node that was started
+ * without a token file never gets any. `TokenCheck` documents the methods that protocol servers use.
+ */
 export class Tokens implements TokenCheck {
-  /** By digest, so that the time of a search says nothing about a secret. */
+  /** Keyed by the SHA-256 digest of the secret, so that the duration of a lookup reveals nothing about the secrets. */
   #tokens: ReadonlyMap<string, Token>;
   readonly #listeners = new Set<() => void>();
 
@@ -28,12 +31,12 @@ export class Tokens implements TokenCheck {
     return sent === undefined ? undefined : this.#tokens.get(digestOf(sent))?.name;
   }
 
-  /** The secrets of the tokens that have this right, in the order of the file. */
+  /** Returns the secrets of the tokens that have at least this right, in the order of the token file. */
   secretsWith(right: TokenRight): readonly string[] {
     return [...this.#tokens.values()].filter((token) => includesRight(token.right, right)).map(({ secret }) => secret);
   }
 
-  /** The token that the node itself uses: the first one with the greatest right. */
+  /** Returns the secret that the node sends in its own requests: that of the first token with the strongest right. */
   own(): string | undefined {
     return this.secretsWith('all')[0] ?? this.secretsWith('read')[0] ?? this.secretsWith('metrics')[0];
   }
@@ -43,7 +46,10 @@ export class Tokens implements TokenCheck {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** Returns the names of the tokens that are gone or have lost a right. */
+  /**
+   * Replaces all tokens, and returns the names of those that were removed or have lost a right. If there are any, it
+   * calls the `onWithdrawn` listeners.
+   */
   replace(tokens: readonly Token[]): readonly string[] {
     const before = [...this.#tokens.values()];
     this.#tokens = byDigest(tokens);

@@ -1,3 +1,11 @@
+// Opens the data directory of a node, and reads and writes small files, such as secrets.
+//
+// Only one process may use a data directory at a time. A node locks it with `openDataDir`. A command that changes the
+// data of a stopped node, such as a restore, uses `openDataDirAsOwner`. Both also lock the directory's "volumes", which
+// are subdirectories that are symbolic links or mount points (see layout.ts).
+//
+// The rest of the file turns the operating system's errors into errors that tell the operator what to do, such as which
+// `chown` command repairs the permissions.
 import { createReadStream, lstatSync, realpathSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
@@ -26,7 +34,7 @@ export async function writeAtomically(file: string, text: string, options: { mod
 }
 
 /**
- * Reads a text file of at most `bytesMax` bytes; undefined if it does not exist.
+ * Reads a text file. Returns undefined if it does not exist, and throws if it is longer than `bytesMax`.
  * @throws GrpError TEXT_ENCODING
  */
 export async function readText(file: string, bytesMax: number): Promise<string | undefined> {
@@ -40,7 +48,10 @@ export async function readText(file: string, bytesMax: number): Promise<string |
   }
 }
 
-/** Like `readText`, for a file that only nodes write. Empty: it is so corrupt that it is no text any more. */
+/**
+ * Like `readText`, for a file that the node has written itself. If the file is too corrupt to be decoded, it returns an
+ * empty string, so that the caller can handle this like any other invalid content.
+ */
 export async function readOwnText(file: string, bytesMax: number): Promise<string | undefined> {
   try {
     return await readText(file, bytesMax);
@@ -51,7 +62,7 @@ export async function readOwnText(file: string, bytesMax: number): Promise<strin
 }
 
 /**
- * Like `readText`, for a file that only its owner may be able to read or write.
+ * Reads a text file that contains a secret. Throws if the file is missing, or if anyone but its owner has access to it.
  * @throws GrpError NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS
  */
 export async function readSecret(file: string, bytesMax = 65_536): Promise<string> {
@@ -65,7 +76,7 @@ export async function readSecret(file: string, bytesMax = 65_536): Promise<strin
   return text;
 }
 
-/** For `catch`: says that this file cannot be read, and why. A GrpError says so already. */
+/** Returns a `catch` handler that rethrows an error as NODE_FILE_UNREADABLE. A `GrpError` is rethrown unchanged. */
 export function unreadable(file: string): (cause: unknown) => never {
   return (cause) => {
     if (cause instanceof GrpError) throw cause;
@@ -73,20 +84,21 @@ export function unreadable(file: string): (cause: unknown) => never {
   };
 }
 
-/** A directory that belongs to this process until `release`. */
+/** A data directory that this process has locked until it calls `release`. */
 export interface DataDir {
   readonly folder: string;
-  /** The paths of the links and mount points in it that hold data. */
+  /** The paths of the volumes that are locked together with the directory. */
   readonly volumes?: readonly string[];
-  /** The path of a file in it. */
+  /** Returns the path of a file in the directory. */
   file(name: string): string;
-  /** Releases the directory. Further calls do nothing. */
+  /** Unlocks the directory and its volumes. Further calls do nothing. */
   release(): Promise<void>;
 }
 
 /**
- * Creates the directory if necessary (mode 0700), locks it and its volumes, and completes an interrupted command.
- * @param contentFolders see `contentFoldersOf`
+ * Creates the directory if necessary (mode 0700), and locks it and its volumes. If a command such as a restore crashed
+ * while it was moving files, this completes the moves.
+ * @param contentFolders the subdirectories in which roles keep data outside their logs, from `contentFoldersOf`
  * @throws GrpError NODE_DATA_DIR_LOCKED, NODE_DATA_DIR_UNUSABLE, NODE_DATA_FORBIDDEN, DISK_SHARED, DISK_LINK_DANGLING,
  * DISK_NOT_MOUNTED
  */
@@ -114,14 +126,18 @@ export async function openDataDir(
   }
 }
 
-/** `listGroups` for a directory that is not open. @throws GrpError as `openDataDir` */
+/**
+ * Lists the Raft groups in a data directory without locking it.
+ * @throws GrpError the same errors as `openDataDir`, except for those about locks
+ */
 export function groupsIn(path: string): Promise<readonly string[]> {
   return listGroups(path).catch(unusable(resolve(path)));
 }
 
+/** The errors about volumes. They already tell the operator what to do, so they are passed on unchanged. */
 const volumeCodes: readonly string[] = ['DISK_SHARED', 'DISK_LINK_DANGLING', 'DISK_NOT_MOUNTED'];
 
-/** For `catch`: says why this data directory cannot be used. */
+/** Returns a `catch` handler that rethrows an error as the reason why this data directory cannot be used. */
 function unusable(folder: string): (cause: unknown) => never {
   return (cause) => {
     if (cause instanceof GrpError && volumeCodes.includes(cause.code)) throw cause;
@@ -140,33 +156,39 @@ const fullHint = 'Free some space on this disk, or enlarge it, and start again. 
 const readOnlyHint =
   'Mount it for writing. In a systemd unit, name the data directory and the targets of its links in ReadWritePaths=.';
 
+/** Whether an error means that the disk is full or the user's quota is used up. */
 export function isFull(cause: unknown): boolean {
   return ['ENOSPC', 'EDQUOT'].includes(systemErrorCode(cause) ?? '');
 }
 
 /**
- * Like `openDataDir`, for a command that changes the data of a stopped node. Nodes usually run as a user of their own, and
- * could not read files of root. So if root runs the command, the whole process acts as the owner of the directory until
- * `release`. Load all modules before, because this user may not be able to read them.
+ * Like `openDataDir`, for a command that changes the data of a stopped node.
+ *
+ * A node usually runs as a dedicated user, who could not read files that root has created. So if root runs the command,
+ * the whole process acts as the directory's owner until `release`. Load all modules before calling this, because that
+ * user may not be allowed to read them.
  */
 export async function openDataDirAsOwner(path: string, contentFolders: readonly string[] = []): Promise<DataDir> {
-  const beRoot = await becomeOwner(resolve(path));
+  const restoreRoot = await becomeOwner(resolve(path));
   try {
     const dataDir = await openDataDir(path, contentFolders);
-    return { ...dataDir, release: () => dataDir.release().finally(beRoot) };
+    return { ...dataDir, release: () => dataDir.release().finally(restoreRoot) };
   } catch (cause) {
-    beRoot();
+    restoreRoot();
     throw cause;
   }
 }
 
-/** Returns the function that makes the process root again. */
+/**
+ * If the process runs as root, switches its effective user and group to those that own `folder`. Returns a function
+ * that switches back.
+ */
 async function becomeOwner(folder: string): Promise<() => void> {
   const nothing = (): void => {};
   if (process.geteuid?.() !== 0) return nothing;
   const { uid, gid } = await readOwner(folder);
   const group = process.getegid?.() ?? 0;
-  const beRoot = (): void => {
+  const restoreRoot = (): void => {
     process.seteuid?.(0);
     process.setegid?.(group);
   };
@@ -175,12 +197,13 @@ async function becomeOwner(folder: string): Promise<() => void> {
     process.setegid?.(gid);
     process.seteuid?.(uid);
   } catch {
-    beRoot(); // a container can forbid this
+    // A container may forbid the switch. In that case, continue as root.
+    restoreRoot();
   }
-  return beRoot;
+  return restoreRoot;
 }
 
-/** A directory that does not exist yet will belong to the owner of the one above it. */
+/** Returns the owner of a directory. If it does not exist yet, returns the owner of its nearest existing ancestor. */
 async function readOwner(folder: string): Promise<{ readonly uid: number; readonly gid: number }> {
   try {
     return await stat(folder);
@@ -191,8 +214,9 @@ async function readOwner(folder: string): Promise<{ readonly uid: number; readon
 }
 
 /**
- * The error if the system has forbidden this process to use a file in its data directory, for example because root has
- * written it, or because its disk is read-only. Undefined: `cause` is another error.
+ * If `cause` means that the process was denied access to its data directory, returns an error whose hint says how to
+ * fix that. This happens, for example, if root has created one of the files, or if the disk is read-only. Returns
+ * undefined for any other error.
  */
 export function forbiddenIn(folder: string | undefined, cause: unknown): GrpError | undefined {
   const user = process.geteuid?.();
@@ -202,15 +226,16 @@ export function forbiddenIn(folder: string | undefined, cause: unknown): GrpErro
     const context = { folder, problem: `${path} is on a read-only file system` };
     return nodeError('NODE_DATA_DIR_UNUSABLE', { context, hint: readOnlyHint, cause });
   }
-  // Under Jest, the errors of Node.js are no instances of `Error`.
+  // Search the chain of causes for a permission error on a path inside the data directory. This uses `isRecord` because
+  // under Jest, the errors of Node.js fail `instanceof Error`.
   for (let error = cause; isRecord(error); error = error['cause']) {
     const { code, path } = error as Partial<NodeJS.ErrnoException>;
     if ((code !== 'EACCES' && code !== 'EPERM') || path === undefined) continue;
-    const found = nearest(resolve(path));
+    const found = nearestVisible(resolve(path));
     if (relative(resolve(folder), resolve(path)).startsWith('..') || found === undefined) continue;
     const { file, uid } = found;
     const owner = uid === 0 ? 'root' : `user ${uid}`;
-    const target = shellWord(treeOf(file, resolve(folder)));
+    const target = shellWord(chownTargetOf(file, resolve(folder)));
     const command =
       uid === user ? `chmod -R u+rwX ${target}` : `sudo chown -R ${user}:${process.getegid?.()} ${target}`;
     return nodeError('NODE_DATA_FORBIDDEN', { context: { file, owner, user }, hint: `Run: ${command}`, cause });
@@ -218,19 +243,25 @@ export function forbiddenIn(folder: string | undefined, cause: unknown): GrpErro
   return undefined;
 }
 
-/** The directory from which `chown -R`, which follows no links, reaches a file of a data directory. */
-function treeOf(file: string, folder: string): string {
+/**
+ * Returns the path on which `chown -R` must be run to reach `file`. That is normally the data directory. But `chown -R`
+ * does not follow symbolic links, so if the path to the file contains any, it is the target of the innermost link.
+ */
+function chownTargetOf(file: string, folder: string): string {
   for (let path = file; path.length >= folder.length && path !== dirname(path); path = dirname(path)) {
     if (lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true) return realpathSync(path);
   }
   return folder;
 }
 
-/** The file, or the directory above it that hides it. */
-function nearest(file: string): { readonly file: string; readonly uid: number } | undefined {
+/**
+ * Returns `file` and its owner. If the file is missing or inaccessible, returns its nearest ancestor that this process
+ * can see, because that directory's permissions are the likely obstacle.
+ */
+function nearestVisible(file: string): { readonly file: string; readonly uid: number } | undefined {
   try {
     return { file, uid: statSync(file).uid };
   } catch {
-    return dirname(file) === file ? undefined : nearest(dirname(file));
+    return dirname(file) === file ? undefined : nearestVisible(dirname(file));
   }
 }

@@ -1,4 +1,14 @@
-// Watches the disks of a data directory while the node runs.
+// Monitors the disks that hold a node's data, so that the node's status shows a full, failing or slow disk.
+//
+// Every `diskCheckMs`, `DataDisk` measures the free space and writes and syncs a small file. It does so in the data
+// directory and in each of its volumes, which are subdirectories that may be on other disks (see layout.ts). The
+// results are combined into one state:
+// - `ok`: writes succeed and there is enough space. If writes are slow, the node still gets a warning.
+// - `low`: the free space is below `diskLowBytes`. The node gets a warning.
+// - `full`: the free space is below `diskFullBytes`, or the check failed for lack of space. The node is not ready.
+// - `failing`: the check failed for another reason, or has been hanging for `diskCheckMs`. The node is not ready.
+//
+// The state recovers by itself as soon as a later check has a better result.
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { problemOf, systemErrorCode, type Cancel, type Clock, type Logger } from '@grp/core';
@@ -6,14 +16,15 @@ import type { HostConfig } from '../config.ts';
 import type { Impaired } from '../health/codes.ts';
 import { isFull, type DataDir } from './data-dir.ts';
 
-/** `low`: free some space soon. `full`, `failing`: the node is not ready. */
 type DiskState = 'ok' | 'low' | 'full' | 'failing';
 
-/** The disk of the data directory, as `/v1/node/status` shows it. Of several disks, it is the fullest one. */
+/**
+ * The state of the data disk, as `/v1/node/status` shows it. With several disks, the sizes are those of the fullest.
+ */
 export interface DiskStatus {
   readonly state: DiskState;
   readonly bytes: number;
-  /** Free space for this process. */
+  /** The free space that this process may use. */
   readonly freeBytes: number;
   /** Why the state is not `ok`. */
   readonly problem?: string;
@@ -26,7 +37,7 @@ interface Measured {
   readonly freeBytes: number;
 }
 
-/** Measures the free space of the disk, and writes and syncs a small file. Tests use their own function. */
+/** Measures the free space on the disk of `folder`, and tests a write there. Tests can substitute a fake. */
 export type CheckDisk = (folder: string) => Promise<Measured>;
 
 interface DataDiskParts {
@@ -38,27 +49,30 @@ interface DataDiskParts {
 }
 
 const checkFile = 'disk-check';
-/** On small disks, these shares of the size are the limits, if they are lower. */
+/** The thresholds for `low` and `full` are capped at these fractions of the disk's size, to suit small disks. */
 const lowShare = 0.1;
 const fullShare = 0.01;
-/** The disk is slow if this many checks in a row take this long. */
+/** A disk is reported as slow if `slowChecks` consecutive checks each take at least `slowMs`. */
 const slowChecks = 3;
 const slowMs = 500;
 
-/** Checks the disks of the data directory and of its volumes: their free space, and whether writes succeed. */
+/** Periodically checks the free space and the writes of a data directory and its volumes. */
 export class DataDisk {
   readonly #parts: DataDiskParts;
   readonly #check: CheckDisk;
   readonly #folders: readonly string[];
+  /** The space on the fullest disk, as of the last successful check. */
   #measured: Measured & { readonly folder: string };
   /** The directory that is being checked, or was checked last. */
   #current = '';
-  /** The error of the last check. */
+  /** Why the last check failed. A successful check clears it. */
   #failure: { readonly folder: string; readonly cause: unknown } | undefined;
   #checking: Promise<void> | undefined;
+  /** When the check of `#current` began. Undefined while no check is running. */
   #checkingSince: number | undefined;
-  /** How long the slowest directory took in the last checks. */
+  /** For each of the last `slowChecks` successful checks, how long its slowest directory took. */
   #tookMs: readonly number[] = [];
+  /** The directory that was slowest in the last successful check. */
   #slowest = '';
   #loggedState: DiskState = 'ok';
   #cancel: Cancel = () => {};
@@ -74,33 +88,34 @@ export class DataDisk {
 
   status(): DiskStatus {
     const { bytes, freeBytes } = this.#measured;
-    return { ...this.#judge(), bytes, freeBytes, folder: this.#parts.dataDir.folder };
+    return { ...this.#currentState(), bytes, freeBytes, folder: this.#parts.dataDir.folder };
   }
 
-  /** Why the node cannot work with this disk, and what to do; undefined while it can. */
+  /** If the disk is full or failing, returns the problem and its remedy. Otherwise, returns undefined. */
   problem(): string | undefined {
-    const { state, problem } = this.#judge();
+    const { state, problem } = this.#currentState();
     if (state === 'full') return `${problem}; free some space, or use a larger disk`;
     return state === 'failing' ? `${problem}; check this disk` : undefined;
   }
 
-  /** A problem with which the node still works. */
+  /** Returns a warning if the disk is low on space or slow. Neither keeps the node from being ready. */
   warning(): Impaired | undefined {
-    const { state, problem = '' } = this.#judge();
+    const { state, problem = '' } = this.#currentState();
     if (state === 'low') return { code: 'disk-low', reason: problem };
-    // One slow write says little.
+    // Use the fastest of the recent checks, so that a single slow write causes no warning.
     const tookMs = Math.min(...this.#tookMs);
     if (state !== 'ok' || this.#tookMs.length < slowChecks || tookMs < slowMs) return undefined;
     const reason = `each write to ${this.#slowest} takes ${Math.round(tookMs)} ms or more`;
     return { code: 'disk-slow', reason };
   }
 
-  /** Checks the disk regularly, until `stop`. */
+  /** Checks the disks now and then every `diskCheckMs`, until `stop`. No check starts while another is running. */
   watch(): void {
     const { clock, config } = this.#parts;
     if (this.#checkingSince === undefined) this.#checking = this.#checkNow();
     this.#cancel = clock.wakeAt(clock.now() + config.diskCheckMs, () => {
-      this.#log();
+      // A check that hangs never gets to log its result, so look at the state here too.
+      this.#logStateChange();
       this.watch();
     });
   }
@@ -108,7 +123,8 @@ export class DataDisk {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#cancel();
-    await this.#checking; // it could create the file after the directory is released
+    // Wait for a running check, which could otherwise create its file after the directory has been released.
+    await this.#checking;
     for (const folder of this.#folders) await rm(join(folder, checkFile), { force: true });
   }
 
@@ -117,34 +133,38 @@ export class DataDisk {
     try {
       const all = [];
       for (const folder of this.#folders) {
-        [this.#current, this.#checkingSince] = [folder, clock.now()];
+        this.#current = folder;
+        this.#checkingSince = clock.now();
         all.push({ ...(await this.#check(folder)), folder, tookMs: clock.now() - this.#checkingSince });
       }
 
       const slowest = all.reduce((a, b) => (b.tookMs > a.tookMs ? b : a));
-      this.#measured = all.reduce((a, b) => (this.#room(b) < this.#room(a) ? b : a));
+      this.#measured = all.reduce((a, b) => (this.#headroom(b) < this.#headroom(a) ? b : a));
       this.#tookMs = [...this.#tookMs, slowest.tookMs].slice(-slowChecks);
       this.#slowest = slowest.folder;
       this.#failure = undefined;
     } catch (cause) {
-      // A lack of file descriptors says nothing about the disk, and has a warning of its own.
+      // Running out of file descriptors says nothing about the disk, and the node has a separate warning for it.
       if (!['EMFILE', 'ENFILE'].includes(systemErrorCode(cause) ?? '')) {
         this.#failure = { folder: this.#current, cause };
       }
     }
     this.#checkingSince = undefined;
-    if (!this.#isStopped) this.#log();
+    if (!this.#isStopped) this.#logStateChange();
   }
 
-  /** The free space as a multiple of the limit for `low`; -1: the disk is full. */
-  #room({ bytes, freeBytes }: Measured): number {
+  /**
+   * Returns the free space as a multiple of the threshold for `low`, which makes disks of different sizes comparable. A
+   * result below 1 means `low`, and -1 means `full`.
+   */
+  #headroom({ bytes, freeBytes }: Measured): number {
     const { config } = this.#parts;
     if (freeBytes < Math.min(config.diskFullBytes, bytes * fullShare)) return -1;
     const lowBytes = Math.min(config.diskLowBytes, bytes * lowShare);
     return lowBytes === 0 ? Infinity : freeBytes / lowBytes;
   }
 
-  #judge(): { readonly state: DiskState; readonly problem?: string } {
+  #currentState(): { readonly state: DiskState; readonly problem?: string } {
     const { clock, config } = this.#parts;
     const silentMs = this.#checkingSince === undefined ? 0 : clock.now() - this.#checkingSince;
     if (silentMs >= config.diskCheckMs) {
@@ -157,13 +177,16 @@ export class DataDisk {
     }
 
     const { folder, freeBytes } = this.#measured;
-    const room = this.#room(this.#measured);
-    if (room >= 1) return { state: 'ok' };
-    return { state: room < 0 ? 'full' : 'low', problem: `${folder} has ${Math.floor(freeBytes / 1_000_000)} MB left` };
+    const headroom = this.#headroom(this.#measured);
+    if (headroom >= 1) return { state: 'ok' };
+    return {
+      state: headroom < 0 ? 'full' : 'low',
+      problem: `${folder} has ${Math.floor(freeBytes / 1_000_000)} MB left`,
+    };
   }
 
-  #log(): void {
-    const { state, problem } = this.#judge();
+  #logStateChange(): void {
+    const { state, problem } = this.#currentState();
     if (state === this.#loggedState) return;
     this.#loggedState = state;
     const { logger } = this.#parts;

@@ -1,52 +1,67 @@
+// Keeps a bounded history of what happened on a node in the last few hours, for the console's charts and incidents.
+//
+// The history consists of lines of JSON, each with its wall-clock time in the field `at`. There are three kinds:
+// - `events`: changes in the state of the cluster, such as a member going down or a new leader.
+// - `log`: the node's log lines above the level debug.
+// - `figures`: samples of the metrics that the charts show.
+//
+// Each kind has a fixed share of the space and its own `LineBuffer`, which drops the older half of its lines when it is
+// full. If the node has a data directory, the lines are also appended to files, so they survive a restart, except for
+// the last second before a crash. Disk errors are ignored here, because `DataDisk` reports the state of the disk.
+//
+// The history also records when the node was absent. Once a second, a "pulse" updates the modification time of the file
+// `running`. At the next start, that time shows how long the node was down. A pulse that comes much too late shows that
+// the process was frozen.
 import { appendFile, readFile, stat, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import type { Cancel, Clock, LogFields, Logger } from '@grp/core';
 import type { NodeEventBody } from '../http/events.ts';
 
-/** The parts of a node's history, with their shares of the space. */
+/** The fraction of the space that each kind of line gets. */
 const shares = { events: 0.25, log: 0.25, figures: 0.5 } as const;
 
 /** What a line of the history records. */
 export type HistoryKind = keyof typeof shares;
 
 interface Line {
-  /** Wall-clock ms. */
+  /** When the line was added, in wall-clock milliseconds. */
   readonly at: number;
   readonly json: string;
 }
 
-/** A figure is stored this often. After ten minutes, one per minute is shown. */
+/** The interval between two samples of the figures. */
 export const figuresMs = 10_000;
-const fineMs = 600_000;
-/** Lines reach the disk this late, so that many of them are one write. */
+/** For figures older than this, `since` returns only one sample per minute. */
+const fullResolutionMs = 600_000;
+/** How long lines are collected before they are written to disk in one batch. */
 const writeMs = 1_000;
-/** A node notes this often that it runs. */
+/** The interval between two pulses. */
 const pulseMs = 1_000;
-/** If it does so this much too late, it was frozen. */
+/** If a pulse is late by more than this, the process is considered to have been frozen. */
 const frozenMs = 3_000;
+/** Longer lines are dropped. */
 const lineMax = 4_096;
+/** How many lines of one kind may wait to be written. Beyond this, the oldest are never written to disk. */
 const unwrittenMax = 1_000;
-/** What a line takes in memory in addition to its text. */
-const lineBytes = 96;
+/** The estimated memory that a line takes in addition to its text. */
+const lineOverheadBytes = 96;
 
 interface HistoryParts {
   readonly clock: Clock;
-  /** Most bytes in memory, and again on disk. */
+  /** The size limit, which applies separately to memory and to disk. */
   readonly bytesMax: number;
-  /** Undefined: the history is only in memory. */
+  /** The directory for the history's files. If undefined, the history is kept only in memory. */
   readonly folder: string | undefined;
 }
 
-/**
- * What has happened on a node in the last hours: events, lines of the log, and figures. At the limit, the oldest half of
- * a part is dropped. With a directory, the history survives a restart, except for the last second before a crash.
- */
+/** The recent events, log lines and figures of a node. */
 export class History {
   readonly #clock: Clock;
-  readonly #parts: Readonly<Record<HistoryKind, Part>>;
-  /** The time of this file says when the node last ran. */
+  readonly #buffers: Readonly<Record<HistoryKind, LineBuffer>>;
+  /** The file whose modification time says when the node was last running. */
   readonly #pulseFile: string | undefined;
+  /** When the previous run of the node was last alive, in wall-clock milliseconds. It is 0 if that is unknown. */
   #ranAt = 0;
   #pulsing: Promise<void> | undefined;
   #cancelPulse: Cancel | undefined;
@@ -55,43 +70,57 @@ export class History {
   private constructor({ clock, bytesMax, folder }: HistoryParts) {
     this.#clock = clock;
     this.#pulseFile = folder === undefined ? undefined : join(folder, 'running');
-    const part = (kind: HistoryKind): Part =>
-      new Part(clock, (shares[kind] * bytesMax) / 2, folder === undefined ? undefined : join(folder, `${kind}.jsonl`));
-    this.#parts = { events: part('events'), log: part('log'), figures: part('figures') };
+    const bufferFor = (kind: HistoryKind): LineBuffer =>
+      new LineBuffer(
+        clock,
+        (shares[kind] * bytesMax) / 2,
+        folder === undefined ? undefined : join(folder, `${kind}.jsonl`),
+      );
+    this.#buffers = { events: bufferFor('events'), log: bufferFor('log'), figures: bufferFor('figures') };
   }
 
+  /** Creates the history, and loads the lines that earlier runs have left in `folder`. */
   static async open(parts: HistoryParts): Promise<History> {
     const history = new History(parts);
     if (parts.folder !== undefined) {
       const { makeFolder } = await import('@grp/storage/node');
-      await makeFolder(parts.folder).catch(() => {}); // then it is only in memory
-      await Promise.all(Object.values(history.#parts).map((part) => part.load()));
+      // If this fails, the history still works in memory.
+      await makeFolder(parts.folder).catch(() => {});
+      await Promise.all(Object.values(history.#buffers).map((buffer) => buffer.load()));
       const pulse = await stat(history.#pulseFile as string).catch(() => undefined);
-      // Older releases have no such file, but store figures every ten seconds.
-      history.#ranAt = Math.max(pulse?.mtimeMs ?? 0, ...Object.values(history.#parts).map(({ newestAt }) => newestAt));
+      // Older releases wrote no pulse file. Their newest line is a good substitute, since they stored figures every ten
+      // seconds.
+      history.#ranAt = Math.max(
+        pulse?.mtimeMs ?? 0,
+        ...Object.values(history.#buffers).map(({ newestAt }) => newestAt),
+      );
     }
     return history;
   }
 
-  /** The time of the newest event, in wall-clock ms. */
+  /** The time of the newest event, in wall-clock milliseconds, or 0 if there is none. */
   get newestEventAt(): number {
-    return this.#parts.events.newestAt;
+    return this.#buffers.events.newestAt;
   }
 
   add(kind: HistoryKind, content: object): void {
     const at = this.#clock.wallMs();
-    // Escapes make each character one byte, in memory and on disk.
+    // Escape all non-ASCII characters, so that the length of a line equals its size in bytes, in memory and on disk.
     const json = JSON.stringify({ at, ...content }).replaceAll(
       /[\u007F-\uFFFF]/g,
       (letter) => `\\u${letter.charCodeAt(0).toString(16).padStart(4, '0')}`,
     );
-    if (json.length <= lineMax) this.#parts[kind].add({ at, json });
+    if (json.length <= lineMax) this.#buffers[kind].add({ at, json });
   }
 
-  /** Keeps an event if it is about the state of the cluster. Messages would push out everything else. */
+  /**
+   * Adds an event if it concerns the state of the cluster. Other events, such as delivered messages, are so frequent
+   * that they would push out everything else. Events of the node and of Raft are stored in full, and the others are
+   * reduced to a few fields.
+   */
   note(event: NodeEventBody): void {
     const { noun, type, member, view } = event;
-    if (!kept.has(type)) return;
+    if (!keptEventTypes.has(type)) return;
     const nameOf = (value: unknown) => ({ name: (value as { readonly name: string }).name });
     const { id, leader } = (view ?? {}) as { readonly id?: number; readonly leader?: string };
     this.add('events', {
@@ -101,7 +130,7 @@ export class History {
     });
   }
 
-  /** Also keeps the lines of a log, except those of the level debug. */
+  /** Wraps a logger so that its lines above the level debug are also added to the history. */
   tap(logger: Logger): Logger {
     return {
       log: (level, event, fields) => {
@@ -111,11 +140,16 @@ export class History {
     };
   }
 
-  /** Notes for how long the node did not run before this start, and until `close` whether it is frozen. */
+  /**
+   * Records how long the node was down before this start, and whether it had stopped or crashed. Then starts the pulse,
+   * which runs until `close`.
+   */
   watch(): void {
     if (this.#ranAt > 0) {
-      const own = Array.from(this.#parts.events.newestFirst()).filter(({ at }) => at <= this.#ranAt);
-      const last = own.find(({ json }) => /"noun":"node","type":"(?:stopping|absent|ready)"/.test(json));
+      // The previous run stopped cleanly if its last life cycle event is `stopping`. The search also ends at `absent`
+      // and `ready`, so that it does not mistake the `stopping` of an even earlier run for that event.
+      const earlier = Array.from(this.#buffers.events.newestFirst()).filter(({ at }) => at <= this.#ranAt);
+      const last = earlier.find(({ json }) => /"noun":"node","type":"(?:stopping|absent|ready)"/.test(json));
       this.#noteAbsence(
         last?.json.includes('"type":"stopping"') === true ? 'stop' : 'crash',
         this.#clock.wallMs() - this.#ranAt,
@@ -130,7 +164,7 @@ export class History {
 
   #pulse(): void {
     const at = this.#clock.now();
-    // A disk that hangs gets no second write.
+    // Skip the update while the previous one is in flight, so that updates don't pile up on a hanging disk.
     this.#pulsing ??= this.#touch().finally(() => (this.#pulsing = undefined));
     this.#cancelPulse = this.#clock.wakeAt(at + pulseMs, () => {
       const sinceMs = this.#clock.now() - at;
@@ -142,11 +176,14 @@ export class History {
   async #touch(): Promise<void> {
     const [file, time] = [this.#pulseFile, this.#clock.wallMs() / 1_000];
     if (file === undefined) return;
-    // If the disk is full or fails, that is in the status of the node.
+    // Create the file if its time cannot be set. If that fails too, `DataDisk` reports the problem with the disk.
     await utimes(file, time, time).catch(() => writeFile(file, '', { mode: 0o600 }).catch(() => {}));
   }
 
-  /** Stores the figures of the charts regularly, until `close`. */
+  /**
+   * Adds the result of `read` as figures every `figuresMs`, until `close`. The samples are aligned to the wall clock,
+   * which `since` relies on to pick the first sample of each minute.
+   */
   sample(read: () => Promise<object>): void {
     const wait = figuresMs - (this.#clock.wallMs() % figuresMs);
     this.#cancelSample = this.#clock.wakeAt(this.#clock.now() + wait, () => {
@@ -156,14 +193,18 @@ export class History {
     });
   }
 
-  /** The newest lines after a time, one JSON object each. `at` is their time. */
+  /**
+   * Returns the lines that are newer than the wall-clock time `after`, oldest first and separated by newlines. If they
+   * exceed `bytesMax`, the oldest are left out.
+   */
   since(kind: HistoryKind, after: number, bytesMax: number): string {
-    const fineAfter = this.#clock.wallMs() - fineMs;
+    const fullResolutionAfter = this.#clock.wallMs() - fullResolutionMs;
     const found: string[] = [];
     let size = 0;
-    for (const { at, json } of this.#parts[kind].newestFirst()) {
+    for (const { at, json } of this.#buffers[kind].newestFirst()) {
       if (at <= after || size + json.length > bytesMax) break;
-      if (kind === 'figures' && at < fineAfter && at % 60_000 >= figuresMs) continue;
+      // Thin out old figures to the first sample of each minute.
+      if (kind === 'figures' && at < fullResolutionAfter && at % 60_000 >= figuresMs) continue;
       size += json.length + 1;
       found.push(json);
     }
@@ -174,12 +215,13 @@ export class History {
     this.#cancelSample();
     this.#cancelPulse?.();
     await this.#pulsing;
+    // If `watch` has started the pulse, a last pulse records the time of the stop.
     if (this.#cancelPulse !== undefined) await this.#touch();
-    await Promise.all(Object.values(this.#parts).map((part) => part.close()));
+    await Promise.all(Object.values(this.#buffers).map((buffer) => buffer.close()));
   }
 }
 
-const kept: ReadonlySet<string> = new Set([
+const keptEventTypes: ReadonlySet<string> = new Set([
   'join',
   'alive',
   'suspect',
@@ -197,11 +239,18 @@ const kept: ReadonlySet<string> = new Set([
   'not-ready',
 ]);
 
-/** Lines of one kind in two halves. When the newer half is full, it replaces the older one. */
-class Part {
+/**
+ * Stores the lines of one kind in two halves. New lines go to the newer half. When that is full, it becomes the older
+ * half, and the previous older half is dropped. The files `KIND.jsonl` and `KIND.jsonl.old` rotate in the same way.
+ */
+class LineBuffer {
   readonly #clock: Clock;
+  /** The size limit of each half, and of each of the two files, in bytes. */
   readonly #halfMax: number;
-  /** Undefined: only in memory. After `close`, the directory may belong to another process. */
+  /**
+   * Undefined if lines are kept only in memory. `close` clears it, because the directory may then belong to another
+   * process.
+   */
   #file: string | undefined;
   #older: Line[] = [];
   #newer: Line[] = [];
@@ -230,18 +279,20 @@ class Part {
   add(line: Line): void {
     this.#keep(line);
     if (this.#file === undefined) return;
-    if (this.#unwritten.push(line.json) === 1) this.#writeSoon(this.#file);
+    // The first line of a batch schedules the write.
+    this.#unwritten.push(line.json);
+    if (this.#unwritten.length === 1) this.#writeSoon(this.#file);
     if (this.#unwritten.length > unwrittenMax) this.#unwritten.shift();
   }
 
-  /** Reads what an earlier start has written. */
+  /** Loads the lines that earlier runs have written. */
   async load(): Promise<void> {
     const file = this.#file as string;
     for (const name of [`${file}.old`, file]) {
       const text = await readFile(name, 'latin1').catch(() => '');
       this.#fileBytes = text.length;
       for (const json of text.split('\n')) {
-        // After a crash or a full disk, a line can be incomplete.
+        // Skip lines that were cut off by a crash or a full disk.
         const at = Number(/^\{"at":(\d{1,16}),.*\}$/.exec(json)?.[1]);
         if (json.length <= lineMax && at > 0) this.#keep({ at, json });
       }
@@ -258,7 +309,7 @@ class Part {
 
   #keep(line: Line): void {
     this.#newer.push(line);
-    this.#newerBytes += line.json.length + lineBytes;
+    this.#newerBytes += line.json.length + lineOverheadBytes;
     if (this.#newerBytes < this.#halfMax) return;
     this.#older = this.#newer;
     this.#newer = [];
@@ -267,13 +318,14 @@ class Part {
 
   #writeSoon(file: string): void {
     this.#cancelWrite = this.#clock.wakeAt(this.#clock.now() + writeMs, () => {
-      // A disk that hangs gets no second write.
+      // If the previous write is still in flight, try again later, so that writes don't pile up on a hanging disk.
       if (this.#writing !== undefined) return this.#writeSoon(file);
       this.#writing = this.#write(file).finally(() => (this.#writing = undefined));
     });
   }
 
   async #write(file: string): Promise<void> {
+    // Start with a newline, so that an incomplete line at the end of the file does not corrupt the first new line.
     const text = `\n${this.#unwritten.join('\n')}`;
     this.#unwritten = [];
     try {
@@ -284,12 +336,12 @@ class Part {
       await appendFile(file, text, { mode: 0o600 });
       this.#fileBytes += text.length;
     } catch {
-      // The disk is full or fails. Its state is in the status of the node.
+      // The batch is not retried. If the disk is full or failing, `DataDisk` reports that.
     }
   }
 }
 
-/** A role can log values that JSON refuses, such as a bigint or an error with a cycle. They become text. */
+/** Replaces the log fields that JSON cannot represent, such as a bigint or an error with a cycle, with text. */
 function storable(fields: LogFields): object {
   return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, storableValue(value)]));
 }

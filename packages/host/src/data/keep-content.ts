@@ -1,3 +1,8 @@
+// Protects a role's "content" while its Raft group is recovered, forked or set aside. Content is the data that a role
+// keeps outside its log, such as the stored files of dfs.
+//
+// The log holds the metadata that refers to the content. If the group continues from a log that has lost entries, some
+// content is no longer referenced, and is deleted as garbage. `keepContent` preserves it beforehand.
 import { copyFile, link, lstat, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { diskSpace, exists, isFolder, keptPlace, type Move } from '@grp/storage/internal';
@@ -5,29 +10,33 @@ import { makeFolder, syncFolder } from '@grp/storage/node';
 import { recoveryError } from '../raft/backup.ts';
 import { listContent, storeRecordName } from './layout.ts';
 
-/** A copy leaves this share of the free space, for the log that is written next. */
+/** The fraction of the free space that copying must leave unused, for the log that is written afterwards. */
 const spareShare = 0.1;
 
 /**
- * Gives all files in a directory a second name below `wanted`, which needs no space. So they stay when metadata that has
- * lost entries takes them for garbage. A disk without hard links gets copies. After an error, nothing is kept.
- * @param own see `listContent`
+ * Hard-links all files below `from` into the directory `wanted`, so that they survive if the originals are deleted. The
+ * links take no extra space. Files that cannot be linked are copied instead. If `from` is on another disk, the files
+ * stay on that disk, and `wanted` becomes a symbolic link to them. After an error, the partial result is removed.
+ * @param own matches the entries of `from` that belong to the role. See `listContent`.
  * @throws GrpError RECOVERY_NO_SPACE
  */
 export async function keepContent(from: string, wanted: string, own?: RegExp): Promise<void> {
   if (!(await isFolder(from))) return;
   const place = await keptPlace(from, wanted);
-  const [folders, copies]: [string[], Move[]] = [[], []];
-  let bytes = 0;
+  const folders: string[] = [];
+  // The files that could not be linked. They are copied later, once we know that there is room for all of them.
+  const copies: Move[] = [];
+  let bytesToCopy = 0;
 
   async function linkAll(source: string, target: string): Promise<void> {
     const found = await lstat(source);
     if (found.isFile()) {
       return link(source, target).catch(() => {
         copies.push([source, target]);
-        bytes += found.size;
+        bytesToCopy += found.size;
       });
     }
+    // Skip symbolic links and special files. Only `from` itself may be a link.
     if (!found.isDirectory() && source !== from) return;
     await makeFolder(target);
     folders.push(target);
@@ -38,7 +47,7 @@ export async function keepContent(from: string, wanted: string, own?: RegExp): P
 
   try {
     await linkAll(from, place);
-    const lackingBytes = bytes / (1 - spareShare) - (await diskSpace(place)).freeBytes;
+    const lackingBytes = bytesToCopy / (1 - spareShare) - (await diskSpace(place)).freeBytes;
     if (lackingBytes > 0) {
       throw recoveryError('RECOVERY_NO_SPACE', { context: { folder: from, megabytes: Math.ceil(lackingBytes / 1e6) } });
     }
@@ -51,8 +60,9 @@ export async function keepContent(from: string, wanted: string, own?: RegExp): P
 }
 
 /**
- * Removes the record from a directory of content. The next store then takes the content over, and writes its own record. With
- * the old one, it would keep all content without a name, and warn. The hard link of `keepContent` still has the old record.
+ * Deletes the file that says which file store a content directory belongs to. The next store then adopts the content
+ * and writes a new record. If it found the old record, it would treat the content as another store's, so it would show
+ * a warning and not collect garbage. The directory that `keepContent` has created keeps the old record.
  */
 export async function renewStoreRecord(folder: string): Promise<void> {
   const file = join(folder, storeRecordName);

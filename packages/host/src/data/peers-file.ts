@@ -1,3 +1,11 @@
+// Remembers the addresses of the other cluster members across restarts.
+//
+// A node joins its cluster through its seeds, the addresses that it was configured with. By the time the node restarts,
+// those may all be gone. So the roles that track members (swim and gms) each save the current members in a "peers file"
+// in the data directory, and try those addresses too at the next start.
+//
+// The file is only a hint. If it is missing, corrupt or stale, the worst outcome is a failed attempt to join, so errors
+// in reading or writing it are logged instead of thrown.
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { formatAddress, problemOf, silentLogger, tryParseAddress, type Cancel } from '@grp/core';
@@ -10,18 +18,19 @@ type PeersContext = Pick<HostContext, 'dataDir' | 'clock' | 'logger' | 'options'
 const schema = 'grp.node.peers/1';
 const peersMax = 256;
 const bytesMax = 262_144;
-/** The first peers are written after this time, so that they are stored even if the node soon crashes. */
-const firstWriteMs = 250;
+/**
+ * The short delay before an urgent write, such as the first one. It gets the peers saved even if the node soon crashes.
+ */
+const urgentWriteMs = 250;
 
-/** The file with the addresses of other members: see `openPeersFile`. */
+/** The writer of a peers file. See `openPeersFile`. */
 export type PeersFile = ReturnType<typeof openPeersFile>;
 
 /**
- * Stores the addresses of live members, so that a restarted node finds its cluster even if its seeds no longer exist.
- * If the file is missing, corrupt or outdated, only an attempt to join fails. While a node sees no other member, the
- * file stays unchanged. Undefined: this node has no data directory.
- * @param name of the file in the data directory
- * @param snapshot returns the live members, without this node
+ * Returns an object that keeps a peers file up to date, or undefined if the node has no data directory. While the node
+ * sees no other member, the file is left unchanged, so that an isolated node does not forget its cluster.
+ * @param name the name of the file in the data directory
+ * @param snapshot returns the members to save, without this node
  */
 export function openPeersFile(
   { dataDir, clock, logger, options }: PeersContext,
@@ -30,14 +39,15 @@ export function openPeersFile(
 ) {
   if (dataDir === undefined) return undefined;
   const file = dataDir.file(name);
-  /** Shortest time between two writes, except for the first one and the one at `close`. */
+  /** The delay between a change and its write, unless the write is urgent. */
   const writeMs = options.config.peersWriteMs;
   let cancelTimer: Cancel | undefined;
   let writing: Promise<void> = Promise.resolve();
+  /** The peers of the last successful write, as JSON. It lets us skip a write that would change nothing. */
   let written = '';
-  /** The peers in the file. */
+  /** The names of the peers in the last write that this process has started. */
   let names: ReadonlySet<string> = new Set();
-  /** Whether the next write uses the short pause. */
+  /** Whether the scheduled write is urgent, and therefore uses the short delay. */
   let isSoon = false;
   let isClosed = false;
 
@@ -58,8 +68,8 @@ export function openPeersFile(
 
   return {
     /**
-     * The members have changed. The file is written within `writeMs`, and much sooner if it contains fewer than half of
-     * the live members.
+     * Call this when the members have changed. It schedules a write within `writeMs`. If more than half of the current
+     * members are missing from the last write, the write is urgent, and happens within `urgentWriteMs`.
      */
     changed(): void {
       if (isClosed || (cancelTimer !== undefined && isSoon)) return;
@@ -68,7 +78,7 @@ export function openPeersFile(
       if (cancelTimer !== undefined && !isUrgent) return;
       cancelTimer?.();
       isSoon = isUrgent;
-      cancelTimer = clock.wakeAt(clock.now() + (isSoon ? Math.min(firstWriteMs, writeMs) : writeMs), write);
+      cancelTimer = clock.wakeAt(clock.now() + (isSoon ? Math.min(urgentWriteMs, writeMs) : writeMs), write);
     },
     /**
      * Writes the file for the last time. Call this before the node leaves, because its member list is empty afterwards.
@@ -85,7 +95,7 @@ export function openPeersFile(
   };
 }
 
-/** The peers from before the restart, at most 256; empty if the file cannot be used. */
+/** Reads up to 256 peers that were saved before the restart. Returns none if the file is missing or unusable. */
 export async function loadPeers({ dataDir, logger }: PeersContext, name: string): Promise<readonly Peer[]> {
   const file = dataDir?.file(name);
   try {
@@ -97,18 +107,19 @@ export async function loadPeers({ dataDir, logger }: PeersContext, name: string)
   }
 }
 
-/** Deletes the files of all roles from a copied data directory, so that its node does not join the original cluster. */
+/** Deletes all peers files from a copied data directory, so that its node does not join the original cluster. */
 export async function forgetPeers(folder: string): Promise<void> {
   await Promise.all((await peersFiles(folder)).map((name) => rm(join(folder, name), { force: true })));
 }
 
-/** The addresses in the files of all roles. Each role reports its own file if it cannot be used. */
+/** Returns the addresses in all peers files. It logs no errors, because each role reports those of its own file. */
 export async function rememberedAddresses(context: PeersContext): Promise<readonly string[]> {
   const names = context.dataDir === undefined ? [] : await peersFiles(context.dataDir.folder);
   const peers = await Promise.all(names.map((name) => loadPeers({ ...context, logger: silentLogger }, name)));
   return peers.flat().map(({ address }) => address);
 }
 
+/** Lists the peers files in a directory: `peers.json` of swim, and files such as `gms-peers-GROUP.json`. */
 async function peersFiles(folder: string): Promise<readonly string[]> {
   return (await readdir(folder)).filter((name) => /^(?:peers|[\w-]+-peers-.*)\.json$/.test(name));
 }

@@ -1,3 +1,15 @@
+// Records what a node sends, receives, delivers and decides, if it was started with `--record`. `grp lab replay` merges
+// the recordings of several nodes into one diagram.
+//
+// A recording is a file with one JSON object per line. It starts with a header that has the schema
+// `grp.node.recording/1`, and ends with a line that says how many events were omitted. The events in between are:
+// - `departure` and `arrival`: a message was sent or received. The message itself is not stored, only a description and
+//   a digest, by which the replay matches the two ends. See docs/adr/0010-recordings-match-messages-by-content.md.
+// - `mark`: something happened within the node, such as a delivery or a change of leader.
+// - `operation`: a client's request and its outcome, for the consistency checkers.
+//
+// Recording must not block or stop the node. If the disk is too slow or the file has reached its size limit, events are
+// counted instead of written. Lines are written in batches, so a crash loses the last tenth of a second.
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createWriteStream, type WriteStream } from 'node:fs';
@@ -7,19 +19,21 @@ import type { StateMachine } from '@grp/raft';
 import { nodeError } from '../errors.ts';
 import type { NodeEventBody } from '../http/events.ts';
 
-/** The data of a recorded message: its kind, and a digest with which it is found in the peer's recording. */
+/** Describes a message in a recording. `key` is its digest, which identifies it in the peer's recording too. */
 export interface RecordedMessage {
   readonly kind: string;
   readonly label: string;
   readonly key: string;
 }
 
-/** Kinds of events within one node, with the same names as in the lab's diagrams. */
+/** The kinds of events that happen within one node. The diagrams of `@grp/lab` use the same names. */
 export type RecordedMark = 'send' | 'deliver' | 'view' | 'state' | 'suspect' | 'trouble';
 
-/** A request of a client, with the fields of an operation in `@grp/sim`. */
+/** A client's request, with the field names of `Operation` in `@grp/sim`. */
 export interface RecordedRequest {
+  /** Identifies the client. */
   readonly process: string;
+  /** The kind of operation, such as `read` or `write`. */
   readonly f: string;
   readonly key: string;
   readonly value: unknown;
@@ -33,25 +47,24 @@ interface RecorderOptions {
   readonly addresses: Readonly<Record<string, string>>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The largest size of the file. Further events are only counted. */
+  /** The size limit of the file. Once it is reached, all further events are omitted. */
   readonly bytesMax: number;
-  /** Bytes of lines that wait for the disk. Further events are only counted. */
+  /** How many bytes may be waiting to be written. Events that would exceed this are omitted. */
   readonly bufferBytesMax: number;
 }
 
 const flushMs = 100;
+/** Longer labels are truncated, and longer values are replaced by their digest. */
 const textMax = 300;
-/** Space for the lines that report missing events. */
+/** The part of `bytesMax` that is reserved for the lines that report omitted events. */
 const reservedBytes = 512;
 
-/**
- * Writes what a node sends, receives, delivers and decides to a file, one JSON object per line: a head with the schema
- * `grp.node.recording/1`, events, and an end that says how many were left out. It never delays or stops the node. If
- * the disk is too slow or full, events are only counted, and the recording contains their number. After a crash, the
- * last tenth of a second is missing.
- */
+/** Writes the recording of one node. */
 export class Recorder {
-  /** How lines of the log are marked (default `state`). `none`: an event already records the same. Roles add theirs. */
+  /**
+   * The mark that `tapLogger` uses for a log line of the level info, by event name (default `state`). `none` skips the
+   * line at any level, because an event already records the same thing. Roles add their own entries.
+   */
   readonly logMarks = new Map<string, RecordedMark | 'none'>([
     ['raft.role', 'none'],
     ['raft.recovered', 'none'],
@@ -63,7 +76,7 @@ export class Recorder {
   #fileBytes = 0;
   /** The number of events that are not in the file. */
   omittedCount = 0;
-  /** Missing events since the last line. */
+  /** How many events were omitted since the last line that was written. */
   #missingCount = 0;
   #isFull = false;
   #cancelFlush: Cancel | undefined;
@@ -73,17 +86,18 @@ export class Recorder {
     this.#options = options;
     this.#stream = stream;
     this.#startedAt = options.clock.now();
-    // An error of the recording must not stop the node.
+    // A write error ends the recording, but must not stop the node.
     stream.on('error', (cause) => {
       this.#state = 'failed';
       options.logger.log('warn', 'node.record-failed', { file: options.file, problem: problemOf(cause) });
     });
   }
 
-  /** Replaces the file. @throws GrpError NODE_RECORD_UNWRITABLE */
+  /** Starts a recording, overwriting the file if it exists. @throws GrpError NODE_RECORD_UNWRITABLE */
   static async open(options: RecorderOptions): Promise<Recorder> {
     const { file, name, id, addresses, clock } = options;
-    const stream = createWriteStream(file, { mode: 0o600 }); // only the owner may read the content of messages
+    // Only the owner may read the file, because labels and operations can contain user data.
+    const stream = createWriteStream(file, { mode: 0o600 });
     try {
       await once(stream, 'open');
     } catch (cause) {
@@ -95,36 +109,40 @@ export class Recorder {
   }
 
   departure(role: string, to: string, message: RecordedMessage): void {
-    this.#event({ type: 'departure', role, to: cut(to), ...message, label: cut(message.label) });
+    this.#record({ type: 'departure', role, to: truncate(to), ...message, label: truncate(message.label) });
   }
 
   arrival(role: string, from: string, message: RecordedMessage): void {
-    this.#event({ type: 'arrival', role, from: cut(from), ...message, label: cut(message.label) });
+    this.#record({ type: 'arrival', role, from: truncate(from), ...message, label: truncate(message.label) });
   }
 
   mark(role: string, mark: RecordedMark, label: string): void {
-    this.#event({ type: 'mark', role, mark, label: cut(label) });
+    this.#record({ type: 'mark', role, mark, label: truncate(label) });
   }
 
-  /** Records a request of a client and its result: a response, not executed, or unknown. */
+  /**
+   * Runs a client's request, and records it with its outcome: `ok` if it succeeded, `fail` if it had no effect, or
+   * `info` if it is unknown whether it took effect. Passes on the result or the error of `run`.
+   * @param out extracts the value to record from the result
+   */
   async operation<Result>(request: RecordedRequest, run: () => Promise<Result>, out: (result: Result) => unknown) {
     const call = this.#now();
     const { process, f, key, value } = request;
-    const asked = { process: cut(process), f: cut(f), key: cut(key), value: bounded(value), call };
+    const asked = { process: truncate(process), f: truncate(f), key: truncate(key), value: bounded(value), call };
     const recordOutcome = (outcome: object): void =>
-      this.#event({ type: 'operation', operation: { ...asked, ...outcome } });
+      this.#record({ type: 'operation', operation: { ...asked, ...outcome } });
     try {
       const result = await run();
       recordOutcome({ return: this.#now(), out: bounded(out(result)), type: 'ok' });
       return result;
     } catch (cause) {
-      if (isUndone(f, cause)) recordOutcome({ return: this.#now(), out: null, type: 'fail' });
+      if (hadNoEffect(f, cause)) recordOutcome({ return: this.#now(), out: null, type: 'fail' });
       else recordOutcome({ return: null, out: null, type: 'info' });
       throw cause;
     }
   }
 
-  /** Writes the end, and closes the file. May be called twice. */
+  /** Writes the final line and closes the file. May be called more than once. */
   async close(): Promise<void> {
     if (this.#state === 'open') this.#write(lineOf({ type: 'end', at: this.#now(), omitted: this.omittedCount }));
     this.#state = 'closed';
@@ -133,11 +151,12 @@ export class Recorder {
     await finished(this.#stream).catch(() => {});
   }
 
+  /** Returns the milliseconds since the recording began, rounded to microseconds. */
   #now(): number {
     return Math.round((this.#options.clock.now() - this.#startedAt) * 1_000) / 1_000;
   }
 
-  #event(event: object): void {
+  #record(event: object): void {
     if (this.#isFull || this.#state !== 'open') {
       this.omittedCount++;
       return;
@@ -149,15 +168,18 @@ export class Recorder {
     if (this.#isFull || this.#stream.writableLength + line.length > bufferBytesMax) {
       this.omittedCount++;
       this.#missingCount++;
-      if (this.#isFull) this.#gap(at, 'the recording is full: what follows is missing');
+      if (this.#isFull) this.#writeGap(at, 'the recording is full: what follows is missing');
       return;
     }
-    if (this.#missingCount > 0) this.#gap(at, `${this.#missingCount} events are missing: the disk was slow`);
+    if (this.#missingCount > 0) this.#writeGap(at, `${this.#missingCount} events are missing: the disk was slow`);
     this.#write(line);
   }
 
-  /** Written at once, because a crashed node writes no end. */
-  #gap(at: number, label: string): void {
+  /**
+   * Writes a mark that says how many events are missing at this point. The total in the final line is not enough,
+   * because a node that crashes never writes that line.
+   */
+  #writeGap(at: number, label: string): void {
     const missing = this.#missingCount;
     this.#missingCount = 0;
     this.#write(lineOf({ at, type: 'mark', role: 'node', mark: 'trouble', label, missing }));
@@ -167,7 +189,8 @@ export class Recorder {
     const { clock } = this.#options;
     this.#fileBytes += line.length;
     if (this.#cancelFlush === undefined) {
-      this.#stream.cork(); // the lines of a tenth of a second are written together
+      // Collect the lines of the next `flushMs`, and write them in one batch.
+      this.#stream.cork();
       this.#cancelFlush = clock.wakeAt(clock.now() + flushMs, () => {
         this.#cancelFlush = undefined;
         this.#stream.uncork();
@@ -181,29 +204,29 @@ function lineOf(value: object): Buffer {
   return Buffer.from(`${JSON.stringify(value)}\n`);
 }
 
-function cut(text: string): string {
+function truncate(text: string): string {
   return text.length > textMax ? `${text.slice(0, textMax - 1)}…` : text;
 }
 
-const changeless = new Set(['read', 'get']);
-const refusals: ReadonlySet<string> = new Set(['usage', 'not-found', 'denied', 'conflict']);
+const readOnlyOperations = new Set(['read', 'get']);
+const refusalKinds: ReadonlySet<string> = new Set(['usage', 'not-found', 'denied', 'conflict']);
 
 /**
- * Whether a failed request had no effect, because it was refused or only reads. Other requests may have been executed,
- * or will be.
+ * Whether a failed request is known to have had no effect, because it only reads or was refused. Any other failed
+ * request may have been executed, or may still be executed later.
  */
-function isUndone(f: string, cause: unknown): boolean {
-  return changeless.has(f) || (cause instanceof GrpError && refusals.has(cause.kind));
+function hadNoEffect(f: string, cause: unknown): boolean {
+  return readOnlyOperations.has(f) || (cause instanceof GrpError && refusalKinds.has(cause.kind));
 }
 
-/** Checkers only compare values, so a long value is recorded as its digest. */
+/** Replaces long strings by their digest. That is enough for the checkers, which only compare values. */
 function bounded(value: unknown): unknown {
   if (Array.isArray(value)) return value.map((one: unknown) => bounded(one));
   if (typeof value !== 'string' || value.length <= textMax) return value ?? null;
   return `sha256:${createHash('sha256').update(value).digest('hex')}`;
 }
 
-/** Records the events of the host and of its raft groups. Roles record their own. */
+/** Records an event of the host or of a Raft group, if `marks` lists it. Roles record their events themselves. */
 export function noteEvent(recorder: Recorder, { noun, type, role, term, group }: NodeEventBody): void {
   const mark = marks[`${noun} ${type}`];
   if (mark === undefined) return;
@@ -217,14 +240,15 @@ const marks: Readonly<Record<string, RecordedMark>> = {
   'node stopping': 'trouble',
 };
 
-// Enough bytes to distinguish a frame from others: headers, numbers, and the nonce of an encrypted one.
-const bytesMax = 512;
+// `digestOf` hashes only the length and this many leading bytes. That is enough to tell messages apart, because it
+// covers their headers and sequence numbers, or the nonce of an encrypted message.
+const digestBytesMax = 512;
 
-/** A 64-bit hash of a message in hex, the same for sender and receiver. It does not protect from forged messages. */
+/** Returns a 64-bit hash of a message in hex, which is the same for sender and receiver. It is not cryptographic. */
 export function digestOf(bytes: Uint8Array): string {
   let a = bytes.length ^ 0x9e3779b9;
   let b = 0x243f6a88;
-  const end = Math.min(bytes.length, bytesMax);
+  const end = Math.min(bytes.length, digestBytesMax);
   for (let index = 0; index < end; index++) {
     const byte = bytes[index] as number;
     a = Math.imul(a ^ byte, 0x85ebca6b);
@@ -239,8 +263,8 @@ function hex(word: number): string {
 }
 
 /**
- * Also records all log lines above the level debug, for example about groups of a tracker, restarts of a file server,
- * and corrupt disks.
+ * Wraps a logger so that its lines above the level debug are also recorded as marks. This captures things that have no
+ * event of their own, such as the restart of a file server or a corrupt disk.
  */
 export function tapLogger(logger: Logger, recorder: Recorder): Logger {
   return {
@@ -257,8 +281,9 @@ export function tapLogger(logger: Logger, recorder: Recorder): Logger {
 }
 
 /**
- * Records each entry when this server applies it, because it is committed then. `describe` can add what it did. The
- * entry itself is not recorded.
+ * Wraps the state machine of a Raft group, so that its snapshots, its restores and each applied entry are recorded. An
+ * applied entry is committed, so it is marked as a delivery. The mark has the entry's index, but not its content.
+ * @param describe returns phrases for the mark that say what the entry did
  */
 export function tapStateMachine(
   group: string,
