@@ -1,6 +1,5 @@
 // Other roles of a node can issue credentials ("keys") to chat accounts, such as keys for S3. This file revokes them
-// when the account is closed. The closing may have gone through any server, so each node polls its own replica of the
-// chat.
+// when the account is closed. Any server may have closed it, so each node polls its own replica of the chat.
 import type { ChatView } from '@grp/chat';
 import { causeText, type Cancel } from '@grp/core';
 import type { RoleContext } from '@grp/host';

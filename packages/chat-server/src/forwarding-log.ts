@@ -1,6 +1,6 @@
 // Lets a follower accept changes from callers in its own process, namely the web page and the operator's HTTP API.
-// Unlike gRPC clients, they cannot be redirected, so the follower forwards their commands to the leader's Raft port.
-// The leader checks the access rules again (`admitForwarded`), and either proposes the command or sends back a refusal.
+// The follower forwards their commands to the leader's Raft port, so they need no gRPC connection to the leader. The
+// leader checks the access rules again (`admitForwarded`), and either proposes the command or sends back a refusal.
 import type { ChatServer, ForwardingLog, ReplicatedLog } from '@grp/chat';
 import { GrpError, type ErrorKind, type Millis } from '@grp/core';
 import type { RoleContext } from '@grp/host';
@@ -11,8 +11,9 @@ import { Forwarding, type GroupLevel, type HostedGroup } from '@grp/host/raft';
 const refusedMs: Millis = 60_000;
 
 /**
- * Whether this server accepts forwarded commands when it leads. Passwords are checked before a command is forwarded, so
- * whoever can forward one can log in as anybody. The Raft port must therefore need a key, or be on loopback.
+ * Whether this server accepts forwarded commands when it leads. The leader trusts the sender to have checked the user's
+ * password, so whoever can forward a command can log in as anybody. The Raft port must therefore require the cluster's
+ * key, or listen only on loopback.
  */
 export function takesForwarded({ keyring, hostOf }: Pick<RoleContext['options'], 'keyring' | 'hostOf'>): boolean {
   return keyring !== undefined || isLoopback(hostOf('raft'));

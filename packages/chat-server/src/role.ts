@@ -79,8 +79,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
   group.on(({ type }) => {
     if (type !== 'applied') server.noteServing();
   });
-  // Open the port before the group starts. Until the log has been replayed, the server tells clients that it isn't
-  // ready.
+  // Open the port before the group starts. Until the log has been replayed, clients get CHAT_RECOVERING.
   const { port } = await server.start();
   return {
     ...lifecycleOf(group),
@@ -129,7 +128,7 @@ function requestParts(server: ChatServer, machine: ChatMachine, closed: ClosedAc
     server,
     async closeAccount(name, signal) {
       await server.closeAccount(name, signal);
-      // Report whether keys were revoked. A failure is not an error: the account is closed, and `closed.watch` retries.
+      // Return whether the keys were revoked. If that fails, the account is closed anyway, and `closed.watch` retries.
       return (
         closed.hasKeys &&
         closed.endKeys().then(

@@ -1,7 +1,7 @@
 // Closes accounts and resets passwords, on behalf of `ChatOperations`.
 //
-// The log has no special command for either task, because servers of older releases could not apply it. Both are built
-// from ordinary commands instead:
+// Both tasks are built from commands that servers of all releases can apply. (The log's `deleteAccount` command is not
+// used, because it would let somebody else register the name.)
 // - To act for an operator, the server logs in as the account. The `login` command contains no password, since
 //   passwords are checked before it is proposed.
 // - To close an account, the server changes its password hash to `deletedHash`. The account stays as a tombstone, which
@@ -23,8 +23,8 @@ import { hashOf, newToken, requireToken, type Caller, type Proposer } from './pr
 /** The lifetime of a session that the server opens in order to act as an account. */
 const ownSessionMs = 60_000;
 /**
- * How often a step is attempted. A user can make it fail by changing their password, or by logging in so often that the
- * session which the step uses is evicted.
+ * How many times a step is attempted. It can fail if the user changes their password meanwhile, or logs in so often
+ * that the step's session is evicted.
  */
 const attemptsMax = 5;
 
@@ -64,8 +64,9 @@ interface AccountRequest {
  * Closes the caller's account, revokes its links, and deletes its private rooms that nobody can enter any more. All of
  * its sessions end, except the caller's.
  *
- * The links are revoked twice. The first pass precedes the closing, because that removes the account from its private
- * rooms, and snapshots do not record which rooms those were. The second pass catches links created in the meantime.
+ * Links are revoked in two passes. The first comes before the account is marked as closed, because that step removes it
+ * from its private rooms, and snapshots do not record which rooms those were. The second catches links that were
+ * created in the meantime.
  */
 export async function closeAccount(proposer: Proposer, request: AccountRequest, caller: Caller): Promise<void> {
   const { account } = request;

@@ -291,7 +291,7 @@ export class Conversation {
     return false;
   }
 
-  /** Writes up to one page of messages. Returns true if the page was full, so that there may be more. */
+  /** Writes up to one page of messages. Returns true if the page was full, in which case there may be more. */
   #writeFrom(room: Room | undefined, followed: Followed): boolean {
     const messages = room?.messages;
     // Skip the messages that the chat has discarded, for example because of a retention period.

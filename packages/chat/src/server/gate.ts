@@ -9,7 +9,8 @@
 // In general, a check must have seen each earlier entry that deletes the command's room or closes its account:
 // - A leader knows about such entries from its own term, because they have passed through its gate. It tracks them in
 //   `#pending` until they are applied.
-// - For entries from earlier terms, a new leader waits for one read barrier. Messages to public rooms are exempt.
+// - For entries from earlier terms, a new leader waits for one read barrier. A message to a public room skips this
+//   wait, unless it is meant for a particular incarnation of the room (see `incarnationOf`).
 // - A follower that forwards a command checks it too, and the leader checks it again in `admit`.
 //
 // There must be no `await` between the final check and the proposal, or another command could slip in between.
@@ -39,7 +40,7 @@ const fence = encodeShape(Command, {
   change: { case: 'logout', value: { tokenHash: new Uint8Array(0) } },
 });
 
-/** The checkpoint for all commands of one server. */
+/** Each server has one gate, through which all its commands pass. */
 export class Gate {
   readonly #view: () => ChatView;
   /**

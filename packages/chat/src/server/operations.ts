@@ -8,8 +8,8 @@
 // Three concerns recur:
 // - Clients retry a change with the same request id. If the first attempt has taken effect, the retry should succeed
 //   even though its preconditions no longer hold, so several checks make an exception for `#hasTakenEffect`.
-// - Newer commands need a higher format level of the log, which the first such request raises. After that, the servers
-//   cannot be downgraded, so the client's session is checked first.
+// - The log's "format level" says which commands it may contain. The first request that needs a newer command raises
+//   the level. This rules out a downgrade of the servers, so the client's session is checked beforehand.
 // - A room has a name in the state and a "label", which is its name for the caller. They differ for a conversation
 //   between two accounts, which the state calls `@3:17` and the caller `@bob`.
 import { isGranted } from '@grp/core';
@@ -72,7 +72,7 @@ export interface RoomFacts {
   readonly unread: number;
   /** Whether only invited people can read it. */
   readonly invitedOnly?: boolean;
-  /** How many of its messages have been deleted, or are counted in `forgotten`. */
+  /** How many of its messages are gone, either because they were deleted or because they were discarded. */
   readonly deletedMessages?: number;
   /** The messages up to this sequence number have been discarded, for example because of a retention period. */
   readonly forgotten?: number;
@@ -349,8 +349,7 @@ export class ChatOperations {
 
   /**
    * Proposes a command in the caller's session. If that leaves a private room abandoned, deletes the room afterwards.
-   * @throws GrpError CHAT_UPGRADE_NEEDED if the command is one of `privateRoomCases`, and not all servers support it
-   * yet
+   * @throws GrpError CHAT_UPGRADE_NEEDED if the command is in `privateRoomCases` and the format level cannot be raised
    */
   async change(requestId: Uint8Array, change: Change, caller: Caller): Promise<void> {
     if (privateRoomCases.some((one) => one === change.case)) await this.#raiseForPrivateRooms(caller);

@@ -124,7 +124,8 @@ export class Proposer {
       : refusal;
     if (outcome.ok) return outcome;
 
-    // `problem` is a detail for the error message. The second text is meant for the outcome `malformed`.
+    // `problem` is inserted into the error message, if that has a place for it. The fixed text is meant for the outcome
+    // `malformed`.
     const problem =
       outcome.error === 'full'
         ? (outcome.problem ?? limitReached(view(), proposal.command))

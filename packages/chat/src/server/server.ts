@@ -8,8 +8,8 @@
 // - Periodic housekeeping is done by `Upkeep` (upkeep.ts).
 //
 // The service is instantiated twice. The instance for network clients uses `log`, so a follower refuses their changes
-// and redirects them to the leader. Callers in this process, such as the web page and the operator's HTTP API, cannot
-// follow a redirect. Their instance uses `forwardingLog`, which passes commands on to the leader.
+// and redirects them to the leader. The instance for callers in this process, such as the web page and the operator's
+// HTTP API, uses `forwardingLog`. That passes commands on to the leader, so these callers need not connect to it.
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { GrpError, type Address, type Cancel, type Clock, type Logger, causeText } from '@grp/core';
@@ -328,8 +328,7 @@ function operatorCalls(
     },
     async setRetention(retention, signal) {
       checkOptions('ChatServer.setRetention', { signal }, { signal: is.signal });
-      // Refuse unknown keys. A misspelt `room` would otherwise apply the limit to all rooms, and discard their
-      // messages.
+      // Refuse unknown keys. If the key `room` were misspelt, all rooms would lose their old messages.
       const checks = { room: is.string, ageMs: required(is.whole()) };
       const { room, ageMs } = checkOptions('ChatServer.setRetention', retention, checks, { unknown: 'refuse' });
       await operations.setRetention(room, ageMs, signal);
@@ -413,7 +412,10 @@ function streamCallOf(call: GrpcCall): StreamCall {
  * ends a stream in a quiet room.
  */
 const rightsCheckMs = 1_000;
-/** After this many consecutive checks without a leader, which take longer than an election, `cutOffCheck` acts. */
+/**
+ * After this many consecutive checks without a leader, `cutOffCheck` tries a read barrier. Together, the checks take
+ * longer than an election.
+ */
 const leaderlessChecksMax = 3;
 
 /**
@@ -596,9 +598,9 @@ function registration(operations: ChatOperations, config: HandlerConfig, now: ()
     const { requestId, name, password, invitation } = request;
     if (config.invitedOnly && invitation === '') throw chatError('CHAT_INVITATION_NEEDED');
 
-    // If the chat is open to everybody, an invitation that has already ended is ignored. One that is valid now is
-    // checked again by `register`, even in an open chat, because the web page relies on that to admit only invited
-    // people.
+    // A chat that is open to everybody ignores an invitation that has already ended. If the invitation ends while the
+    // password is being hashed, however, `register` fails even in an open chat. The web page relies on this, because it
+    // registers only invited people.
     let isInvited = invitation !== '';
     if (isInvited) {
       await operations.admitGuest(requestId, invitation, caller).catch((cause: GrpError) => {

@@ -29,7 +29,7 @@ const statusOfCode: Readonly<Record<string, number>> = {
   CHAT_NOT_LOGGED_IN: status.UNAUTHENTICATED,
   CHAT_PASSWORD_CHANGED: status.UNAUTHENTICATED,
   CHAT_BUSY: status.RESOURCE_EXHAUSTED,
-  // This error has no `retryAfterMs`. With one, the client would silently retry, and the user would not see the reason.
+  // The next two errors have no `retryAfterMs`. With one, the client would retry without showing the user the reason.
   CHAT_TOO_MANY_GUESSES: status.RESOURCE_EXHAUSTED,
   CHAT_TOO_MANY_ACCOUNTS: status.RESOURCE_EXHAUSTED,
   CHAT_FULL: status.RESOURCE_EXHAUSTED,

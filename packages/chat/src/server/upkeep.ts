@@ -9,7 +9,8 @@
 //   `newestVersion`, it can only move forward, so a single command from a clock that is far ahead leaves it stuck in
 //   the future.
 // - The "steady time" (`steadyMs`), which starts at the log's time and follows the wall clock at a limited speed. It is
-//   used where a jump of the clock would otherwise destroy data.
+//   used where a jump of the clock would otherwise destroy data: to clean up expired invitations and abandoned rooms,
+//   and to start the retention clock (../retention.ts) when the first retention period is set.
 //
 // The commands in this file need `newestVersion`. The log's format level, which says what commands it may contain, can
 // be raised that far only if all servers are running and understand it. Until then, the housekeeping is skipped.
