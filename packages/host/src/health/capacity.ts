@@ -68,8 +68,8 @@ export function capacityWarning(capacity: Capacity): Impaired | undefined {
 }
 
 /**
- * A warning is logged again only after it has been absent for this long. Otherwise, usage that keeps crossing the
- * threshold, as that of the heap does, would flood the log.
+ * A warning is logged again only after it has been absent for this long. Otherwise, a value that keeps crossing the
+ * threshold, such as heap usage, would flood the log.
  */
 const quietMs = 600_000;
 

@@ -1,8 +1,7 @@
 // The health codes, with which a node tells programs what is wrong with it. There are two lists: reasons why the node
 // is not ready, and warnings about problems that it can keep working with. Both appear in the node's status.
 //
-// A code can have traits, which tell the console and the command line how to treat it. They look them up with
-// `healthTraits`.
+// A code can have traits, which tell the console and the command line how to treat it (see `healthTraits`).
 
 /** How programs that read a node's status should treat a health code. */
 export interface HealthTraits {
@@ -30,13 +29,13 @@ const notReady = {
   unreached: {},
   /** This node cannot send to its multicast group at present. */
   group: { isTransient: true, lacksQuorum: true },
-  /** The Raft group has not been created yet, because it is waiting for its initial servers. */
+  /** This server is waiting for the initial servers of a new Raft group, or has not found an existing group to join. */
   unfounded: { isTransient: true, lacksQuorum: true },
   /** This server is waiting to be added to its Raft group. */
   'not-added': {},
   /** This server has been removed from its Raft group. */
   removed: {},
-  /** The Raft group has been continued from a different server, without this one. */
+  /** An operator has recreated the Raft group from another server's data, and the new group lacks this server. */
   superseded: { isLasting: true },
   'no-leader': { isTransient: true, lacksQuorum: true },
   /** This server's log has lost entries, which it must fetch from the other servers. */
@@ -105,10 +104,10 @@ export interface Impaired {
   readonly reason: string;
 }
 
-/** All of grp's own codes for a node that is not ready. */
+/** grp's own codes for a node that is not ready, apart from `failed`, which means that a role's own check threw. */
 export const notReadyCodes = Object.keys(notReady) as readonly NotReadyCode[];
 
-/** The codes of grp's own warnings, apart from those for capacities, which end in `-limit`. */
+/** grp's own warning codes, apart from `failed`, `limits`, and the codes for capacities, which end in `-limit`. */
 export const warningCodes = Object.keys(warnings) as readonly (keyof typeof warnings)[];
 
 const definitions = new Map<string, HealthTraits>(Object.entries({ ...warnings, ...notReady }));

@@ -19,7 +19,7 @@ export function readCpuSeconds(pids: readonly number[]): number {
   let ticks = 0;
   for (const pid of pids) {
     try {
-      // After the command name in parentheses, fields 11 and 12 are the user and system time, in ticks of 10 ms.
+      // Split what follows the command name in parentheses. Indexes 11 and 12 are user and system time, in 10 ms ticks.
       const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
       ticks += Number(fields[11] ?? 0) + Number(fields[12] ?? 0);
     } catch {

@@ -49,7 +49,7 @@ export interface HostStatus {
   readonly raftGroups?: readonly string[];
   /**
    * The seeds through which the node has failed to join, each with its problem, such as `10.0.0.1:7946 (connection
-   * refused)`. Empty until the first check, a second after the start. Absent once the node has joined.
+   * refused)`. Empty until the first check, a second after the start. Absent if the node has joined or has no seeds.
    */
   readonly silentSeeds?: readonly string[];
   /** True if the data directory remembers members from an earlier run, so no seed is needed. Otherwise absent. */
@@ -323,7 +323,10 @@ export class Readiness {
     return found;
   }
 
-  /** Appends the unresponsive seeds and unreachable ports in place, each list to the first reason it may explain. */
+  /**
+   * Adds likely causes to the reasons in `found`. The seeds that have not responded are appended to the first reason
+   * that they may explain, and so are the ports that this node cannot reach.
+   */
   #appendUnreachable(found: Omit<NotReady, 'since'>[]): void {
     const { silentSeeds, closedPorts } = this.#parts;
     const waiting = found.find(({ code }) => code !== 'starting');

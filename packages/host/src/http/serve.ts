@@ -38,7 +38,7 @@ export function parseSwitch(query: Query, key: string): boolean {
   throw invalid(`${key} must be true or false`);
 }
 
-/** Throws if a query parameter is unknown or repeated. Otherwise, a misspelled condition would be silently ignored. */
+/** Throws if a query parameter is unknown or repeated, so that a misspelled condition is not silently ignored. */
 export function checkQuery(query: Query, known: readonly string[]): void {
   const unknown = Object.keys(query).find((key) => !known.includes(key));
   if (unknown !== undefined) throw invalid(`${JSON.stringify(unknown.slice(0, 40))} is none of ${known.join(', ')}`);

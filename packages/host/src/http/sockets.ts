@@ -17,7 +17,7 @@ export function listenError(cause: unknown, { host, port }: HostPort): unknown {
   return nodeError('NODE_ADDRESS_UNUSABLE', { context: { address, problem: problemOf(cause) }, cause });
 }
 
-/** The HTTP status for each error code of Node.js. All other errors get 400. */
+/** The Node.js error codes that have a specific HTTP status. All other errors get 400. */
 const statusByErrorCode: Readonly<Record<string, string>> = {
   ERR_HTTP_REQUEST_TIMEOUT: '408 Request Timeout',
   HPE_HEADER_OVERFLOW: '431 Request Header Fields Too Large',

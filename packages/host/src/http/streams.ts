@@ -49,9 +49,9 @@ export const jsonLines: StreamFormat = {
 /** A client that has read nothing for this many heartbeats is disconnected. */
 export const blockedBeatsMax = 4;
 /**
- * Streams may use a quarter of the file descriptors on one port, and three eighths in the whole process. Both limits
- * are below those that `ConnectionGuard` puts on connections, which leaves room for ordinary requests. For example,
- * with 1,024 descriptors the guard allows 512 connections, of which 384 may be streams.
+ * The streams of one port may use a quarter of the process's file descriptors, and all streams together three eighths.
+ * Both limits are below those that `ConnectionGuard` puts on connections, which leaves room for ordinary requests. For
+ * example, with 1,024 descriptors the guard allows 512 connections, of which 384 may be streams.
  */
 const portStreamsMax = Math.floor((descriptorsMax() ?? Infinity) / 4);
 const processStreamsMax = Math.floor(((descriptorsMax() ?? Infinity) * 3) / 8);

@@ -109,7 +109,7 @@ async function assembleOnce(given: HostOptions, parts: HostParts): Promise<Host>
     const recorder = await openRecorder(name, options, parts, networks);
     if (recorder !== undefined) opened.push({ what: 'recording', run: () => recorder.close() });
     const own = networks.advertised && parseAddress(networks.advertised.address).host;
-    // This must precede `History.open`. A directory with a history but no stored address is treated as coming from an
+    // This must precede `History.open`. A directory with a history but no address file is treated as coming from an
     // older release.
     const addressKeeper = await openAddressKeeper(dataDir, own, { clock, logger: options.logger });
     if (addressKeeper !== undefined) opened.push({ what: 'address', run: () => addressKeeper.close() });

@@ -1,5 +1,5 @@
-// Builds the `Host` object that `createHost` returns. It is a thin layer over `Lifecycle`, which checks the
-// application's arguments and adds timeouts and abort signals to the calls that wait.
+// Builds the `Host` object that `createHost` returns. The object checks the application's arguments, adds timeouts and
+// abort signals to the calls that wait, and leaves the rest to `Lifecycle` and `OpenHost`.
 import { Events, type Clock, type GrpError, type WaitOptions } from '@grp/core';
 import {
   callbackError,

@@ -5,8 +5,9 @@
 // - `starting`: the initial state, both before `start` is called and while the roles start.
 // - `running`: `Lifetime.start` has resolved. The node may still be waiting for others, so `joined()` and `ready()` can
 //   resolve later.
-// - `stopping`: entered from either state above, by `stop` or `fail`. The node first leaves the cluster, and then runs
-//   its closing steps. Each step has a time limit, and one that hangs or fails is logged and does not hold up the rest.
+// - `stopping`: entered from either state above, by `stop` or `fail`. The node stops its roles, which leave the cluster
+//   if the stop is graceful, and then runs its closing steps. Each step has a time limit, and one that hangs or fails
+//   is logged and does not hold up the rest.
 // - `stopped`: `closed` resolves, and calls that are still waiting in `start`, `joined` or `ready` reject.
 //
 // `RoleStops`, at the end of the file, makes sure that every role is told to stop even if one of them hangs.
@@ -31,7 +32,10 @@ export interface Lifetime {
   started(): boolean;
   /** Whether another node has responded, or this node is not looking for any. `Lifecycle.joined()` then resolves. */
   joined(): boolean;
-  /** Stops the roles within `timeoutMs`, or until `signal` aborts. Tells the other nodes only if `leave` is true. */
+  /**
+   * Stops the roles. If `leave` is true, they first tell the other nodes, and wait for that until `timeoutMs` has
+   * passed or `signal` aborts.
+   */
   leave(options: { leave: boolean; timeoutMs: number; signal: AbortSignal }): Promise<void>;
   /** Returns the steps that close everything after `leave`, in the order in which they must run. */
   closing(): readonly ClosingStep[];

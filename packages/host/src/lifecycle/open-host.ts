@@ -277,8 +277,7 @@ export class OpenHost {
     };
     const raftHost = isReplicated(role) ? await this.#openRaft() : undefined;
     const raft = (): RaftHost => raftHost ?? throwInvalid('to keep a log, its definition needs replicated: true');
-    // Set if the role calls `replicate` while it opens. It wraps the role so that its Raft group starts and stops with
-    // it.
+    // If the role calls `replicate` while it opens, this wraps the role so that its Raft group starts and stops too.
     let withGroup: ((running: RunningRole) => RunningRole) | undefined;
     const context: RoleContext = {
       ...this.#context(),
@@ -455,9 +454,9 @@ export class OpenHost {
   }
 
   /**
-   * Whether the node has found its cluster. It has not while a role or Raft group that must join an existing group has
-   * found none. Otherwise, it has joined if it has no seeds, if no role uses the seeds, or if any role has had a
-   * response.
+   * Whether the node has found its cluster. This is false while any role is still looking for an existing group that it
+   * must join. Otherwise, it is true if the node has no seeds, if no role uses the seeds, or if any role has heard from
+   * another node.
    */
   #hasJoined(): boolean {
     if (this.#all().some((role) => role.lacksGroup?.()) || this.#groups().some(({ lacksGroup }) => lacksGroup)) {
