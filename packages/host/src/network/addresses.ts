@@ -1,4 +1,9 @@
-// Where a node listens: from its options, from the cluster file, or by default.
+// Decides which addresses a node listens on. `resolveOptions` calls this before the node opens its sockets.
+//
+// A node has a base address, and each role listens on the base port plus a fixed offset: with the base port 7946, Raft
+// (offset 4) uses 7950. The base address comes from the option `bind`, otherwise from the node's entry in the cluster
+// file (see base-port.ts), and otherwise it is 127.0.0.1:7946. The cluster file also gives each server two explicit
+// addresses, which override the offsets: `peer` for Raft, and `client` for a role whose port has `isInClusterFile`.
 import { readFile } from 'node:fs/promises';
 import { createServer as createTcpServer } from 'node:net';
 import { decodeText, formatAddress, invariant, parseAddress, type HostPort } from '@grp/core';
@@ -13,8 +18,8 @@ import { chooseBase, placeOf, type PortNeeds } from './base-port.ts';
 import { httpOffset, type RolePort } from './ports.ts';
 
 /**
- * Reads the servers of the cluster file. This node must be one of them, unless it has seeds; then it can be added
- * later.
+ * Returns the servers in the cluster file, or an empty list if there is no such option. The file must list this node,
+ * unless the node has seeds, in which case it can be added to the listed servers later.
  * @throws GrpError NODE_FILE_UNREADABLE, TEXT_ENCODING, CHAT_CLUSTER_FILE, NODE_OPTION_INVALID
  */
 export async function readCluster(given: HostOptions): Promise<readonly ClusterServer[]> {
@@ -37,9 +42,12 @@ export async function readCluster(given: HostOptions): Promise<readonly ClusterS
 const loopback = '127.0.0.1';
 
 /**
- * The base address of a node and the address of its HTTP API: from the options, otherwise the default ports. A node of
- * a cluster file that has no option `bind` takes free ports if another program uses its default ones.
- * @param offsets of the roles whose ports the file does not name
+ * Returns the node's base address and the address of its HTTP API.
+ *
+ * A node with a cluster file and no option `bind` avoids ports that are in use. If it collides with another server of
+ * the file, it takes a spare base port (see base-port.ts). If a port is still taken, the returned port is 0, so that
+ * the system picks free ones.
+ * @param offsets the port offsets of the roles that get no address from the cluster file
  */
 export async function ownAddresses(
   { bind, name, http, dataDir }: Pick<HostOptions, 'bind' | 'name' | 'http' | 'dataDir'>,
@@ -65,7 +73,7 @@ export async function ownAddresses(
   };
 }
 
-/** With the base port 0, the system chooses all ports. */
+/** Adds an offset to the base port. The base port 0 stays 0, because it means that the system picks every port. */
 function offsetPort(base: HostPort, offset: number): number {
   return base.port === 0 ? 0 : base.port + offset;
 }
@@ -78,7 +86,10 @@ function canListen(host: string, port: number): Promise<boolean> {
   });
 }
 
-/** The addresses of the roles: from the cluster file, otherwise the base port plus the role's offset. */
+/**
+ * Returns the functions that look up the host and the port on which a role listens. An address in the cluster file
+ * applies if there is one. Otherwise, the role uses the base port plus its offset.
+ */
 export function roleAddresses(
   given: HostOptions,
   base: HostPort,
@@ -91,8 +102,8 @@ export function roleAddresses(
     return address === undefined ? undefined : parseAddress(address);
   };
   return {
-    // The file contains the address for other servers. `bind` has priority, because that address need not be one of
-    // this host.
+    // `bind` overrides the host in the file. The file says where other servers connect, which need not be a local
+    // address, for example behind a NAT.
     hostOf: (role) => (given.bind === undefined ? (listed(role)?.host ?? base.host) : base.host),
     portOf(role) {
       const port = ports.get(role);
@@ -102,7 +113,11 @@ export function roleAddresses(
   };
 }
 
-/** The ports that other hosts can reach without encryption, with a hint; undefined if there are none. */
+/**
+ * Describes the ports that other hosts can reach without encryption, and how to protect them, for a warning in the log.
+ * Returns undefined if there are no such ports.
+ * @param numbers the port on which each role listens
+ */
 export function unprotectedPorts(
   { keyring, tls, hostOf, ports }: Pick<ResolvedOptions, 'keyring' | 'tls' | 'hostOf' | 'ports'>,
   numbers: Readonly<Record<string, number>>,

@@ -1,15 +1,21 @@
+// Prevents incoming connections from using up the file descriptors of the process, which the node also needs for its
+// log files and its outgoing connections.
+//
+// The guard counts the open connections on each port of the node, and closes a new connection immediately if that port,
+// or the process as a whole, is at its limit. For example, with 1,024 descriptors, 512 are reserved. All ports together
+// may then have 512 connections, and a single port may have 384.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Server, Socket } from 'node:net';
 import type { Clock, Logger, Millis } from '@grp/core';
 import type { Capacity } from '../health/capacity.ts';
 
-/** Node.js reports each accepted connection here, whichever package has opened the port. */
+/** The diagnostics channel on which Node.js reports every accepted connection, whichever package opened the port. */
 const accepted = 'net.server.socket';
-/** Descriptors that accepted connections leave to files and outgoing connections: half of all, but at most this many. */
+/** Half of the descriptors, but at most this many, are reserved for files and outgoing connections. */
 const reserveMax = 1_024;
-/** One port gets at most this share, so that the others still respond. */
+/** A single port may use at most this share of the allowed connections, so that the other ports stay reachable. */
 const portShare = 0.75;
-/** The log reports closed connections once in this time for each port. */
+/** Refused connections are logged at most once in this interval for each port. */
 const logMs = 60_000;
 const wayOut = 'close unused connections, or raise the limit of open files: ulimit -n, or LimitNOFILE';
 
@@ -18,21 +24,25 @@ interface GuardParts {
   readonly logger: Logger;
 }
 
-/** All hosts of a process share its descriptors. */
+/** The number of open connections of all nodes in this process, which share its limit of descriptors. */
 const inProcess = { count: 0 };
 
-/** Closes new connections to the ports of a node before they take the file descriptors that its logs need. */
 export class ConnectionGuard {
   readonly #ports: () => Readonly<Record<string, number>>;
   readonly #reserve: number;
+  /** The limit for `inProcess.count`: all descriptors minus the reserve. */
   readonly #max: number;
+  /** The number of open connections on each port. */
   readonly #byPort = new Map<number, number>();
   readonly #parts: () => GuardParts;
   readonly #loggedAt = new Map<number, Millis>();
   readonly #servers = new WeakSet<Server>();
   refusedCount = 0;
 
-  /** @param ports the ports of the node, by role */
+  /**
+   * @param descriptors the maximum number of file descriptors of the process
+   * @param ports returns the node's current ports, by role
+   */
   constructor(descriptors: number, ports: () => Readonly<Record<string, number>>, parts: () => GuardParts) {
     this.#parts = parts;
     this.#ports = ports;
@@ -48,7 +58,7 @@ export class ConnectionGuard {
     unsubscribe(accepted, this.#onAccepted);
   }
 
-  /** The fullest port, or all together if they are nearer to their limit. */
+  /** Reports the usage of the busiest port or that of the whole process, whichever is closer to its limit. */
   capacity(): Capacity {
     const fullest = Math.max(0, ...this.#byPort.values());
     const [used, max] = fullest / portShare > inProcess.count ? [fullest, this.#portMax] : [inProcess.count, this.#max];
@@ -65,7 +75,8 @@ export class ConnectionGuard {
     const ports = this.#ports();
     if (port === undefined || socket.destroyed || !Object.values(ports).includes(port)) return;
     if (socket.server !== undefined) this.#watch(socket.server, port);
-    // The other servers get in even when clients have taken all that they may.
+    // The Raft port may also use a quarter of the reserve, so that other servers can still connect when clients have
+    // reached the limit.
     const max = this.#max + (port === ports['raft'] ? this.#reserve >> 2 : 0);
     if (inProcess.count >= max || (this.#byPort.get(port) ?? 0) >= this.#portMax) {
       this.refusedCount++;
@@ -77,7 +88,7 @@ export class ConnectionGuard {
     socket.once('close', () => this.#count(port, -1));
   };
 
-  /** A port may have a lower limit of its own, at which Node.js closes connections. */
+  /** Logs the connections that Node.js itself drops because the server has a lower `maxConnections` of its own. */
   #watch(server: Server, port: number): void {
     if (this.#servers.has(server)) return;
     this.#servers.add(server);

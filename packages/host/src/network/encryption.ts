@@ -2,7 +2,10 @@ import type { Streams } from '@grp/core';
 import { sealStreams } from '@grp/transport-udp';
 import type { HostContext } from '../options/options.ts';
 
-/** The same streams, encrypted if the cluster has a key. Then only nodes with this key can use them. */
+/**
+ * If the cluster has a key, wraps `streams` so that they are encrypted and accept only peers with that key. Otherwise,
+ * returns them unchanged.
+ */
 export function encrypted(
   { options: { keyring, handshakes }, clock, logger }: Pick<HostContext, 'options' | 'clock' | 'logger'>,
   streams: Streams,

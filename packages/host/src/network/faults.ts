@@ -14,7 +14,7 @@ export interface NodeFaults extends FaultSettings {
 /** A change of the faults. `block` replaces the whole list. */
 export type FaultChange = Partial<FaultSettings> & { readonly block?: readonly string[] | undefined };
 
-/** The faults of all networks of a node, which are changed together. */
+/** Controls the faults of all networks of a node together. Each port between nodes has a network of its own. */
 export class FaultSet {
   readonly #controls: readonly Faults[];
   #blocked: readonly Address[] = [];
@@ -28,7 +28,10 @@ export class FaultSet {
     return { ...(this.#controls[0]?.get() ?? none), block: this.#blocked };
   }
 
-  /** Changes only the given faults. @throws GrpError ADDRESS_INVALID, CONFIG_INVALID; then nothing has changed */
+  /**
+   * Changes the given faults, and leaves the others as they are.
+   * @throws GrpError ADDRESS_INVALID, CONFIG_INVALID, in which case nothing has changed
+   */
   set({ block, ...settings }: FaultChange): void {
     const wanted = block?.map((text) => {
       const { host, port } = parseAddress(text);
@@ -36,8 +39,8 @@ export class FaultSet {
     });
     for (const control of this.#controls) control.set(settings);
     if (wanted === undefined) return;
-    // An address that stays blocked must not be reachable in between. So everything is unblocked only if an address was
-    // removed from the list.
+    // `unblock` clears the whole list, including the addresses that are to stay blocked. So call it only if an address
+    // has been removed from the list.
     const isAnyRemoved = this.#blocked.some((address) => !wanted.includes(address));
     for (const control of this.#controls) {
       if (isAnyRemoved) control.unblock();
@@ -47,7 +50,11 @@ export class FaultSet {
   }
 }
 
-/** The network of the role at this port offset, with the faults of the node's options. @throws GrpError CONFIG_INVALID */
+/**
+ * Wraps the network of a role so that it injects the faults that the node's options ask for.
+ * @param offset the role's port offset, which gives each network its own sequence of random numbers
+ * @throws GrpError CONFIG_INVALID
+ */
 export function withFaults(network: Network, given: ResolvedOptions['given'], parts: HostParts, offset: number) {
   const { loss, delayMs, duplicate, seed } = given;
   const random = seed === undefined ? parts.random : faultRandom(`${seed}/${given.name ?? ''}`);
@@ -56,8 +63,8 @@ export function withFaults(network: Network, given: ResolvedOptions['given'], pa
 }
 
 /**
- * Random numbers that depend only on a text, for faults that must be the same in the next run. Never use them for keys,
- * names or timers.
+ * Returns a generator whose numbers depend only on `seed`, so that the next run can repeat the same faults. The numbers
+ * are predictable, so never use them for keys, names or timers.
  */
 export function faultRandom(seed: string): Random {
   let state = hash(seed);

@@ -1,5 +1,15 @@
-// Finds out from which outer port a NAT forwards to each port of a node. With `--bind :7946 --advertise HOST:8946`, the chat
-// on 7951 is either at the *moved* port 8951, or at the *same* port 7951. The moved port counts until a test shows otherwise.
+// Finds out on which outer port of a NAT each port of a node can be reached.
+//
+// Take a node with `--bind :7946 --advertise HOST:8946`, whose chat role listens on 7951. The operator may have
+// forwarded either of two outer ports to it:
+// - the "moved" port 8951, which is shifted by the same distance as the base port, or
+// - the "same" port 7951.
+//
+// We assume the moved port until a test connection shows otherwise. There are two ways to test:
+// - With `OwnForwarding`, a node connects to its own advertised host, and watches whether the connection comes back to
+//   it. This needs a NAT with hairpinning, that is, one that also forwards connections from the inside.
+// - A node that cannot test itself reports both candidates to the other Raft servers. Each of them tests the candidates
+//   from the outside, with `PeerForwarding`.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { connect, type Socket } from 'node:net';
 import { causeText, formatAddress, sleep, tryParseAddress, type Clock, type HostPort, type Millis } from '@grp/core';
@@ -8,19 +18,31 @@ import type { Membership } from '../roles/membership.ts';
 import { advertisedPort } from './ports.ts';
 
 const dialMs: Millis = 2_000;
+/** How long an incoming connection must stay open and silent to be taken for our own test connection. */
 const silenceMs: Millis = 500;
-/** The pause between tests doubles, because the forwarding may begin after the node, or change while it runs. */
+/**
+ * The pause between tests, which doubles each time. Tests are repeated because the forwarding may be set up after the
+ * node has started, or change while it runs.
+ */
 const pauseMs = { first: 1_000, max: 60_000 } as const;
-/** Node.js reports each accepted connection here. */
+/** The diagnostics channel on which Node.js reports every accepted connection. */
 const accepted = 'net.server.socket';
 
-/** `arrived`: a port of this process has got the connection. `open`: something has accepted it. */
+/**
+ * The result of a test connection:
+ * - `arrived`: it came back to the expected port of this process.
+ * - `open`: something accepted it, but it is not known to have come back.
+ * - `closed`: it failed or timed out.
+ */
 type Outcome = 'arrived' | 'open' | 'closed';
 
 /**
- * Opens a connection, and sends nothing. A NAT hides its source, so it is known by its silence: a client that arrives at the
- * same time sends bytes, and a health check closes at once.
- * @param ownPort where the connection should arrive
+ * Opens a test connection to `to`, and sends nothing on it.
+ *
+ * A NAT rewrites the source address, so we cannot recognize the connection by its address when it comes back. We
+ * recognize it by its silence instead: a real client that arrives at the same time sends bytes, and a health check
+ * closes its connection immediately.
+ * @param ownPort the local port on which the connection should arrive. Without it, only tests whether `to` is open.
  */
 function dial(to: HostPort, ownPort?: number): Promise<Outcome> {
   return new Promise((resolve) => {
@@ -29,7 +51,9 @@ function dial(to: HostPort, ownPort?: number): Promise<Outcome> {
     const socket = connect({ host: to.host, port: to.port, timeout: dialMs }).unref();
     const onAccepted = (message: unknown): void => {
       const arrival = (message as { readonly socket: Socket }).socket;
-      if (arrival.localPort === ownPort && arrivals.push(arrival) === 1) socket.setTimeout(silenceMs);
+      if (arrival.localPort !== ownPort) return;
+      arrivals.push(arrival);
+      if (arrivals.length === 1) socket.setTimeout(silenceMs);
     };
     if (ownPort !== undefined) subscribe(accepted, onAccepted);
 
@@ -38,7 +62,8 @@ function dial(to: HostPort, ownPort?: number): Promise<Outcome> {
       if (ownPort === undefined) socket.destroy();
     });
     socket.on('timeout', () => {
-      // After a stall of the process, timers run before the sockets are read.
+      // After the process has stalled, timers fire before the sockets are read. Let the event loop read them first, so
+      // that a real client is not mistaken for a silent one. Then discard the arrivals that have closed.
       setImmediate(() => {
         arrivals = arrivals.filter(({ readable }) => readable);
         socket.destroy();
@@ -56,37 +81,45 @@ function dial(to: HostPort, ownPort?: number): Promise<Outcome> {
 type Context = Pick<HostContext, 'options' | 'clock' | 'logger'>;
 
 /**
- * The outer ports of this node, which it finds by connecting to its advertised host. It announces the result, so nodes and
- * clients of all releases follow it.
+ * Finds the outer ports of this node by connecting to its advertised host. The node announces the results as its
+ * ordinary addresses, so nodes and clients of every release use them.
  *
- * It changes to the same port only if another moved port has led back to it. Otherwise, its own connections may bypass the
- * NAT: a rule in PREROUTING leaves 8951 closed and 7951 open for the host itself, and the opposite for all others.
+ * A role switches to the same port only after a connection to some moved port has come back, which proves that our test
+ * connections pass through the NAT. They may bypass it: an iptables rule in PREROUTING leaves 8951 closed and 7951 open
+ * for the host itself, although the opposite is true for every other host.
  */
 export class OwnForwarding {
   readonly #context: Context;
-  readonly #over = new AbortController();
-  /** By role. `moved` is final. */
+  readonly #stopping = new AbortController();
+  /** The test result for each role. `moved` is final, while `same` can still change to `moved`. */
   readonly #found = new Map<string, 'moved' | 'same'>();
+  /** Whether a connection to a moved port has come back to this node. */
   #passesNat = false;
 
   constructor(context: Context) {
     this.#context = context;
   }
 
-  /** The port at which others reach this port of a role, or of `http`. */
+  /** Returns the outer port for the local `port` of a role. `role` may also be `http`, for the HTTP API. */
   outerPort(role: string, port: number): number {
     return this.#found.get(role) === 'same' ? port : advertisedPort(this.#context.options, role, port);
   }
 
-  /** The port that others should try if the outer one is closed. Undefined: none, or this node can test it itself. */
+  /**
+   * Returns the port that other servers should try if `outerPort` is closed. Returns undefined if there is no second
+   * candidate, or if this node can run the test itself.
+   */
   otherPort(role: string, port: number): number | undefined {
     return this.#passesNat || this.outerPort(role, port) === port ? undefined : port;
   }
 
-  /** Resolves when all moved ports are open, or after `stop`. @param ports the listening ones, by role */
+  /**
+   * Repeats the tests until all moved ports have been found open, or until `stop` is called.
+   * @param ports the ports on which the node listens, by role
+   */
   async run(ports: Readonly<Record<string, number>>, membership: Membership | undefined): Promise<void> {
     const { options, clock } = this.#context;
-    const { signal } = this.#over;
+    const { signal } = this.#stopping;
     const host = tryParseAddress(options.given.advertise ?? '')?.host ?? '';
     const all = Object.entries(ports)
       .map(([role, port]) => ({ role, port, moved: advertisedPort(options, role, port) }))
@@ -116,17 +149,19 @@ export class OwnForwarding {
   }
 
   stop(): void {
-    this.#over.abort();
+    this.#stopping.abort();
   }
 
+  /** Records a test result. If it changes the role's outer port, announces the new one in the member's tag `ports`. */
   #note(role: string, way: 'moved' | 'same', port: number, membership: Membership | undefined): void {
     const { options, logger } = this.#context;
     const before = this.#found.get(role) ?? 'moved';
     this.#found.set(role, way);
-    if (way === before || this.#over.signal.aborted) return;
+    if (way === before || this.#stopping.signal.aborted) return;
 
     logger.log('info', 'node.forwarded-port', { role, port });
-    if (membership === undefined || options.ports.get(role)?.offset === 0) return; // the base port is a part of the member's address
+    // The base port is part of the member's address, so a tag cannot change it.
+    if (membership === undefined || options.ports.get(role)?.offset === 0) return;
     const { tags } = membership.self;
     const others = tags['ports']?.split(',').filter((entry) => !entry.startsWith(`${role}:`)) ?? [];
     try {
@@ -137,25 +172,27 @@ export class OwnForwarding {
   }
 }
 
-/** What a server says about one of its ports if it cannot test it, because its NAT has no hairpinning. */
+/** The two candidates that a server reports for a port that it cannot test, because its NAT has no hairpinning. */
 interface Offer {
-  /** With the moved port. */
+  /** The address with the moved port. */
   readonly address: string;
+  /** The same port, on the host of `address`. */
   readonly otherPort: number;
-  /** Its address for Raft. */
+  /** The server's Raft address. If that is open, the server is running. */
   readonly peer: string;
 }
 
 /**
- * The outer address of one port of another server.
+ * Finds the outer address of one port of another server, by testing the two candidates in its `Offer`.
  *
- * The same port may belong to another node behind that NAT. So it counts only if the moved port has never been open, and is
- * closed while the server runs.
+ * An open same port proves little, because it may lead to another node behind that NAT. So it is used only if the moved
+ * port has never been open, and is closed although the server is running.
  */
 export class PeerForwarding {
   readonly offer: Offer;
   readonly #clock: Clock;
   #address: string;
+  /** When the next test is due. It is `Infinity` during a test, and after the result has become final. */
   #testAt: Millis = -Infinity;
   #pauseMs: Millis = pauseMs.first;
 
@@ -165,7 +202,7 @@ export class PeerForwarding {
     this.#address = offer.address;
   }
 
-  /** The address as far as it is known. Begins a test if one is due. */
+  /** Returns the best address known so far. Also starts a test in the background if one is due. */
   address(): string {
     if (this.#clock.now() >= this.#testAt) void this.#test();
     return this.#address;

@@ -1,5 +1,11 @@
-// Debian and Ubuntu map the name of a host to 127.0.1.1 on that host, while other hosts resolve it to its real address.
-// So a name that resolves to loopback means this host, and says nothing about how the others reach it.
+// Handles a node whose own host name resolves to a loopback address.
+//
+// Debian and Ubuntu map a host's name to 127.0.1.1 on that host, while other hosts resolve it to the real address. A
+// node started with `--bind server1:7946` would therefore listen on loopback, where no other host can reach it.
+//
+// `resolveOptions` passes the addresses from the options and from the cluster file through `reachableAddresses`. If one
+// of the node's names resolves to loopback (a "looping" name), and some of its peers are on other hosts, the node
+// listens on all interfaces instead, and advertises a real address.
 import { isIP } from 'node:net';
 import { formatAddress, parseAddress, systemClock, systemErrorCode, tryParseAddress, type Logger } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
@@ -11,17 +17,17 @@ import { defaultPort } from '../roles/membership.ts';
 import type { CommonOptions } from '../options/options.ts';
 import { reachableHost } from './own-address.ts';
 
-/** What this host knows about names and about its network. */
+/** The lookups that depend on the operating system. Tests replace them. */
 export interface NameParts {
-  /** The first address of a name. @throws Error if it has none */
+  /** Resolves a name to one IP address. @throws Error if the name has no address */
   readonly addressOf: (name: string) => Promise<string>;
-  /** The address at which these hosts are likely to reach this one; undefined: it has only loopback. */
+  /** Returns the local address that `others` are likely to reach, or undefined if this host has only loopback. */
   readonly reachable: (others: readonly string[], dataDir: string | undefined) => Promise<string | undefined>;
 }
 
 const everywhere = '0.0.0.0';
-/** The start waits this long for the names of other nodes. */
-const othersMs = 2_000;
+/** How long the start waits for the DNS lookup of another node's name. */
+const peerLookupMs = 2_000;
 
 const systemNames: NameParts = {
   async addressOf(name) {
@@ -35,20 +41,20 @@ const systemNames: NameParts = {
 
 type Given = Pick<CommonOptions, 'name' | 'bind' | 'advertise' | 'join' | 'dataDir'>;
 
-/** The addresses of a node, with those that other hosts can reach instead of loopback. */
+/** The addresses of a node after its looping names have been replaced. */
 interface Reachable extends Pick<Given, 'bind' | 'advertise'> {
   /**
-   * With IP addresses for the peers, because the log starts with addresses. A name that does not resolve yet stays, and
-   * is looked up for each connection.
+   * The servers of the cluster file, with each `peer` resolved to an IP address, because the first configuration in the
+   * Raft log stores these addresses. A name that does not resolve yet is kept, and is looked up for each connection.
    */
   readonly cluster: readonly ClusterServer[];
-  /** Why `advertise` is not the given one. */
+  /** Why `advertise` differs from the option that the user gave. Absent if it does not. */
   readonly advertiseReason?: string;
-  /** Where to listen for a host of the cluster file. */
+  /** Maps a host from the cluster file to the host to listen on, which is either the same one or 0.0.0.0. */
   readonly listenAt: (host: string) => string;
 }
 
-/** A name other than `localhost`, which people write only if they mean loopback. */
+/** Whether `host` is a DNS name, other than one like `localhost`, which people write only if they want loopback. */
 function isName(host: string | undefined): host is string {
   return host !== undefined && isIP(host) === 0 && !/(?:^|[.-])(?:localhost|loopback)(?:\.|$)/i.test(host);
 }
@@ -56,21 +62,26 @@ function isName(host: string | undefined): host is string {
 const hostIn = (address: string | undefined): string | undefined =>
   address === undefined ? undefined : tryParseAddress(address, defaultPort)?.host;
 
-/** The servers and seeds that are not on this host. A name that does not resolve is not one of this host. */
+/**
+ * Returns the hosts of the servers and seeds that do not resolve to loopback. A name that does not resolve in time is
+ * assumed to belong to another host.
+ */
 async function otherHosts(
   { join = [] }: Given,
   cluster: readonly ClusterServer[],
   found: (host: string) => Promise<string | undefined>,
 ): Promise<readonly string[]> {
   const hosts = [...cluster.map(({ peer }) => peer), ...join].flatMap((one) => hostIn(one) ?? []);
-  const addresses = await Promise.all(hosts.map(async (host) => (await inTime(found(host), host)) ?? host));
+  const addresses = await Promise.all(hosts.map(async (host) => (await orAfterTimeout(found(host), host)) ?? host));
   return addresses.filter((host) => !isLoopback(host));
 }
 
 /**
- * If a name of this node resolves to loopback, and other nodes are on other hosts, the node listens on all addresses and
- * tells them one that they reach.
- * @throws GrpError NODE_OPTION_INVALID if its name in the cluster file does not resolve, NODE_ADDRESS_LOOPBACK
+ * Resolves the peers in the cluster file, and replaces this node's looping names. If no other host is involved, a
+ * looping name is kept and only causes a warning.
+ * @param listed the servers as they are written in the cluster file
+ * @throws GrpError NODE_OPTION_INVALID if this node's host in the cluster file does not resolve, NODE_ADDRESS_LOOPBACK
+ * if it needs a real address and has none
  */
 export async function reachableAddresses(
   given: Given,
@@ -81,8 +92,8 @@ export async function reachableAddresses(
   const { bind, advertise } = given;
   const cluster = await Promise.all(
     listed.map((server) => {
-      const resolving = resolved(server, given.name, addressOf);
-      return server.id === given.name ? resolving : inTime(resolving, server);
+      const resolving = withResolvedPeer(server, given.name, addressOf);
+      return server.id === given.name ? resolving : orAfterTimeout(resolving, server);
     }),
   );
   const asGiven = { bind, advertise, cluster, listenAt: (host: string) => host };
@@ -103,6 +114,7 @@ export async function reachableAddresses(
     return asGiven;
   }
   const isLooping = (address: string | undefined): boolean => looping.includes(hostIn(address) ?? '');
+  // Prefer an IPv4 address that the user has given to one that we guess.
   const configured = [advertise, bind]
     .map((one) => hostIn(one) ?? '')
     .find((host) => isIP(host) === 4 && host !== everywhere);
@@ -110,14 +122,14 @@ export async function reachableAddresses(
   if (real === undefined) throw nodeError('NODE_ADDRESS_LOOPBACK', { context: { name } });
   const because = `${name} is a loopback address on this host`;
   logger.log('info', 'node.advertised', { address: real, because, hint });
-  const moved = (address: string, host: string): string => host + address.slice(hostIn(address)?.length);
+  const withHost = (address: string, host: string): string => host + address.slice(hostIn(address)?.length);
   const listenAt = (host: string): string =>
     looping.includes(host) || (host === real && isLooping(own?.peer)) ? everywhere : host;
   const isEverywhere = isLooping(bind) || (bind === undefined && isLooping(own?.peer));
   const chosen = isEverywhere ? real : undefined;
   return {
-    bind: bind !== undefined && isLooping(bind) ? moved(bind, everywhere) : bind,
-    advertise: advertise !== undefined && isLooping(advertise) ? moved(advertise, real) : (advertise ?? chosen),
+    bind: bind !== undefined && isLooping(bind) ? withHost(bind, everywhere) : bind,
+    advertise: advertise !== undefined && isLooping(advertise) ? withHost(advertise, real) : (advertise ?? chosen),
     cluster: cluster.map((server, index) =>
       isLooping(listed[index]?.peer)
         ? { ...server, peer: formatAddress(real, parseAddress(server.peer).port) }
@@ -128,11 +140,13 @@ export async function reachableAddresses(
   };
 }
 
-async function inTime<Value>(lookup: Promise<Value>, otherwise: Value): Promise<Value> {
-  return (await settlesWithin(systemClock(), lookup, { ms: othersMs })) ? lookup : otherwise;
+/** Returns the result of `lookup`, or `otherwise` if the lookup takes longer than `peerLookupMs`. */
+async function orAfterTimeout<Value>(lookup: Promise<Value>, otherwise: Value): Promise<Value> {
+  return (await settlesWithin(systemClock(), lookup, { ms: peerLookupMs })) ? lookup : otherwise;
 }
 
-async function resolved(
+/** Replaces the host in a server's `peer` with its IP address. A failed lookup is an error only for this node. */
+async function withResolvedPeer(
   server: ClusterServer,
   self: string | undefined,
   addressOf: NameParts['addressOf'],

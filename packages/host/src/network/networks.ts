@@ -1,4 +1,7 @@
 // Opens the sockets of a node's roles, and chooses the address that each one advertises.
+//
+// Every role that has a port gets a `Network`, which carries UDP datagrams and TCP streams on that port, unless the
+// role opens the port itself (`isOpenedByRole`). `createHost` opens the networks before it opens any role.
 import { defined, formatAddress, parseAddress, tryParseAddress, type Address, type Streams } from '@grp/core';
 import { lookupUsualMs, settlesWithin } from '@grp/core/edge';
 import type { Faults, Network } from '@grp/transport-udp';
@@ -19,16 +22,16 @@ import { sharePort } from './shared-port.ts';
 
 /** The address at which other nodes reach a node. */
 export interface Advertised {
-  /** That of its first port, which is the base port if it has the membership. */
+  /** The address of the node's first network. That is the base port if the node runs the membership role. */
   readonly address: Address;
-  /** Why the node has this address, as a clause. */
+  /** Why the node has this address, worded to follow "because". */
   readonly because: string;
 }
 
 /** The ports that a host has opened for its roles. */
 export type Networks = Awaited<ReturnType<typeof openNetworks>>;
 
-/** Opens the port of each role, with fault injection. If one fails, closes those that were opened before. */
+/** Opens the network of each role, wrapped for fault injection. If one fails, closes those that are already open. */
 export async function openNetworks(options: ResolvedOptions, parts: HostParts) {
   const opened = new Map<string, Network>();
   const controls: Faults[] = [];
@@ -60,15 +63,17 @@ export async function openNetworks(options: ResolvedOptions, parts: HostParts) {
   const advertised = first && advertisedOf(options, chosen, ...first);
   if (advertised !== undefined) {
     const warned = warnOfAdvertised(parseAddress(advertised.address).host, peers, options.logger);
-    await settlesWithin(parts.clock, warned, { ms: lookupUsualMs }); // a silent name server delays only the warning
+    // The warning may need DNS lookups. If the name server is slow, continue the start and let the warning come later.
+    await settlesWithin(parts.clock, warned, { ms: lookupUsualMs });
   }
   return {
-    /** Undefined: all roles open their ports themselves. */
+    /** Undefined if no network was opened, because no role has a port or each one opens its own. */
     advertised,
-    /** The network of a role; for a role without one, that of raft. */
+    /** Returns the network of a role. A role that has none gets Raft's network, if there is one. */
     of: (role: string): Network | undefined => opened.get(role) ?? opened.get('raft'),
     /** The default name of the node: the advertised host and the first port, such as `10.0.0.1-7946`. */
     defaultName: (advertised?.address ?? 'node').replaceAll(/[^A-Za-z0-9.]+/g, '-').replace(/^-/, ''),
+    /** The streams for status requests, one entry for each port that answers them (see shared-port.ts). */
     status,
     ports,
     faults: new FaultSet(controls),
@@ -76,7 +81,10 @@ export async function openNetworks(options: ResolvedOptions, parts: HostParts) {
   };
 }
 
-/** The address for sockets that listen on all addresses, by bind address. Empty if the user has set it. */
+/**
+ * Maps each wildcard bind address, such as 0.0.0.0, to the host that is advertised for it. Empty if the user has set
+ * `advertise`.
+ */
 type ChosenHosts = ReadonlyMap<string, ChosenHost>;
 
 async function chooseHosts({ given, ports, hostOf, logger }: ResolvedOptions, peers: NamedPeers): Promise<ChosenHosts> {
@@ -84,7 +92,8 @@ async function chooseHosts({ given, ports, hostOf, logger }: ResolvedOptions, pe
   if (given.advertise !== undefined) return hosts;
   for (const bound of new Set([...ports.keys()].map((role) => hostOf(role)).filter(isWildcard))) {
     const chosen = await reachableHost(bound, peers, given.dataDir);
-    if (chosen === undefined) continue; // the network then reports the missing address
+    // If this host has no usable address, `openNetwork` reports that later.
+    if (chosen === undefined) continue;
     hosts.set(bound, chosen);
     const { host: address, link, because } = chosen;
     logger.log('info', 'node.advertised', { address, link, because, hint: advertiseHint });
@@ -92,12 +101,13 @@ async function chooseHosts({ given, ports, hostOf, logger }: ResolvedOptions, pe
   return hosts;
 }
 
-/** The address of the node's first port, and why it has it. */
+/** Returns the address that a role's network advertises, with the reason for it. */
 function advertisedOf(options: ResolvedOptions, chosen: ChosenHosts, role: string, { self }: Network): Advertised {
   const usual = options.given.advertise === undefined ? 'the node listens on it' : 'the option advertise says so';
   return { address: self, because: options.advertiseReason ?? chosen.get(options.hostOf(role))?.because ?? usual };
 }
 
+/** Opens the network of one role. `role.host` is the host that `chooseHosts` has picked for it, if any. */
 async function openOne(
   options: ResolvedOptions,
   parts: HostParts,
@@ -106,7 +116,9 @@ async function openOne(
 ) {
   const { given, logger, hostOf, portOf } = options;
   const { offset, connects = false, streams } = role;
-  const advertise = role.host === undefined ? shifted(given.advertise, offset) : formatAddress(role.host, 0);
+  // In an advertised address, port 0 stands for the port that the socket is bound to.
+  const advertise =
+    role.host === undefined ? advertisedWithOffset(given.advertise, offset) : formatAddress(role.host, 0);
   const network = await parts.openNetwork({
     bind: formatAddress(hostOf(name), portOf(name)),
     advertise,
@@ -125,8 +137,8 @@ async function openOne(
   }
 }
 
-/** The advertised address of a role. If the user has given a port, the role's offset is added. */
-function shifted(advertise: string | undefined, offset: number): string | undefined {
+/** Adds a role's offset to the port in the option `advertise`. Without a port, the option is returned unchanged. */
+function advertisedWithOffset(advertise: string | undefined, offset: number): string | undefined {
   if (advertise === undefined || offset === 0) return advertise;
   const parsed = tryParseAddress(advertise);
   return parsed === undefined || parsed.port === 0 ? advertise : formatAddress(parsed.host, parsed.port + offset);

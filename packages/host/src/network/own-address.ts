@@ -1,4 +1,10 @@
-// The address that a node advertises: why it has it, how it keeps it, and whether the other hosts can reach it.
+// Chooses, remembers and checks the address that a node advertises to other nodes.
+//
+// - A node that listens on all interfaces must advertise one of the host's addresses. `reachableHost` chooses it.
+// - The cluster then knows the node by that address, so the choice should survive a restart, even if the routes or the
+//   seeds have changed. `openAddressKeeper` stores it in `address.json` once it has proved to work.
+// - `checkBind`, `warnOfBind` and `warnOfAdvertised` detect a node that other hosts cannot reach, because it uses
+//   loopback or the address of a container bridge.
 import { stat } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
@@ -28,30 +34,32 @@ import type { HostParts } from './ports.ts';
 const fileName = 'address.json';
 const schema = 'grp.node.address/1';
 const bytesMax = 1_024;
-/** Time between two checks whether the node has met others. */
+/** How often the address keeper checks whether the node is working with other nodes. */
 const pollIntervalMs = 1_000;
 
 /** What to do if the other hosts do not reach the address that a node has chosen. */
 export const advertiseHint = 'If the other hosts do not reach this address, say which one they do: --advertise HOST';
 
-/** An address of this host, its interface, and the reason for the choice as a clause. */
+/** The address that was chosen among those of this host. */
 export interface ChosenHost {
   readonly host: string;
+  /** The name of its network interface, such as `eth0`. */
   readonly link: string;
+  /** The reason for the choice, worded to follow "because". */
   readonly because: string;
 }
 
-/** The other nodes, as far as the options name them. */
+/** The hosts that the options name: the seeds, and the servers in the cluster file. */
 export interface NamedPeers {
-  /** The IP addresses of all of them. Names that do not resolve are left out. */
+  /** Returns the IP addresses of all these hosts. Names that do not resolve are left out. */
   readonly resolved: () => Promise<readonly string[]>;
-  /** Those that were given as IP addresses. */
+  /** The hosts of the seeds that were given as IP addresses, and so need no lookup. */
   readonly numeric: readonly string[];
   /** Whether the name of a seed does not resolve. */
   readonly hasUnknown: () => Promise<boolean>;
 }
 
-/** The seeds and the servers of the cluster file. Their names are looked up once, and only when needed. */
+/** Collects the hosts that the options name. The seeds are looked up at most once, and only when needed. */
 export function namedPeers(
   { seeds, cluster }: Pick<ResolvedOptions, 'seeds' | 'cluster'>,
   parts: Pick<HostParts, 'resolveSeeds'>,
@@ -69,8 +77,10 @@ export function namedPeers(
 }
 
 /**
- * The host at which others reach a socket that listens on all addresses. Undefined: there is no network.
- * @param dataDir the directory of the node, which may have the address by which its cluster knows it
+ * Chooses the host to advertise for a socket that listens on all interfaces. Returns undefined if this host has no
+ * usable address of that IP version.
+ * @param bound the wildcard address that the socket listens on
+ * @param dataDir the node's data directory. An address that is stored there is preferred, if the host still has it.
  */
 export async function reachableHost(
   bound: string,
@@ -78,16 +88,17 @@ export async function reachableHost(
   dataDir?: string,
 ): Promise<ChosenHost | undefined> {
   const stored = dataDir === undefined ? undefined : await readStored(dataDir);
-  // Earlier releases store no address, and look up no names to choose one. The same choice gives the same address.
-  const isOld = stored === undefined && dataDir !== undefined && (await hasHistory(dataDir));
+  // Earlier releases did not store their address, and chose it without looking up any names. After an upgrade, choose
+  // in the same way, so that the node keeps the address by which its cluster knows it.
+  const isFromEarlierRelease = stored === undefined && dataDir !== undefined && (await hasHistory(dataDir));
   return chooseHostAddress({
     family: isIP(bound) === 6 ? 6 : 4,
     kept: stored?.host,
-    peers: async () => (isOld ? peers?.numeric : await peers?.resolved()) ?? [],
+    peers: async () => (isFromEarlierRelease ? peers?.numeric : await peers?.resolved()) ?? [],
   });
 }
 
-/** Whether a node has run in this directory. */
+/** Whether a node has run in this directory before, which leaves the folder `history` behind. */
 function hasHistory(dataDir: string): Promise<boolean> {
   return stat(join(dataDir, 'history')).then(
     () => true,
@@ -95,7 +106,10 @@ function hasHistory(dataDir: string): Promise<boolean> {
   );
 }
 
-/** Undefined: there is no such file. One that cannot be read has no address. */
+/**
+ * Reads `address.json`. Returns undefined if the file does not exist, and an undefined `host` if the file is unreadable
+ * or has no address yet.
+ */
 async function readStored(dataDir: string): Promise<{ readonly host: string | undefined } | undefined> {
   const text = await readText(join(dataDir, fileName), bytesMax).catch(() => '');
   if (text === undefined) return undefined;
@@ -107,8 +121,12 @@ async function readStored(dataDir: string): Promise<{ readonly host: string | un
 export type AddressKeeper = NonNullable<Awaited<ReturnType<typeof openAddressKeeper>>>;
 
 /**
- * Stores the advertised host once the node has worked with others under it. Call this before the history is opened,
- * because a directory with only that is taken for one of an earlier release. Undefined: there is nothing to keep.
+ * Returns a keeper that stores the advertised host `own` in the data directory. After `watch` is called, the keeper
+ * waits until the node is working with other nodes, which proves that they reach this address, and then writes it.
+ * Returns undefined if there is no data directory or no address, or if the address is loopback.
+ *
+ * Call this before the node's history is opened. A directory that has a history but no `address.json` is taken for one
+ * of an earlier release.
  */
 export async function openAddressKeeper(
   dataDir: DataDir | undefined,
@@ -122,7 +140,8 @@ export async function openAddressKeeper(
       logger.log('warn', 'node.address-unwritten', { file, problem: problemOf(cause) });
     });
   const stored = await readStored(dataDir.folder);
-  // The choice of an earlier release stays until this node has worked with others.
+  // Mark a new directory with a file that has no address yet. A directory of an earlier release stays unmarked, so that
+  // `reachableHost` keeps choosing in the old way until an address is stored.
   if (stored === undefined && !(await hasHistory(dataDir.folder))) await write(null);
   let writing = Promise.resolve();
   let cancel: Cancel = () => {};
@@ -143,11 +162,13 @@ export async function openAddressKeeper(
 }
 
 /**
- * A socket on loopback reaches no other host. Only the operator may open a node to the network.
- * @throws GrpError NODE_BIND_NEEDED if the node has the default address, and all its seeds are on other hosts
+ * Refuses to start a node that listens on loopback by default while all its seeds are on other hosts, because it could
+ * never join them. We don't switch to another address, since only the operator may expose a node to the network.
+ * @throws GrpError NODE_BIND_NEEDED
  */
 export async function checkBind({ given, seeds, cluster }: ResolvedOptions, peers: NamedPeers): Promise<void> {
-  // A server that the cluster file lacks gets no address from it.
+  // The cluster file provides an address only for the servers that it lists. For any other server, this check accepts
+  // `advertise` instead.
   const hasAddress =
     cluster.some(({ id }) => id === given.name) || (cluster.length > 0 && given.advertise !== undefined);
   if (given.bind !== undefined || hasAddress || peers.numeric.some(isOwnHost)) return;
@@ -156,7 +177,10 @@ export async function checkBind({ given, seeds, cluster }: ResolvedOptions, peer
   throw bindNeeded(seeds, hosts);
 }
 
-/** As `checkBind`, for the peers that a data directory remembers. It only warns, because the node may be meant to run alone. */
+/**
+ * Like `checkBind`, but for the peers that the data directory remembers from an earlier run. This only logs a warning,
+ * because the node may now be meant to run alone.
+ */
 export function warnOfBind({ given, cluster, logger }: ResolvedOptions, remembered: readonly string[]): void {
   if (given.bind !== undefined || cluster.length > 0) return;
   const hosts = new Set(remembered.flatMap((address) => tryParseAddress(address)?.host ?? []));
@@ -172,7 +196,9 @@ function bindNeeded(seeds: readonly string[], hosts: readonly string[]): GrpErro
   return nodeError('NODE_BIND_NEEDED', { context: { seeds: seeds.join(', '), everywhere } });
 }
 
-/** Logs a warning if other hosts cannot reach an address, because it is loopback or a container bridge. */
+/**
+ * Logs a warning if the node has peers on other hosts, but advertises loopback or the address of a container bridge.
+ */
 export async function warnOfAdvertised(
   host: string,
   peers: Pick<NamedPeers, 'resolved'>,

@@ -1,27 +1,37 @@
+// Describes the ports of a node's roles, and works out the ports at which other nodes reach them. Each role listens at
+// a fixed offset from the node's base port. The file also declares `HostParts` and `RoleStop`.
 import { tryParseAddress, type Aead, type Clock, type HostPort, type Logger, type Random } from '@grp/core';
 import type { FaultOptions, Faults, Network, NetworkOptions, SeedsResult } from '@grp/transport-udp';
 
-/** The port of a role. */
+/** Describes the port that a role listens on. */
 export interface RolePort {
-  /** Added to the base port. grp uses 0 to 8. */
+  /** The role listens on the node's base port plus this offset. grp itself uses the offsets 0 to 8. */
   readonly offset: number;
-  /** What protects its traffic: the cluster key or TLS. The host warns if other hosts reach it without that. */
+  /**
+   * What encrypts the port's traffic: the cluster key or TLS. The node logs a warning if other hosts can reach the port
+   * and that protection is not configured.
+   */
   readonly protectedBy?: 'key' | 'tls';
-  /** The role listens itself, at `options.portOf(name)`, so simulated faults do not affect it. */
+  /**
+   * Set this if the role opens the port itself, at `options.portOf(name)`. Injected faults do not affect such a port.
+   */
   readonly isOpenedByRole?: boolean;
-  /** `allowClients` covers it (default: if `protectedBy` is `tls`; without `protectedBy`, if the role opens it). */
+  /**
+   * Whether the option `allowClients` applies to this port. By default, it does if `protectedBy` is `tls`, or if
+   * `protectedBy` is absent and the role opens the port itself.
+   */
   readonly isForClients?: boolean;
-  /** It is the address for clients in the cluster file. */
+  /** If the cluster file lists this node, the role listens on the client address given there, and ignores `offset`. */
   readonly isInClusterFile?: boolean;
-  /** Other nodes know this node by this port, and can ask for its status there. */
+  /** Whether other nodes know this node by this port. If so, they can also ask for the node's status on it. */
   readonly answersStatus?: boolean;
-  /** Uses a connected socket for each peer, for much traffic between few peers. */
+  /** Whether each busy peer gets a connected UDP socket, which is faster for heavy traffic between few peers. */
   readonly connects?: boolean;
-  /** Limits for incoming streams, in total and from one IP address (default: those of the network). */
+  /** The maximum number of incoming streams, in total and from one IP address (default: the network's limits). */
   readonly streams?: { readonly maxStreams: number; readonly maxStreamsPerPeer: number };
 }
 
-/** The distance of the HTTP API from the base port. */
+/** The offset of the HTTP API's port from the base port. */
 export const httpOffset = 7;
 
 /** All replicated roles of a node share this port. */
@@ -35,8 +45,10 @@ interface PortOptions {
 }
 
 /**
- * The port at which others reach a port of a role, or of `http`. With `advertise: HOST:PORT`, all ports at their usual
- * distance from the base port move with it. A port with a number of its own does not.
+ * Returns the port to advertise for the local `port` of a role. `role` may also be `http`, for the HTTP API.
+ *
+ * If the option `advertise` has a port, every port at its usual offset shifts with the base port: with the base port
+ * 7946 and `advertise: HOST:8946`, 7950 is advertised as 8950. A port that was set to any other number stays as it is.
  */
 export function advertisedPort({ given, base, ports }: PortOptions, role: string, port: number): number {
   const advertised = tryParseAddress(given.advertise ?? '')?.port ?? 0;
@@ -44,7 +56,10 @@ export function advertisedPort({ given, base, ports }: PortOptions, role: string
   return advertised !== 0 && base.port !== 0 && port - base.port === offset ? advertised + offset : port;
 }
 
-/** Reads a port from the tag `ports` of a member, such as `http:7953,raft:7950`; undefined if it is missing or invalid. */
+/**
+ * Reads a role's port from a member's tag `ports`, which looks like `http:7953,raft:7950`. Returns undefined if the
+ * port is missing or invalid.
+ */
 export function portOfRole(tag: string | undefined, role: string): number | undefined {
   const entry = tag?.split(',').find((part) => part.startsWith(`${role}:`));
   const port = Number(entry?.slice(role.length + 1));
@@ -59,7 +74,7 @@ export function rolesOfPorts(tag: string | undefined): readonly string[] {
 /** A network with faults that can be changed while it runs. */
 type FaultyNetwork = Network & { readonly faults: Faults };
 
-/** The parts that a node uses. `createHost` passes the real ones; tests pass their own. */
+/** What a node needs from its environment. `createHost` passes the real implementations, and tests pass their own. */
 export interface HostParts {
   readonly clock: Clock;
   readonly random: Random;
@@ -67,15 +82,15 @@ export interface HostParts {
   openNetwork(options: NetworkOptions): Promise<Network>;
   injectFaults(network: Network, options: FaultOptions): FaultyNetwork;
   resolveSeeds(seeds: readonly string[], options: { readonly defaultPort: number }): Promise<SeedsResult>;
-  /** Changes the lines on their way to the given logger. */
+  /** Wraps the user's logger. `createHost` uses this to replace flags with option names (see option-names.ts). */
   readonly wrapLogger?: (logger: Logger) => Logger;
-  /** Changes the reasons in the error of a wait that has timed out. */
+  /** Rewords why a role is not ready, for the error that is thrown when waiting for the node times out. */
   readonly reword?: (role: string, reason: string) => string;
 }
 
 /** How a role stops. */
 export interface RoleStop {
-  /** True: notify the other nodes. False: stop like a crash. */
+  /** If true, the role tells the other nodes that it is leaving. If false, it stops as if it had crashed. */
   readonly leave: boolean;
   readonly timeoutMs: number;
   /** Aborts when the caller no longer wants to wait for the leave. */

@@ -1,21 +1,27 @@
-// Names the seeds and ports that do not respond, and why. All roles share this, whichever protocol they join with.
+// Tells the operator why a node cannot reach its cluster. The protocols of the roles just keep retrying, so this file
+// opens TCP connections of its own, to tell a refused connection from a missing route or a timeout.
+//
+// - `SeedWatch` probes the seeds until the node has joined, whichever protocol its roles join with.
+// - `PortWatch` probes the ports of other members while the node is not ready.
+//
+// The findings appear in the node's status. They are only diagnostics, and do not affect the join.
 import { formatAddress, parseAddress, sleep, type Address, type StreamEnd, type Streams } from '@grp/core';
 import { seedBindHint } from '@grp/core/internal';
 import { addressOfRole, defaultPort, type Membership } from '../roles/membership.ts';
 import type { Networks } from './networks.ts';
 import type { HostContext } from '../options/options.ts';
 
-/** A port at which this node joins others, and its distance from the base port. */
+/** A port through which nodes join each other: its offset from the base port, and the streams to dial it with. */
 interface JoinPort {
   readonly offset: number;
   readonly streams: Streams;
 }
 
-/** A usual join ends before the first check. */
+/** The delay before the first check of the seeds. A normal join has finished by then. */
 const firstCheckMs = 1_000;
 const checkMs = 5_000;
 const dialMs = 1_000;
-/** The list goes into the status and the log. */
+/** At most this many seeds are probed and reported, because the list goes into the status and the log. */
 const seedsMax = 8;
 
 const problems: Partial<Record<StreamEnd, string>> = {
@@ -23,7 +29,7 @@ const problems: Partial<Record<StreamEnd, string>> = {
   unreachable: 'no route to the host',
   timeout: 'no response; check the address and the firewall',
 };
-const listens = 'it accepts connections, but may have another key, another label or other roles';
+const acceptsConnections = 'it accepts connections, but may have another key, another label or other roles';
 
 type SeedContext = Pick<HostContext, 'options' | 'parts' | 'clock' | 'logger'>;
 
@@ -32,7 +38,7 @@ export class SeedWatch {
   readonly #context: SeedContext;
   readonly #ports: readonly JoinPort[];
   readonly #isAlone: () => boolean;
-  readonly #over = new AbortController();
+  readonly #stopping = new AbortController();
   #silent: readonly string[] = [];
 
   constructor(context: SeedContext, networks: Networks, isAlone: () => boolean) {
@@ -45,15 +51,18 @@ export class SeedWatch {
     if (context.options.seeds.length === 0 || this.#ports.length === 0) this.stop();
   }
 
-  /** Each seed with its problem. Undefined: the node has joined, or has no seeds. Empty before the first check. */
+  /**
+   * Returns a description of each seed and its problem. The list is empty before the first check. Returns undefined if
+   * the node has joined or has no seeds to check, or after `stop`.
+   */
   silent(): readonly string[] | undefined {
-    return this.#over.signal.aborted || !this.#isAlone() ? undefined : this.#silent;
+    return this.#stopping.signal.aborted || !this.#isAlone() ? undefined : this.#silent;
   }
 
   /** Resolves when the node has joined, or after `stop`. */
   async run(): Promise<void> {
     const { clock, logger } = this.#context;
-    const { signal } = this.#over;
+    const { signal } = this.#stopping;
     await sleep(clock, firstCheckMs, signal);
     while (this.silent() !== undefined) {
       const found = await this.#check();
@@ -69,7 +78,7 @@ export class SeedWatch {
   }
 
   stop(): void {
-    this.#over.abort();
+    this.#stopping.abort();
   }
 
   async #check(): Promise<readonly string[]> {
@@ -83,7 +92,7 @@ export class SeedWatch {
     return [...unknown, ...dialed.flat()].slice(0, seedsMax);
   }
 
-  /** Empty: the seed is this node. */
+  /** Probes all join ports of a seed, and returns one line about it. Returns no line if the seed is this node. */
   async #dial(seed: Address): Promise<readonly string[]> {
     const { host, port } = parseAddress(seed);
     const targets = this.#ports.flatMap(({ offset, streams }) =>
@@ -91,14 +100,17 @@ export class SeedWatch {
     );
     if (targets.some(({ streams, to }) => to === streams.self)) return [];
     const found = await Promise.all(targets.map(({ streams, to }) => problemAt(streams, to)));
-    return [`${seed} (${found.includes(listens) ? listens : (found[0] ?? 'the port is too high')})`];
+    return [
+      `${seed} (${found.includes(acceptsConnections) ? acceptsConnections : (found[0] ?? 'the port is too high')})`,
+    ];
   }
 }
 
+/** Opens a connection and closes it again. Resolves with the reason why it failed, or with `acceptsConnections`. */
 function problemAt(streams: Streams, to: Address): Promise<string> {
   return new Promise((resolve) => {
     const onOpen = (): void => {
-      resolve(listens);
+      resolve(acceptsConnections);
       stream.abort();
     };
     const onClose = (end: StreamEnd): void => resolve(problems[end] ?? 'no connection');
@@ -106,17 +118,17 @@ function problemAt(streams: Streams, to: Address): Promise<string> {
   });
 }
 
-/** The members that are asked in one check. */
+/** The maximum number of members that one check probes. */
 const membersMax = 8;
 
 /**
- * While a node is not ready, tries the ports of other members that its roles need. The membership has its own port, so
- * it does not notice that a firewall closes one of the others.
+ * While a node is not ready, probes the ports that its roles need on other members. The membership protocol has a port
+ * of its own, so a member can look alive although a firewall blocks its other ports, such as Raft's.
  */
 export class PortWatch {
   readonly #context: SeedContext;
   readonly #ports: readonly { readonly role: string; readonly streams: Streams }[];
-  readonly #over = new AbortController();
+  readonly #stopping = new AbortController();
   #closed: readonly string[] = [];
 
   constructor(context: SeedContext, networks: Networks) {
@@ -134,7 +146,7 @@ export class PortWatch {
 
   /** Resolves after `stop`. */
   async run(membership: Membership, isReady: () => boolean): Promise<void> {
-    const { signal } = this.#over;
+    const { signal } = this.#stopping;
     while (!signal.aborted) {
       await sleep(this.#context.clock, checkMs, signal);
       this.#closed = signal.aborted || isReady() ? [] : await this.#check(membership);
@@ -142,7 +154,7 @@ export class PortWatch {
   }
 
   stop(): void {
-    this.#over.abort();
+    this.#stopping.abort();
   }
 
   async #check(membership: Membership): Promise<readonly string[]> {
@@ -150,8 +162,8 @@ export class PortWatch {
     const tries = others.slice(0, membersMax).flatMap((member) =>
       this.#ports.map(async ({ role, streams }) => {
         const to = addressOfRole(member, role);
-        const problem = to === undefined ? listens : await problemAt(streams, to);
-        return problem === listens ? [] : `${role} of ${member.name} at ${to} (${problem})`;
+        const problem = to === undefined ? acceptsConnections : await problemAt(streams, to);
+        return problem === acceptsConnections ? [] : `${role} of ${member.name} at ${to} (${problem})`;
       }),
     );
     return (await Promise.all(tries)).flat().slice(0, 3);

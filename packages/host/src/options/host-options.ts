@@ -1,4 +1,8 @@
-// The checks of the options of a host, for `createHost` and for the functions that create a host with some roles.
+// Checks the names and types of the options that a program passes for a node. resolve-options.ts later checks what the
+// values mean, and reads the files that they name.
+//
+// `createHost` uses `checkHostOptions`. An "opener", which is a function such as `openKv` that creates a host with one
+// main role, takes the options of the host and of the role in a single object, and uses `splitOptions`.
 import { isRecord } from '@grp/core';
 import {
   checkOptions,
@@ -30,9 +34,15 @@ export const hostSettings = {
   },
 } as const satisfies DeclaredOptions;
 
-/** `null` reaches the function that reads the file, which refuses it: a missing secret must not count as none. */
+/**
+ * Checks the path of a file. `null` passes here, and is refused later by the function that reads the file. It must not
+ * be treated as an absent option, or a missing secret would silently switch off the protection.
+ */
 const file = is.such('a path', (value) => value === null || typeof value === 'string' || value instanceof URL);
-/** A key file reads a string of 24 or 32 characters as other bytes than `keyBytes` does, so it is refused. */
+/**
+ * Checks one entry of `keys`. Strings of 24 or 32 characters are refused because they are ambiguous: `keyBytes` takes
+ * them as UTF-8, while the same text in a key file is decoded as base64 or hex, which gives a different key.
+ */
 const key = is.either(
   is.bytes,
   is.such(
@@ -41,7 +51,9 @@ const key = is.either(
   ),
 );
 
-/** `is.anything`: the code that uses the option checks it, and has an error of its own. */
+/**
+ * The check for each option. Options with `is.anything` are checked where they are used, with a more specific error.
+ */
 export const commonChecks: OptionChecks<CommonOptions> = {
   ...openChecks,
   name: is.string,
@@ -83,29 +95,32 @@ export const commonChecks: OptionChecks<CommonOptions> = {
   faults: isSettings,
 };
 
-/** What people try, with the option that they mean. */
+/** Maps option names that people often guess to the real ones, so that the message can suggest them. */
 export const commonRules: OptionRules = {
   meant: { seeds: 'join', peers: 'join', folder: 'dataDir', port: 'bind', id: 'name' },
 };
 
-/** How long an opener waits. It may be a text from the environment. */
+/** Checks the timeout of an opener. A numeric string is accepted, because it may come from an environment variable. */
 export const isWaitMs: Check = is.numeric(is.timeout);
 
-/** `arrangeRoles` checks each of them. */
+/** Checks only that the roles are a list. `arrangeRoles` checks its elements. */
 export const isRoleList: Check = is.listOf(is.anything);
 
-/** @returns the options, with copies of lists and tables @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN */
+/**
+ * Checks the options of `createHost`, and returns the known ones. Lists and plain objects among them are copied.
+ * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN
+ */
 export function checkHostOptions(given: HostOptions): HostOptions {
   const options = checkOptions('createHost', given, { ...commonChecks, roles: required(isRoleList) }, commonRules);
   return withNumber(picked(options, [...Object.keys(commonChecks), 'roles']), 'priority') as unknown as HostOptions;
 }
 
-/** A number from the environment is a text. */
+/** Converts the option `name` to a number if it is a string, as values from environment variables are. */
 function withNumber(options: Readonly<Record<string, unknown>>, name: string): Readonly<Record<string, unknown>> {
   return typeof options[name] === 'string' ? { ...options, [name]: Number(options[name]) } : options;
 }
 
-/** The given options with these names, with copies of lists and tables. */
+/** Returns those of the named options that are defined. Lists and plain objects are copied, one level deep. */
 export function picked(options: object, names: readonly string[]): Readonly<Record<string, unknown>> {
   const values = options as Readonly<Record<string, unknown>>;
   return Object.fromEntries(
@@ -113,17 +128,19 @@ export function picked(options: object, names: readonly string[]): Readonly<Reco
   );
 }
 
-/** The options of an opener such as `openKv`, by who gets them. */
+/** The options of an opener, divided between the host and the role. */
 interface SplitOptions<Options> {
-  /** All of them, checked. */
+  /** All options, including those that only the opener itself uses. */
   readonly all: Options;
   readonly host: CommonOptions;
   readonly role: Readonly<Record<string, unknown>>;
 }
 
 /**
- * Checks the options of a function that creates a host with one main role. It takes those of the host, those of the
- * role, and its `own`. Its `config` has the settings of both.
+ * Checks the options of an opener, and divides them between the host and the role. The option `config` may contain
+ * settings of both, so it is divided too.
+ * @param call the name of the opener, for error messages
+ * @param own the checks for the options that only the opener itself uses
  * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN
  */
 export async function splitOptions<Options extends object>(
@@ -143,7 +160,7 @@ export async function splitOptions<Options extends object>(
   if (!isRecord(all['config'])) return { all: all as Options, host, role };
   const table = (await loadTables(definition)).get('config') ?? {};
   const names = Object.keys({ ...hostConfig.table, ...table });
-  // A misspelt name goes to the table that can suggest the right one.
+  // A misspelt setting goes to the side that has the most similar name, so that its error can suggest that name.
   const isOfRole = (name: string): boolean => Object.hasOwn(table, nearestName(name, names) ?? name);
   const settings = Object.entries(all['config']);
   return {

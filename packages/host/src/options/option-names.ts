@@ -1,14 +1,22 @@
-// The messages of a node name flags. For a program, they are reworded to name its options.
+// The hints and log lines of a node are written for the command line, and name flags such as `--key-file`. If a program
+// has created the node, `createHost` uses this file to replace the flags with option names such as `keyFile`.
 import { GrpError, type Logger } from '@grp/core';
 
-/** The flags whose options have the same names, in camel case. */
+/** The flags that are replaced. Each has an option of the same name in camel case. */
 const flags = `advertise allow allow-clients bind data-dir dfs-replicas expect http join key-file label name never-vote
   raft-plaintext s3 tls-cert tls-client-ca tls-key token-file web web-behind-proxy`.split(/\s+/);
 
-/** A command reaches to its closing quote or to the end of the text. Or else a flag, perhaps with its option beside it. */
+/**
+ * Matches either a whole command or a single flag. Commands are matched only so that the flags in them stay unchanged,
+ * and extend to the closing quote or the end of the line. A flag's name is captured, and the match includes a following
+ * note such as "(in a program: keyFile)".
+ */
 const commandOrFlag = /"grp [^"]*"|(?<=: )grp .*|Run: .*|(?<![^\s(])--([a-z][a-z\d-]*)(?: \(in a program: \w+\))?/g;
 
-/** Example: `Check --join, and run: grp doctor --peer HOST` names the option `join`, and keeps the command. */
+/**
+ * Replaces flags with option names, except inside commands. For example, in
+ * `Check --join, and run: grp doctor --peer HOST`, only `--join` is replaced.
+ */
 export function withOptionNames(text: string): string {
   return text.replaceAll(commandOrFlag, (found, flag: string = '') => {
     if (!flags.includes(flag)) return found;
@@ -16,13 +24,13 @@ export function withOptionNames(text: string): string {
   });
 }
 
-/** The fields of a log line that have sentences of grp. */
+/** The fields of a log line that contain advice written by grp, and so may name flags. */
 const textFields = ['hint', 'reason'];
 
-/** The events of grp's own roles. Those of a program's role have the program's words. */
+/** Matches the log events of grp's built-in roles. The text of a user-defined role is not ours to reword. */
 const ownEvent = /^(?:chat|dfs|gms|kv|network|node|raft|swim|tracker)\./;
 
-/** Rewords the lines of a log. */
+/** Wraps a logger so that grp's own log lines name options instead of flags. */
 export function loggerWithOptionNames(logger: Logger): Logger {
   return {
     log(level, event, fields) {
@@ -54,5 +62,5 @@ export function errorWithOptionNames(error: unknown): unknown {
   return new GrpError({ code, kind, message, hint, context, cause, traits });
 }
 
-/** Marks the logger of the command `grp`. Its node keeps the flags in its messages. */
+/** The command `grp` sets this property on its logger, to tell `createHost` to leave the flags in the messages. */
 export const readsFlags = Symbol.for('grp.reads-flags');

@@ -1,3 +1,8 @@
+// The types that carry a node's configuration from the user to its roles:
+// - `CommonOptions` is what the user passes to `createHost`, or to a function such as `openKv`.
+// - `ResolvedOptions` is what `resolveOptions` makes of that, after checking it and reading the files that it names.
+// - `HostContext` adds the running parts of the node, and is what each role receives. `RaftContext` extends it for the
+//   node's Raft groups.
 import type { Socket } from 'node:net';
 import type { Clock, ConfigOf, HostPort, Keyring, Logger, NodeId, OpenOptions, Random } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
@@ -15,8 +20,8 @@ import type { HostParts, RolePort } from '../network/ports.ts';
 import type { Recorder } from '../data/record.ts';
 
 /**
- * Whether unencrypted raft streams are accepted. `auto`: from servers of a group that existed before the key, until
- * each has proved once that it has the key.
+ * Whether a node with a cluster key accepts unencrypted Raft streams. With `auto`, it does so only for a group whose
+ * log comes from a preview release, and only until each server has proved once that it has the key.
  */
 export type RaftPlaintext = 'auto' | 'accept' | 'refuse';
 
@@ -32,24 +37,31 @@ export interface ListedRole {
 /** The options of a host apart from its roles. */
 export interface CommonOptions extends OpenOptions {
   /**
-   * Unique among the running members, `[A-Za-z0-9.-]{1,63}`. Default: the name of the servers in the data directory, otherwise
-   * the advertised host and port joined by `-`.
+   * The name of the node. It must match `[A-Za-z0-9.-]{1,63}`, and be unique among the running members. The default is
+   * the name under which the data directory's Raft logs were written, or else the advertised host and port joined by
+   * `-`.
    */
   readonly name?: string | undefined;
-  /** The base address (default `127.0.0.1:7946`). Each role uses the base port plus its offset. Port 0: free ports. */
+  /**
+   * The base address to listen on (default `127.0.0.1:7946`). Each role uses the base port plus a fixed offset. With
+   * port 0, the system picks a free port for each role.
+   */
   readonly bind?: string | undefined;
-  /** The address that others use, if it is not `bind`. With a port, the ports of all roles move with the base port. */
+  /**
+   * The address at which other nodes reach this one, if it differs from `bind`. If it has a port, the advertised ports
+   * of the roles are that port plus their offsets.
+   */
   readonly advertise?: string | undefined;
   /**
-   * Seeds: `host:port`, a DNS name (all its addresses), or `srv:_swim._udp.example` for SRV records. The node tries
-   * them until one responds.
+   * The seeds, which are nodes through which this node joins the cluster. Each is `host:port`, a DNS name (standing for
+   * all its addresses), or `srv:_swim._udp.example` for SRV records. The node tries them until one responds.
    */
   readonly join?: readonly string[] | undefined;
   /** The nodes create a new Raft group only when this many of them are running (default 1). */
   readonly expect?: number | undefined;
   /**
-   * The address of the HTTP API, if a role serves it (default `127.0.0.1` and base port + 7; a free port when the base
-   * port is 0). Other ports that need the token listen on the same host.
+   * The address of the HTTP API, if a role serves it. The default is `127.0.0.1` and the base port + 7, or a free port
+   * if the base port is 0. Other ports that require a token, such as that of `kv`, listen on the same host.
    */
   readonly http?: string | undefined;
   /**
@@ -57,39 +69,41 @@ export interface CommonOptions extends OpenOptions {
    * one process can use it. Without it, the node writes nothing to disk.
    */
   readonly dataDir?: string | undefined;
-  /** The keys that encrypt all messages, as base64 or bytes. The first one encrypts, and all decrypt. */
+  /** The cluster keys, as base64 or bytes. The first key encrypts outgoing messages, and any of them can decrypt. */
   readonly keys?: readonly (string | Uint8Array)[] | undefined;
   /** Instead of `keys`: a file with one key in each line. `reload` reads it again. */
   readonly keyFile?: string | undefined;
   /** Instead of `keys`: a keyring, whose keys the program can change while the node runs. */
   readonly keyring?: Keyring | undefined;
   /**
-   * Whether this node, which has a key, has streams with nodes and client programs that do not know TLS (default
-   * `accept`). Such streams have no forward secrecy. `handshakes` in the status shows whether there are any.
+   * Whether a node with a cluster key still uses the old handshake with nodes and clients of releases that do not
+   * support TLS (default `accept`). Such streams have no forward secrecy. `handshakes` in the node's status shows
+   * whether there are any.
    */
   readonly oldHandshake?: 'accept' | 'refuse' | undefined;
   /** The name of the cluster. Members with different labels ignore each other. */
   readonly label?: string | undefined;
-  /** Timing of the membership and of elections (default `lan`). */
+  /** The set of timings for the membership protocol and for Raft elections (default `lan`). */
   readonly preset?: 'local' | 'lan' | 'wan' | undefined;
   /** A file with a certificate in PEM. With it and `tlsKey`, the ports for clients use TLS. */
   readonly tlsCert?: string | undefined;
   /** The file with the private key of `tlsCert`, in PEM. */
   readonly tlsKey?: string | undefined;
-  /** Clients must present a certificate that this CA has signed. */
+  /** A file with a CA certificate. Clients must present a certificate that this CA has signed. */
   readonly tlsClientCa?: string | undefined;
-  /** The CA that signed the certificates of the other nodes, whose HTTP API this node uses. */
+  /** A file with the CA that signed the other nodes' certificates. This node uses it when it calls their HTTP API. */
   readonly tlsTrust?: string | undefined;
   /** The default of `tlsClientCa` and `tlsTrust`. */
   readonly tlsCa?: string | undefined;
   /**
-   * The command that starts a node of this cluster, with `{name}` for its name. Operators see it when a node is down
-   * (default: that of systemd or Kubernetes, if they run this node).
+   * The command that starts a node of this cluster, with `{name}` in place of the node's name. It is shown to operators
+   * when a node is down. If systemd or Kubernetes runs this node, the default is their command.
    */
   readonly startCommand?: string | undefined;
   /**
-   * A file with the tokens that clients of the HTTP API and of `kv` must send, one in each line:
-   * `TOKEN [name=NAME] [right=all|read|metrics]`. If other hosts reach the HTTP API, it needs this or `tlsClientCa`.
+   * A file with the tokens that clients of the HTTP API and of `kv` must send. Each line has the form
+   * `TOKEN [name=NAME] [right=all|read|metrics]`. If the HTTP API does not listen on loopback, either this option or
+   * `tlsClientCa` is required.
    */
   readonly tokenFile?: string | undefined;
   /** For tests: the share of sent datagrams that are lost, from 0 to 1. */
@@ -98,23 +112,30 @@ export interface CommonOptions extends OpenOptions {
   readonly delayMs?: number | undefined;
   /** For tests: the share of datagrams that are sent twice, from 0 to 1. */
   readonly duplicate?: number | undefined;
-  /** With the same seed and `name`, the same datagrams are lost or repeated (default: random). */
+  /**
+   * For tests: the random seed of the injected faults (default: random). With the same seed and `name`, the same
+   * datagrams are lost or duplicated.
+   */
   readonly seed?: number | undefined;
   /** CIDR ranges from which the ports between nodes, and that of the tracker, accept traffic (default: all). */
   readonly allow?: readonly string[] | undefined;
   /** CIDR ranges from which all ports for clients accept connections (default: all). Loopback is always accepted. */
   readonly allowClients?: readonly string[] | undefined;
   /**
-   * The file that names the first servers of the Raft groups, `cluster_config.json`; `name` says which one this
-   * is, and its entry contains its addresses. Without this file, a node without seeds creates a group alone, and a node
-   * with seeds joins one.
+   * The path of the cluster file (`cluster_config.json`), which lists the initial servers of the Raft groups with their
+   * addresses. `name` selects this node's entry. Without this file, a node without seeds creates a group alone, and a
+   * node with seeds joins an existing one.
    */
   readonly clusterConfig?: string | undefined;
-  /** False: with an empty data directory, this node never founds a raft group, but only joins one (default true). */
+  /**
+   * Whether this node may create a new Raft group if its data directory is empty (default true). If false, it only
+   * joins an existing group.
+   */
   readonly bootstrap?: boolean | undefined;
   /**
-   * Whether this node accepts the unencrypted streams of raft servers of earlier versions, although it has a key
-   * (default `auto`: only with the log of a preview, until each has proved the key once).
+   * Whether this node accepts unencrypted Raft streams from other servers although it has a cluster key. The default,
+   * `auto`, accepts them only for a group whose log comes from a preview release, and only until each server has proved
+   * once that it has the key.
    */
   readonly raftPlaintext?: RaftPlaintext | undefined;
   /** Of the servers that are up to date, the one with the highest priority leads (default 0). */
@@ -125,62 +146,68 @@ export interface CommonOptions extends OpenOptions {
   readonly neverVote?: boolean | undefined;
   /** Writes what the node sends, receives, delivers and decides to this file, for `grp lab replay` and `export`. */
   readonly record?: string | undefined;
-  /** Limits and timings of the node itself: `hostConfig`. */
+  /** The limits and timings of the node itself. See `hostConfig`. */
   readonly config?: Partial<HostConfig> | undefined;
-  /** Settings of all ports between nodes: `networkConfig`. They replace those that a role has chosen for its port. */
+  /** Settings for all ports between nodes, which override those that a role has chosen. See `networkConfig`. */
   readonly network?: Partial<NetworkSettings> | undefined;
-  /** Settings of all raft servers of this node that differ from the preset: `raftConfig`. */
+  /** Settings for all Raft servers of this node, which override the preset. See `raftConfig`. */
   readonly raft?: Partial<RaftConfig> | undefined;
-  /** Settings of their logs: `logConfig`. Give all servers the same `entryBytesMax`. */
+  /** Settings for the Raft logs. See `logConfig`. Give all servers the same `entryBytesMax`. */
   readonly raftLog?: Partial<LogConfig> | undefined;
-  /** Further network faults for tests: `faultConfig`. */
+  /** For tests: further network faults to inject. See `faultConfig`. */
   readonly faults?: Partial<FaultSettings> | undefined;
 }
 
 /** Options that have been checked, with the defaults filled in and the files read. */
 export interface ResolvedOptions<Role extends ListedRole = ListedRole> {
+  /** The user's options. `bind` and `advertise` may have been replaced (see loopback-names.ts). */
   readonly given: CommonOptions & { readonly roles: readonly Role[] };
-  /** In the order in which they are opened. */
+  /** The given roles and the roles that they depend on, in the order in which they are opened. */
   readonly roles: readonly Role[];
-  /** The ports of the roles, by name, and that of raft if a role is replicated. */
+  /** The port definitions, by role name. If any role is replicated, there is also an entry `raft`. */
   readonly ports: ReadonlyMap<string, RolePort>;
   readonly base: HostPort;
   readonly http: HostPort;
   readonly seeds: readonly string[];
   /** The servers in the cluster file; empty without this file. */
   readonly cluster: readonly ClusterServer[];
-  /** The host and port that a role listens on; port 0: a free one. */
+  /** Returns the host that a role is to listen on. */
   readonly hostOf: (role: string) => string;
+  /** Returns the port that a role is to listen on, or 0 for any free port. */
   readonly portOf: (role: string) => number;
-  /** Why the node advertises another address than the options name. */
+  /** Set if the node advertises a different address from the one in the options, and says why. */
   readonly advertiseReason?: string | undefined;
   readonly keyring: Keyring | undefined;
   /** Options of `sealStreams` that all ports of the node share. */
   readonly handshakes: { readonly oldHandshake: 'accept' | 'refuse'; readonly meter: HandshakeMeter };
   /** The DNS names in the options `advertise`, `bind` and `http`. */
   readonly names: readonly string[];
-  /** The tokens at the start, and the one of them that the node itself uses. */
+  /** The tokens that the token file had at the start. A reload does not update this list. */
   readonly tokens: readonly Token[];
+  /** The token that the node itself sends, as of the start. `HostContext.token` returns the current one. */
   readonly token: string | undefined;
   readonly tls: TlsFiles | undefined;
-  /** The CA that signed the certificates of the other nodes; undefined: those that Node.js trusts. */
+  /** The CA that signed the other nodes' certificates. If undefined, the default CAs of Node.js are trusted. */
   readonly trust: Buffer | undefined;
   readonly config: ConfigOf<typeof hostConfig.table>;
   readonly logger: Logger;
 }
 
-/** The listener of a node for its clients. It checks their networks, does TLS, and records refusals. */
+/** Opens a node's ports for clients. Its listeners enforce `allowClients`, handle TLS, and record refused clients. */
 export interface Clients {
   /**
-   * The listener for one port. The node closes the port when it stops.
-   * @param name for the log and the metrics, such as the name of the role
+   * Returns the listener for one port. The node closes the port when it stops.
+   * @param name identifies the port in the log and the metrics, for example the name of the role
    * @param options `asksCertificate`: whether clients need a certificate if the node has `tlsClientCa` (default true)
    */
   listener(name: string, options?: { readonly asksCertificate?: boolean }): ClientListener<Socket>;
   readonly tokens: Omit<Tokens, 'replace'>;
-  /** The current TLS files; undefined: the node has no TLS. */
+  /** Returns the current TLS files, or undefined if the node does not use TLS. */
   tls(): TlsFiles | undefined;
-  /** An address of this node as clients are told it: with the node's DNS name, if its certificate has that name. */
+  /**
+   * Converts an address of this node to the form to give to clients. If the node's certificate is valid for one of its
+   * DNS names, that name replaces the IP address, so that clients can verify the certificate.
+   */
   named(address: string | null): string | null;
 }
 
@@ -197,34 +224,36 @@ export interface HostContext {
   readonly random: Random;
   readonly logger: Logger;
   readonly dataDir: DataDir | undefined;
-  /** Undefined: no role provides it. */
+  /** The list of the cluster's members. Undefined if no role of this node provides one. */
   readonly membership: Membership | undefined;
   /** Records messages and events, if the node was started with `record`. */
   readonly recorder: Recorder | undefined;
   readonly clients: Clients;
-  /** The first of the current tokens with the greatest right. It can change while the node runs. */
+  /** Returns the token that the node itself sends: the first one with the widest right. A reload can change it. */
   readonly token: () => string | undefined;
   /** Sends an event to the event stream. */
   readonly publish: (event: NodeEventBody) => void;
   /** Stops the node because of this error. */
   readonly fail: (cause: unknown) => void;
-  /** Passes an error that no call waits for to the log and to `onError`. The node continues. */
+  /**
+   * Reports a background error, which no caller is waiting for, to the log and to `onError`. The node keeps running.
+   */
   readonly report: Report;
-  /** `ready` may have changed. */
+  /** Tells the node that a role's readiness may have changed, so that the node checks it again. */
   readonly noteReady: () => void;
 }
 
 /** What the raft groups of a node use. */
 export interface RaftContext extends HostContext {
-  /** The port of raft. */
+  /** The network on the Raft port, which all groups of the node share. */
   readonly network: Network;
-  /** What the node has found out about its ports behind NAT (default: they move with `advertise`). */
+  /** The node's outer ports behind a NAT (see forwarded-ports.ts). If absent, `advertisedPort` determines them. */
   readonly forwarding?: {
     outerPort(role: string, port: number): number;
     otherPort(role: string, port: number): number | undefined;
   };
-  /** Whether the data disk is full or fails. */
+  /** Whether the data disk is full or failing. */
   readonly isDiskFull?: () => boolean;
-  /** Removes a dead node from a Raft group of this node, for a node that lacks the group. */
+  /** Removes a dead node from one of this node's Raft groups, at the request of a node that does not run that group. */
   readonly forget?: (group: string, node: string) => Promise<object>;
 }

@@ -1,3 +1,5 @@
+// Implements `host.reload()`, which lets an operator rotate cluster keys, tokens and TLS certificates without a
+// restart.
 import type { Clock, Keyring } from '@grp/core';
 import { hexOf } from '@grp/core/wire';
 import type { ClientPorts } from '../clients/client-ports.ts';
@@ -13,24 +15,25 @@ interface ReloadParts {
 }
 
 /**
- * Returns the function that reads the files with secrets again. If one is invalid, nothing changes, and it throws as
- * `createHost` does. A node that started without token, TLS or key stays without it.
+ * Returns a function that reads the key file, the token file and the TLS files again, and applies them. If any file is
+ * invalid, the function changes nothing, and throws the same errors as `createHost`. A reload cannot switch on tokens,
+ * TLS or encryption for a node that started without them.
  */
 export function secretsReload(options: ResolvedOptions, { clients, clock, roles }: ReloadParts): () => Promise<void> {
   const { given, keyring, logger } = options;
   const { keyFile, tokenFile } = given;
   /** The keys that the key file had when it was last read. */
-  let known = textOf(keyring?.keys());
+  let known = comparableKeys(keyring?.keys());
   const reload = async (): Promise<void> => {
     const keys = keyFile === undefined ? undefined : await readKeyFile(keyFile);
     const tokens = tokenFile === undefined ? [] : await readTokens(tokenFile);
     const [old, tls] = [clients.tls(), await readTls(given)];
     if (old !== undefined && tls !== undefined) checkRenewal(old, tls, clock.wallMs());
-    // Keys may have been changed in the running cluster since the start. If the file has not changed, they stay.
-    // Otherwise, a reload that is only meant for the log would restore old keys.
-    const hasNewKeys = keys !== undefined && textOf(keys) !== known;
+    // Replace the keys only if the file has changed. They may have been rotated in the running cluster without touching
+    // the file, and a reload for another reason, such as log rotation, must not bring back the old keys.
+    const hasNewKeys = keys !== undefined && comparableKeys(keys) !== known;
     if (hasNewKeys && keyring !== undefined) replaceKeys(keyring, keys);
-    known = textOf(keys);
+    known = comparableKeys(keys);
     const withdrawn = clients.tokens.replace(tokens);
     if (tls !== undefined) {
       clients.setTls(tls);
@@ -43,17 +46,20 @@ export function secretsReload(options: ResolvedOptions, { clients, clock, roles 
       ...(withdrawn.length > 0 && { withdrawn: withdrawn.join(',') }),
     });
   };
-  // One after the other, so that a slow reload does not bring back what a later one has withdrawn.
+  // Reloads run one at a time, so that a slow one cannot bring back a secret that a later one has withdrawn.
   let last = Promise.resolve();
-  return () => (last = last.then(reload, reload));
+  return () => {
+    last = last.then(reload, reload);
+    return last;
+  };
 }
 
 /** Replaces the keys in the keyring. The first one becomes the primary key. */
 function replaceKeys(keyring: Keyring, keys: readonly Uint8Array[]): void {
   const wanted = new Set(keys.map(hexOf));
   const [primary] = keys as [Uint8Array];
-  // First sets the primary key, because it cannot be removed. Old keys are removed before the other new ones are added,
-  // because the keyring has a limit.
+  // The order matters, because a keyring holds a limited number of keys, and its primary key cannot be removed. So
+  // first make room, then switch to the new primary key, then remove the old one, and only then add the rest.
   const spare = keyring.keys().filter((held, index) => index > 0 && !wanted.has(hexOf(held)));
   for (const key of spare) keyring.remove(key);
   keyring.install(primary);
@@ -62,6 +68,6 @@ function replaceKeys(keyring: Keyring, keys: readonly Uint8Array[]): void {
   for (const key of keys) keyring.install(key);
 }
 
-function textOf(keys: readonly Uint8Array[] | undefined): string | undefined {
+function comparableKeys(keys: readonly Uint8Array[] | undefined): string | undefined {
   return keys && [...new Set(keys.map(hexOf))].join(' ');
 }

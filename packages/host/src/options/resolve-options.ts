@@ -1,3 +1,8 @@
+// Turns the options of a node into `ResolvedOptions`: checks the values and their combinations, fills in the defaults,
+// decides the addresses, and reads the cluster file and the secrets.
+//
+// `createHost` does this before it locks the data directory or opens the node's ports, so that a mistake in the options
+// fails early. host-options.ts has already checked the names and types.
 import { isIP } from 'node:net';
 import { Keyring, tryParseAddress, type HostPort } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
@@ -24,7 +29,7 @@ import { checkSettings } from '../roles/role-options.ts';
 import type { Role } from '../roles/role.ts';
 import { readKeyFile, readTokens } from './secrets.ts';
 
-/** Checks everything that can be checked before a socket is opened. @throws GrpError naming the option */
+/** Resolves the options, and then lets each role check its own. @throws GrpError that names the wrong option or file */
 export async function resolveOptions(
   asked: HostOptions,
   parts: Pick<HostParts, 'aead' | 'random' | 'wrapLogger'>,
@@ -38,6 +43,8 @@ export async function resolveOptions(
   const listed = await readCluster(asked);
   const { cluster, listenAt, advertiseReason, ...reachable } = await reachableAddresses(asked, listed, logger);
   const given = { ...asked, ...reachable, ...(asked.logger && { logger: asPassed(asked.logger) }) };
+  // The cluster file provides the addresses of Raft (`peer`) and of a role with `isInClusterFile` (`client`). All other
+  // roles need a free port at their offset from the base port.
   const unlisted = [...ports].filter(([name, port]) => name !== 'raft' && port.isInClusterFile !== true);
   const uses = { peer: ports.has('raft'), client: [...ports.values()].some((port) => port.isInClusterFile === true) };
   const { base, http } = await ownAddresses(
@@ -53,6 +60,7 @@ export async function resolveOptions(
   allowList(given.allowClients); // throws for an invalid range
   const tokens = given.tokenFile === undefined ? [] : await readTokens(given.tokenFile);
   const tls = await readTls(given);
+  // An HTTP API that other hosts can reach must authenticate its clients, by token or by certificate.
   if (tokens.length === 0 && tls?.ca === undefined && !isLoopback(http.host)) {
     throw nodeError('NODE_TOKEN_NEEDED', { context: { host: http.host } });
   }
@@ -123,6 +131,7 @@ function checkExpect({ expect = 1 }: HostOptions, roles: readonly Role[], cluste
   }
 }
 
+/** Throws if the base port plus the highest offset, `last`, is not a valid port. */
 function checkPorts(option: string, base: number, last: number): void {
   if (base !== 0 && base + last > 65_535) {
     throw invalidOption(option, `the base port ${base} leaves no room for the ports of the roles, up to ${last} above`);

@@ -1,3 +1,4 @@
+// Reads and parses the files with a node's secrets: the cluster keys, and the tokens of its clients.
 import { createHash } from 'node:crypto';
 import { checkValue, is, parseTokens, secret, type Token } from '@grp/core/edge';
 import { readSecret } from '../data/data-dir.ts';
@@ -6,10 +7,11 @@ import { nodeError } from '../errors.ts';
 const keySizes: readonly number[] = [16, 24, 32];
 
 /**
- * Reads the cluster keys from a file, the primary one first. Each line has one key of 16, 24 or 32 bytes in base64 or
- * hex. Empty lines and lines that start with `#` are skipped. Thirty-two hex digits are a key of 16 bytes, not base64
- * of 24 bytes.
- * @throws GrpError NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS (others than the owner may read it), NODE_KEY_INVALID
+ * Reads the cluster keys from a file, in which the primary key comes first. Each line has one key of 16, 24 or 32 bytes
+ * in base64 or hex. Empty lines and lines that start with `#` are skipped. Hex wins if a line could be both, so 32 hex
+ * digits are a key of 16 bytes.
+ * @throws GrpError NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS if anyone but the owner has access to the file,
+ * NODE_KEY_INVALID
  */
 export async function readKeyFile(file: string): Promise<readonly Uint8Array[]> {
   const lines = (await readSecret(file)).split('\n');
@@ -25,7 +27,10 @@ export async function readKeyFile(file: string): Promise<readonly Uint8Array[]> 
   return keys;
 }
 
-/** Base64 (either alphabet, padding optional) or hex of a key; undefined for anything else. */
+/**
+ * Decodes a key from hex, base64 or base64url, with or without padding. Returns undefined unless the text is a key of
+ * 16, 24 or 32 bytes.
+ */
 export function parseKey(text: string): Uint8Array | undefined {
   checkValue('parseKey', 'text', text, secret(is.string));
   const hex = /^(?:[0-9a-f]{2})+$/i.test(text) ? Buffer.from(text, 'hex') : undefined;
@@ -35,7 +40,7 @@ export function parseKey(text: string): Uint8Array | undefined {
     .replaceAll('-', '+')
     .replaceAll('_', '/');
   const bytes = Buffer.from(digits, 'base64');
-  // Node.js ignores characters that are not base64. So the result is encoded again and compared.
+  // Node.js silently skips characters that are not base64. To detect them, encode the result again and compare.
   const exact = bytes.toString('base64').replace(/={0,2}$/, '') === digits;
   return exact && keySizes.includes(bytes.length) ? new Uint8Array(bytes) : undefined;
 }
@@ -50,14 +55,14 @@ export function keyFingerprint(key: string): string {
 }
 
 /**
- * Reads the first token of a token file, which is the one for clients.
+ * Returns the secret of the first token in a token file, which is the token that a client sends.
  * @throws GrpError NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS, NODE_TOKEN_INVALID
  */
 export async function readTokenFile(file: string): Promise<string> {
   return (await readTokens(file))[0].secret;
 }
 
-/** Reads all tokens of a file. @throws GrpError as `readTokenFile` */
+/** Reads all tokens in a token file. @throws GrpError the same errors as `readTokenFile` */
 export async function readTokens(file: string): Promise<readonly [Token, ...Token[]]> {
   return parseTokens(await readSecret(file), (problem) =>
     nodeError('NODE_TOKEN_INVALID', { context: { file, problem } }),

@@ -1,10 +1,14 @@
-// Keeps the limits of a replicated state in its log, so that all servers apply each entry under the same limits.
+// Makes the servers of a Raft group agree on the limits of its state machine, such as the maximum number of files.
 //
-// A leader whose given limits differ from those in the log raises the format level, and proposes an entry with its own. A
-// server with given limits is not ready until it is settled: the log has these limits, or the group has had a leader for
-// `agreementTimeoutMs`. If they still differ then, it works with those of the log, and warns.
+// A limit decides whether a command succeeds, so replicas with different limits would diverge. The limits are therefore
+// stored in the log (see limited-state.ts), and the limits in a server's options are only a wish:
+// 1. A leader whose wanted limits differ from those in the log raises the log's format level, because older releases
+//    cannot read an entry with limits. It then proposes such an entry.
+// 2. A server that wants particular limits is not ready until it has "settled": either the state has these limits, or
+//    the group has had a leader for `agreementTimeoutMs`.
+// 3. If the limits still differ then, the server works with those in the log, and reports a warning.
 //
-// `first-limits.ts` has the rules for logs of release 0.1.0, which contain no limits.
+// first-limits.ts handles the logs of release 0.1.0, which contain no limits.
 import { causeText, defined, type Cancel, type Millis } from '@grp/core';
 import type { Impaired, Unready } from '../health/codes.ts';
 import { FirstLimits } from './first-limits.ts';
@@ -26,14 +30,17 @@ type Context = Pick<RoleContext, 'raft' | 'clock' | 'logger' | 'dataDir' | 'fail
 interface AgreedOptions extends LimitedParts {
   /** The name of the raft group. */
   readonly group: string;
-  /** The limits that this server was started with. Without any, it follows the log. */
+  /** The limits in this server's options. If there are none, the server accepts whatever limits the log has. */
   readonly given: object | undefined;
-  /** Release 0.1.0 takes the limits of this role from each server's options, so its entries need them. */
+  /**
+   * Set this if release 0.1.0 took the role's limits from each server's options. Entries from that release must be
+   * applied with those limits, which `FirstLimits` keeps.
+   */
   readonly wasGivenBefore?: boolean;
 }
 
 const checkIntervalMs: Millis = 500;
-/** With a leader, a server waits this long for its limits to be in the log. Then it works with those that are. */
+/** Once the group has a leader, a server waits this long for its wanted limits to appear in the log. */
 const agreementTimeoutMs: Millis = 5_000;
 
 /** Opens a raft group whose limits are in its log. */
@@ -43,11 +50,14 @@ export class AgreedLimits {
   readonly #options: AgreedOptions;
   readonly #state: LimitedState;
   readonly #first: FirstLimits;
+  /** The given limits, with defaults for the others. Undefined if none were given. */
   readonly #wanted: Limits | undefined;
+  /** Whether the server has stopped waiting for its wanted limits. It never becomes false again. */
   #isSettled: boolean;
+  /** Since when the group has had a leader, which need not be this server. Undefined while it has none. */
   #leaderSince: Millis | undefined;
   #isProposing = false;
-  /** Why the last attempt has failed. */
+  /** Why this leader's last attempt to write its limits to the log failed. */
   #problem: string | undefined;
   #cancelCheck: Cancel = () => {};
   #isStopped = false;
@@ -66,6 +76,7 @@ export class AgreedLimits {
     this.#first = new FirstLimits({ context, table: options.table, state, group: () => this.group });
     this.#wanted = Object.keys(given).length === 0 ? undefined : options.table.resolve(given);
     this.#isSettled = this.#wanted === undefined;
+    // Once the log has limits, the state requires at least `limitsLevel`, whatever level the role itself needs.
     const leveled = {
       level: () => Math.max(open.leveled?.level() ?? 1, state.isInLog ? limitsLevel : 1),
       raise: (level: number) => open.leveled?.raise(level),
@@ -75,7 +86,7 @@ export class AgreedLimits {
     this.group.on(({ type }) => type === 'role' && this.#scheduleCheck(0));
   }
 
-  /** Call it before the group starts. @throws GrpError NODE_DATA_DIR_UNUSABLE */
+  /** Loads the first limits. Call this before the group starts. @throws GrpError NODE_DATA_DIR_UNUSABLE */
   async prepare(): Promise<void> {
     if (this.#options.wasGivenBefore === true) await this.#first.load(this.#wanted);
   }
@@ -86,7 +97,10 @@ export class AgreedLimits {
     await this.#first.stop();
   }
 
-  /** Only after the start: a client of this server must not meet other limits than the given ones. */
+  /**
+   * Keeps the server unready until it has settled, so that its first clients do not run into other limits than the
+   * given ones. If the limits in the log change later, that only causes a warning.
+   */
   notReady(): Unready | undefined {
     return this.#isSettled ? undefined : { code: 'starting', reason: 'it waits for its limits to be in the log' };
   }
@@ -102,7 +116,7 @@ export class AgreedLimits {
     return { code: 'limits', reason: `${differenceText(wanted, limits, 'in the log')}, because ${why}` };
   }
 
-  /** The limits that this server would write to the log; undefined: the log has them. */
+  /** Returns the limits that this server should propose if it leads, or undefined if the log needs no new entry. */
   #missing(): Limits | undefined {
     const { limits } = this.#state;
     const target = this.#wanted ?? limits;
@@ -110,6 +124,7 @@ export class AgreedLimits {
     return isMissing ? target : undefined;
   }
 
+  /** Schedules `#check` in place of any pending one, unless there is nothing left to wait for or to propose. */
   #scheduleCheck(ms: Millis): void {
     const { clock } = this.#context;
     this.#cancelCheck();
@@ -118,6 +133,7 @@ export class AgreedLimits {
     this.#cancelCheck = clock.wakeAt(clock.now() + ms, () => this.#check());
   }
 
+  /** Proposes the missing limits if this server leads, and settles if the limits match or the wait has expired. */
   #check(): void {
     const { clock, logger, noteReady } = this.#context;
     const status = this.group.serving ? this.group.raft.status() : undefined;
@@ -140,7 +156,8 @@ export class AgreedLimits {
     this.#isProposing = true;
     try {
       const { raft, name: group } = this.group;
-      await raft.read(() => undefined); // a new leader may not have applied the newest limits yet
+      // A new leader may not have applied the newest limits yet. The read waits until it has caught up.
+      await raft.read(() => undefined);
       if (this.#missing() === undefined) return;
       this.#problem = (await groups().levelOf(group).raise(limitsLevel))?.problem;
       const limits = this.#missing();

@@ -1,3 +1,7 @@
+// Defines the HTTP routes under `/v1/raft/`, with which operators inspect a Raft group and change its servers.
+//
+// Each definition also yields the command `grp raft NAME` and its help (see api/route.ts): `answer` runs on the node,
+// and `text` formats the response for a terminal. The work itself is done in raft-requests.ts.
 import { sanitizeText } from '@grp/core';
 import type { MembershipStep } from '@grp/raft';
 import { optional, text, timeoutMs, toggle } from '../api/fields.ts';
@@ -11,10 +15,10 @@ type ChangeInput = { readonly group?: string | undefined; readonly timeoutMs?: n
 const change = (raft: RaftRequests, { group: name, timeoutMs: ms }: ChangeInput, step: MembershipStep) =>
   raft.change(name, { steps: [step], timeoutMs: ms });
 
-/** Longest time for a change of the servers. */
+/** The default of `--timeout` for the commands that change a group's servers. */
 const changeMs = 10_000;
 
-/** `/v1/raft/…`: the state of a server, and changes of the servers. Any server passes a change on to the leader. */
+/** The routes, by command name. A server that does not lead forwards a change of the servers to the leader. */
 export const raftApi = {
   status: get('/v1/raft/status', {
     summary: 'Show the state of a server in a raft group',
@@ -86,7 +90,7 @@ export const raftApi = {
     flags: { group, timeoutMs },
     waitMs: changeMs,
     answer: (raft: RaftRequests, input) => change(raft, input, { type: 'remove', id: input.id }),
-    // A leader that has removed itself is not ready, as the operator has intended.
+    // A leader that has removed itself is not ready. The operator intended that, so don't show it as a problem.
     text: (status) => raftStatusText(status.removed ? { ...status, notReady: null } : status),
   }),
   transfer: post('/v1/raft/transfer', {
@@ -148,7 +152,7 @@ export const raftApi = {
   }),
 };
 
-/** The status of a server as text. Older nodes do not send the last fields. */
+/** Formats the status of a server for a terminal. Older nodes do not send the fields of the last lines. */
 export function raftStatusText(status: RaftStatusDocument): string {
   const { id: name, role, term, leader, commitIndex, appliedIndex, lastIndex, voters, learners, notReady } = status;
   return [

@@ -1,3 +1,7 @@
+// Reads backup files, and defines the errors that backups, restores and recoveries share.
+//
+// A backup is a sequence of parts, in a format that `@grp/storage` defines. The first part holds the "facts", which
+// describe the backup, for example the Raft group that it was taken from. recovery.ts does the actual restoring.
 import { createReadStream } from 'node:fs';
 import { defineErrors, problemOf, systemErrorCode } from '@grp/core';
 import type { BackupPart } from '@grp/storage';
@@ -7,8 +11,9 @@ import { nodeError } from '../errors.ts';
 const readBytes = 262_144;
 
 /**
- * The parts of a backup file, each checked; the last one comes only if the file is complete.
- * @throws GrpError NODE_FILE_UNREADABLE, STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_INCOMPLETE, STORAGE_BACKUP_DAMAGED
+ * Yields the parts of a backup file, and verifies each one. The last part is yielded only if the file is complete.
+ * @throws GrpError NODE_FILE_UNREADABLE, STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_INCOMPLETE,
+ * STORAGE_BACKUP_DAMAGED
  */
 export function readBackup(file: string): AsyncGenerator<BackupPart> {
   return backupParts(readChunks(file), typeof file === 'string' ? file : String(file));
@@ -24,10 +29,13 @@ export async function* readChunks(file: string): AsyncGenerator<Uint8Array> {
   }
 }
 
-/** Reads the facts of a backup of a raft group. @throws GrpError BACKUP_OTHER_KIND, BACKUP_FACTS_INVALID */
+/**
+ * Returns the facts in the first part of a backup, which must be the backup of a Raft group.
+ * @throws GrpError BACKUP_OTHER_KIND, BACKUP_FACTS_INVALID
+ */
 export function raftFactsOf(file: string, part: BackupPart | undefined): RaftBackupFacts {
   const facts = part?.type === 'facts' ? (part.facts as { readonly kind?: unknown } | null) : undefined;
-  // Roles with content outside their log have backups and commands of their own.
+  // A role that stores content outside its log, such as dfs, has its own kind of backup. Point to its restore command.
   if (typeof facts?.kind === 'string' && facts.kind !== 'raft' && /^[a-z]{2,32}$/.test(facts.kind)) {
     const context = {
       file,
@@ -38,7 +46,7 @@ export function raftFactsOf(file: string, part: BackupPart | undefined): RaftBac
     throw recoveryError('BACKUP_OTHER_KIND', { context });
   }
   const found = raftFactsIn(part);
-  // The name of the group becomes that of a directory.
+  // The group's name is used as a directory name, so it must not be able to point outside the data directory.
   if (found === undefined || !/^[\w.-]{1,200}$/.test(found.group) || found.group.startsWith('.')) {
     throw recoveryError('BACKUP_FACTS_INVALID', { context: { file } });
   }

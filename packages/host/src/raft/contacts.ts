@@ -1,4 +1,8 @@
-// Where a node looks for the other servers of its raft groups: in the cluster file, in the membership, and at its seeds.
+// Collects the addresses at which a node looks for the other servers of its Raft groups.
+//
+// They come from three sources: the cluster file, the members that the membership protocol knows, and the seeds. All
+// three can change while the node runs. There is no polling timer here. Instead, each group calls `poll` regularly,
+// which rereads the file and looks up the seeds again when that is due.
 import { readFile, stat } from 'node:fs/promises';
 import {
   causeText,
@@ -16,22 +20,23 @@ import { addressesOfRole, defaultPort, livingMembers } from '../roles/membership
 import type { RaftContext } from '../options/options.ts';
 import { raftPort } from '../network/ports.ts';
 
-/** A change of the file is noticed within this time. */
+/** The minimum time between two checks of the cluster file. */
 const filePollMs: Millis = 1_000;
 
 /**
- * Follows the servers of the cluster file, which is read again while the node runs, because servers may get new
- * addresses. If it cannot be read, nothing changes.
+ * Tracks the servers in the cluster file while the node runs, because an operator may change their addresses. If the
+ * file becomes unreadable or invalid, logs a warning and keeps the previous servers.
  */
 export function followClusterFile(file: string, clock: Clock, logger: Logger) {
+  // The file's time, size and inode as of the last read, or the last error, so that the same error is logged only once.
   let seen = '';
   let text: string | undefined;
   let nextAt: Millis = -Infinity;
   let servers: readonly ClusterServer[] = [];
   return {
-    /** Addresses can contain host names. */
+    /** Returns the servers as of the last successful read. Their addresses may contain unresolved host names. */
     servers: (): readonly ClusterServer[] => servers,
-    /** Called at any time; reads the file at most once a second, and only if it has changed. */
+    /** Reads the file if it has changed. This is cheap to call often, because it checks at most once a second. */
     async poll(): Promise<void> {
       if (clock.now() < nextAt) return;
       nextAt = clock.now() + filePollMs;
@@ -43,7 +48,8 @@ export function followClusterFile(file: string, clock: Clock, logger: Logger) {
         seen = mark;
         if (found === text) return;
         const isFirst = text === undefined;
-        text = found; // before it is parsed, so that an invalid file is reported once
+        // Remember the text before parsing it, so that an invalid file is reported only once.
+        text = found;
         servers = parseClusterFile(found);
         for (const problem of clusterFileWarnings(found)) {
           logger.log('warn', 'raft.cluster-file-doubtful', { file, problem });
@@ -59,10 +65,10 @@ export function followClusterFile(file: string, clock: Clock, logger: Logger) {
   };
 }
 
-/** The names of seeds are looked up again after this time, because hosts come and go. */
+/** The seeds are looked up again at this interval, because the addresses behind a DNS name can change. */
 const seedsPollMs: Millis = 5_000;
 
-/** The servers that this node was told about. All its groups share them. */
+/** The sources from which a node learns of other servers. All its Raft groups share one instance. */
 export type Contacts = ReturnType<typeof followContacts>;
 
 export function followContacts({ name, options, network, membership, parts, clock, logger }: RaftContext) {
@@ -71,10 +77,12 @@ export function followContacts({ name, options, network, membership, parts, cloc
   let seeds: readonly Address[] = [];
   let seedsAt: Millis = -Infinity;
   const lookUpSeeds = async (): Promise<void> => {
-    // If this node takes free ports, the others probably do, too, and only the membership knows them.
+    // A seed's Raft port is derived from its base port. If this node lets the system pick its ports (base port 0), the
+    // others probably do too, and then only the membership knows their Raft ports.
     if (options.seeds.length === 0 || options.base.port === 0 || clock.now() < seedsAt) return;
     seedsAt = clock.now() + seedsPollMs;
     const resolve = (some: readonly string[]) => parts.resolveSeeds(some, { defaultPort });
+    // Use each address as soon as it is found, so that one slow name does not hold up the others.
     const found = await resolveEarly({ resolve, clock }, options.seeds, ({ addresses }) => {
       seeds = [...new Set([...seeds, ...addresses])];
     }).catch(() => undefined);
@@ -82,24 +90,36 @@ export function followContacts({ name, options, network, membership, parts, cloc
   };
   let firstLookup: Promise<void> | undefined;
   let isLookingUp = true;
-  const lookedUp = (): Promise<void> => (firstLookup ??= lookUpSeeds().then(() => void (isLookingUp = false)));
+  const lookedUp = (): Promise<void> => {
+    firstLookup ??= lookUpSeeds().then(() => {
+      isLookingUp = false;
+    });
+    return firstLookup;
+  };
   const listed = (): readonly ClusterServer[] => (file?.servers().length ? file.servers() : options.cluster);
   return {
     /** The current servers of the cluster file. */
     listed,
-    /** Whether the first lookup of the seeds still runs. A late seed may have the real group. */
+    /**
+     * Whether the first lookup of the seeds has yet to finish. A seed that resolves late may still lead to an existing
+     * group.
+     */
     isLookingUp: (): boolean => isLookingUp,
-    /** Resolves when it has ended. */
+    /** Starts the first lookup of the seeds if necessary, and resolves when it has finished. */
     lookedUp,
-    /** Called at any time; reads the file and looks up the seeds when that is due. Waits for no slow name server. */
+    /**
+     * Rereads the file and looks up the seeds, if that is due. Waits at most `lookupUsualMs` for the first lookup, and
+     * not at all for later ones, so that a slow name server does not block the caller.
+     */
     async poll(): Promise<void> {
       const seeded = isLookingUp ? settlesWithin(clock, lookedUp(), { ms: lookupUsualMs }) : void lookUpSeeds();
       await Promise.all([file?.poll(), seeded]);
     },
-    /** The ports of raft of the other nodes. */
+    /** Returns the Raft addresses of the other nodes, from all three sources. */
     addresses(): readonly string[] {
       const members = new Set(membership === undefined ? [] : livingMembers(membership).map(({ address }) => address));
-      // Replicated roles also run without the membership.
+      // Replicated roles can run without the membership. So for a seed that is not a known member, assume that its Raft
+      // port is at the usual offset.
       const seeded = seeds
         .filter((seed) => !members.has(seed))
         .map((seed) => parseAddress(seed))

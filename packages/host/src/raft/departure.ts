@@ -1,4 +1,10 @@
-// What happens before and after a node goes: whether it may, the handover of its votes and data, and forgetting it.
+// Implements the operator's requests for taking a node out of service. The HTTP API calls them:
+// - `check` says whether a node can be stopped safely, and whether its disk can be discarded.
+// - `retire` moves this node's votes and data to other nodes while it is still running (see retirement.ts).
+// - `forget` removes a node that is no longer running from the groups and the member list (see forgetting.ts).
+//
+// The decisions are based on a "survey", which is a fresh report from each node about each Raft group (see
+// stop-check.ts). An "obstacle" is a reason why a group or a role still needs the node or its disk.
 import { systemClock } from '@grp/core';
 import type { Report } from '@grp/core/edge';
 import { currentNodeOf, stopVerdict, type StopObstacle, type StopVerdict } from '@grp/core/judgement';
@@ -21,13 +27,13 @@ import {
 
 export type { StopObstacle };
 
-/** `grp.node.check-stop/1` */
+/** The response to `check`, with the schema `grp.node.check-stop/1`. */
 export type StopCheckDocument = Awaited<ReturnType<Departure['check']>>;
 
-/** `grp.node.retire/1` */
+/** The response to `retire`, with the schema `grp.node.retire/1`. */
 export type RetireDocument = Awaited<ReturnType<Departure['retire']>>;
 
-/** Release 0.1.0 does not send these fields. */
+/** Fields of the response to `check`. They are optional because nodes of release 0.1.0 do not send them. */
 interface Verdicts {
   readonly stop?: StopVerdict;
   readonly discardDisk?: StopVerdict;
@@ -35,8 +41,11 @@ interface Verdicts {
   readonly checked?: readonly string[];
 }
 
-/** The directories with data that is set aside on the node's disk. Absent: it reports none. */
-function namedIn(disk: DiskContents | undefined): { readonly setAside?: readonly string[] } {
+/**
+ * Returns the field `setAside` of a response: the directories on the node's disk that hold data moved out of the way by
+ * `grp node set-aside`. The field is absent if the node reports none.
+ */
+function setAsideField(disk: DiskContents | undefined): { readonly setAside?: readonly string[] } {
   const setAside = disk?.setAside ?? [];
   return setAside.length === 0 ? {} : { setAside: setAside.map(({ folder }) => folder) };
 }
@@ -44,11 +53,11 @@ function namedIn(disk: DiskContents | undefined): { readonly setAside?: readonly
 interface DepartureParts extends ForgettingParts {
   /** The names of the other nodes, as far as the membership knows them. */
   readonly members: () => readonly string[];
-  /** Gets the errors of a retirement that no request waits for. */
+  /** Receives the errors of a retirement that continues in the background. */
   readonly report?: Report;
 }
 
-/** The requests of the HTTP API about a node that is to go. */
+/** Handles the requests to check, retire and forget a node. */
 export class Departure {
   readonly #parts: DepartureParts;
   readonly #retirement: Retirement;
@@ -59,7 +68,10 @@ export class Departure {
     this.#retirement = new Retirement(parts, clock, report);
   }
 
-  /** Whether a node of this cluster may be stopped now, and its disk be given up. @throws GrpError NODE_UNKNOWN */
+  /**
+   * Checks whether a node (by default, this one) can be stopped now, and whether its disk can be discarded.
+   * @throws GrpError NODE_UNKNOWN
+   */
   async check(name: string = this.#parts.name) {
     const parts = this.#parts;
     const [survey, disk] = await Promise.all([surveyGroups(parts), readDisk(parts, name)]);
@@ -67,18 +79,18 @@ export class Departure {
     const obstacles = [...groupObstacles(parts, survey, name, disk), ...(await roleObstacles(parts, survey, name))];
     const ids = survey.own.flatMap((group) => serversOf(group, name));
     const servers = parts.groups().flatMap((group) => group.servers().filter(({ id }) => ids.includes(id)));
-    // The address of its HTTP API, if this host can reach it.
+    // The address of that node's HTTP API, or null if this host cannot reach it.
     const http = servers.find((server) => server.http !== null)?.http ?? null;
     const [stop, discardDisk] = [stopVerdict(obstacles, 'stop'), stopVerdict(obstacles, 'discard-disk')];
     const verdicts: Verdicts = { stop, discardDisk, checked: groupsOf(survey).map((group) => group.name) };
     const allowed = { mayStop: stop === 'yes', mayDiscardDisk: discardDisk === 'yes' };
-    return asDocument('node.check-stop', { name, http, ...allowed, ...verdicts, obstacles, ...namedIn(disk) });
+    return asDocument('node.check-stop', { name, http, ...allowed, ...verdicts, obstacles, ...setAsideField(disk) });
   }
 
   /**
-   * Begins or continues to move the votes and the data of this node to others, and says what is left. It lasts until
-   * it is cancelled or the node restarts.
-   * @throws GrpError NODE_NOT_THIS_ONE
+   * Starts or continues moving this node's votes and data to other nodes, and returns what is left to move. The
+   * retirement continues in the background until it is cancelled or the node restarts.
+   * @throws GrpError NODE_NOT_THIS_ONE if `name` is another node, NODE_UNKNOWN if there is no such node
    */
   async retire({
     name = this.#parts.name,
@@ -95,23 +107,27 @@ export class Departure {
     let left = await this.#retirement.want(!cancel);
     const disk = await readDisk(parts, name);
     if (!cancel && isRetired(left)) {
-      // Its disk may have data that no vote stands for.
+      // Even without votes, the disk may hold the only copy of some data, such as a group whose role no longer runs.
       const obstacles = groupObstacles(parts, await surveyGroups(parts), name, disk);
       const waitsFor = obstacles.map(({ of, reason }) => `${of}: ${reason}`);
       left = { ...left, waitsFor, ...(stopVerdict(obstacles, 'discard-disk') === 'unknown' && { isUnknown: true }) };
     }
     const state = cancel ? 'cancelled' : isRetired(left) ? 'retired' : 'retiring';
-    return asDocument('node.retire', { name, state, ...left, ...namedIn(disk) } as const);
+    return asDocument('node.retire', { name, state, ...left, ...setAsideField(disk) } as const);
   }
 
   /**
-   * Removes a node that does not run from all groups of the cluster, and from the lists of all members.
+   * Removes a node that is no longer running from all groups of the cluster, and from the member lists. The response
+   * says which groups have `removed` the node, and in which it may be `left`.
+   *
+   * With `isDeclaredDead`, the operator vouches that the node is dead. A multicast group that has lost its majority may
+   * then continue without it.
    * @throws GrpError NODE_UNKNOWN, NODE_STILL_RUNS
    */
   async forget(name: string, { isDeclaredDead = false }: { readonly isDeclaredDead?: boolean | undefined } = {}) {
     const parts = this.#parts;
     const survey = await surveyGroups(parts);
-    // A node that the groups cannot reach may still respond over HTTP. To declare it dead would cause a split brain.
+    // A node that is cut off from its groups may still respond over HTTP. Declaring it dead would cause a split brain.
     const isCutOff = isDeclaredDead && (await readDisk(parts, name)) !== undefined;
     if (isCutOff || isRunning(parts, survey, name)) throw nodeError('NODE_STILL_RUNS', { context: { name } });
     const isMember = [...parts.members()].includes(name);
@@ -120,18 +136,21 @@ export class Departure {
       forgetInRoles(parts, name, { isDeclaredDead }),
     ]);
     const removed = [...ofGroups, ...ofRoles].flatMap(({ group, isRemoved }) => (isRemoved ? group : []));
-    // Scripts forget a node before they start its replacement, which ends the wait of a multicast group. They must not fail.
-    const isWarning = !isDeclaredDead && (isMember || removed.length > 0);
-    const left = obstaclesOf(isWarning ? ofGroups : [...ofGroups, ...ofRoles]);
-    const warnings = obstaclesOf(isWarning ? ofRoles : []);
-    // A role may know a node that all groups and members have dropped long ago.
+    // Scripts forget a node and then start its replacement. A multicast group may be blocked until the replacement
+    // starts, and that must not make the script fail. So the obstacles of the roles are only warnings, provided that
+    // the node was a member or was removed somewhere, and the operator has not declared it dead.
+    const onlyWarnsOfRoles = !isDeclaredDead && (isMember || removed.length > 0);
+    const left = obstaclesOf(onlyWarnsOfRoles ? ofGroups : [...ofGroups, ...ofRoles]);
+    const warnings = obstaclesOf(onlyWarnsOfRoles ? ofRoles : []);
+    // Check the name only now, because a role may still know a node that the groups and the membership dropped long
+    // ago.
     if (removed.length + left.length === 0) this.#requireKnown(name, survey);
-    // While a group still has the node, operators must still see it.
+    // Keep the node in the member list while any group still has it, so that operators can still see it.
     if (left.length === 0) parts.membership?.forget?.(name);
     return asDocument('node.forget', { name, removed, left, ...(warnings.length > 0 && { warnings }) });
   }
 
-  /** The part of `forget` in one group of this node, for a node that lacks the group. */
+  /** Removes a node from one Raft group of this node, on behalf of a node that runs `forget` but lacks that group. */
   async forgetIn(group: string, name: string): Promise<Forgetting> {
     const parts = this.#parts;
     const survey = await surveyGroups(parts);
@@ -143,24 +162,26 @@ export class Departure {
     return forgetHere(parts, own, name);
   }
 
-  /** Says that this node retires. */
+  /** Returns the warning for the node's status while it is retiring or retired. */
   warning(): Impaired | undefined {
     return this.#retirement.warning();
   }
 
-  /** Ends the work in the background. */
+  /** Stops the background work of a retirement. */
   close(): void {
     this.#retirement.close();
   }
 
+  /** Throws NODE_UNKNOWN if neither the membership nor any group knows a node with this name. */
   #requireKnown(name: string, survey: Survey): void {
     const named = groupsOf(survey).flatMap(({ servers, reports }) => [
       ...[...servers.voters, ...servers.learners].map((id) => currentNodeOf(id, reports)),
-      // A seed that has been silent since it left the group is no node of the cluster.
+      // Ignore the report of a node that no longer responds, such as a seed that has left the group. If it is still one
+      // of the group's servers, the line above includes it.
       ...reports.flatMap(({ node, ageMs, state }) => (ageMs === Infinity && state !== 'foreign' ? [] : node)),
     ]);
     const known = new Set([this.#parts.name, ...this.#parts.members(), ...named]);
-    // A group without a leader may have servers that are not known here.
+    // If one of our groups is in doubt, for example without a leader, it may have servers that we don't know of.
     if (known.has(name) || survey.own.some(({ doubt }) => doubt !== undefined)) return;
     throw nodeError('NODE_UNKNOWN', { context: { name, nodes: [...known].toSorted().join(', ') } });
   }

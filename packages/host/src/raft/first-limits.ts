@@ -1,8 +1,12 @@
-// The first limits of a group apply to the entries before the first one with limits. Release 0.1.0 takes them from each
-// server's options, so they are in no log. Each server keeps them in a file, and reports them to the others.
+// Keeps the "first limits" of a Raft group: the limits that apply until the log has an entry with limits (see
+// agreed-limits.ts). Release 0.1.0 took a role's limits from each server's options, so its logs do not record them. Yet
+// every server must apply those old entries with the same limits, or the replicas diverge.
 //
-// An entry with limits raises the format level. So such a log does without one as long as all its servers have the limits
-// with which it began.
+// Each server therefore stores the first limits in `first-limits.json` next to its log, and reports them to the other
+// servers. A new server adopts the reported limits before it receives any entry.
+//
+// We don't simply write the limits to the log, because that raises the format level, after which older releases can no
+// longer read the log. The leader does so only if it wants different limits, or if the servers disagree.
 import { join } from 'node:path';
 import { isRecord, parseRecord } from '@grp/core';
 import { makeFolder } from '@grp/storage/node';
@@ -26,7 +30,10 @@ const schema = 'grp.raft.first-limits/1';
 /** The first limits of one server. */
 export class FirstLimits {
   readonly #parts: FirstLimitsParts;
-  /** Its folder was empty at the start. Any other group only seems empty until it has read its log. */
+  /**
+   * Whether `load` found the group's folder empty. An existing server also looks empty until it has read its log, and
+   * must not adopt another server's limits in that time.
+   */
   #isNew = false;
   #writing: Promise<void> | undefined;
   #isStopped = false;
@@ -35,16 +42,19 @@ export class FirstLimits {
     this.#parts = parts;
   }
 
-  /** Without a file, an existing log has begun with the given limits, and a new one begins with the defaults. */
+  /**
+   * Loads the first limits from their file, or creates it. In that case, an existing log is assumed to have been
+   * written with the `given` limits, while a new log starts with the defaults.
+   */
   async load(given: Limits | undefined): Promise<void> {
     const { context, table, state, group } = this.#parts;
     const kept = await readFirstLimits(this.#folder);
     if (kept !== undefined) return state.beginWith(kept);
-    const isOld = (await readIdentity(context.dataDir?.folder ?? '', group().name)) !== undefined;
-    const first = (isOld ? given : undefined) ?? table.defaults;
+    const hasLog = (await readIdentity(context.dataDir?.folder ?? '', group().name)) !== undefined;
+    const first = (hasLog ? given : undefined) ?? table.defaults;
     await this.#write(first);
     state.beginWith(first);
-    this.#isNew = !isOld;
+    this.#isNew = !hasLog;
   }
 
   async stop(): Promise<void> {
@@ -52,33 +62,38 @@ export class FirstLimits {
     await this.#writing;
   }
 
-  /** Whether the state has limits that are no defaults, although the log has none. */
+  /** Whether the state uses non-default limits that the log does not record. */
   get isOutsideLog(): boolean {
     const { state, table } = this.#parts;
     return !state.isInLog && differing(state.limits, table.defaults).length > 0;
   }
 
-  /** Whether a server may apply entries with other limits. One of release 0.1.0, which reports no time, has its options. */
+  /** Whether the limits must be written to the log, because another server might apply entries with different ones. */
   mustBeLogged(): boolean {
     if (!this.isOutsideLog) return false;
     const { limits } = this.#parts.state;
     const { manager } = this.#parts.group();
     return manager.servers().some((id) => {
       const facts = manager.peer(id)?.facts as ServerFacts | undefined;
+      // Skip a server that has not reported yet or runs release 0.1.0, which reports no `wallMs`. That release takes
+      // its limits from its own options.
       if (facts?.wallMs === undefined) return false;
       const theirs = this.#parse(facts.firstLimits);
-      // A server without entries may still take ours.
+      // A server with an empty log is not a problem, because it can still adopt our limits.
       return theirs === undefined || (facts.view?.lastIndex !== 0 && differing(limits, theirs).length > 0);
     });
   }
 
-  /** What this server reports: the first limits that are no defaults. */
+  /** Returns what this server reports to the others: those of its first limits that differ from the defaults. */
   own(): object {
     const { state, table } = this.#parts;
     return Object.fromEntries(differing(state.first, table.defaults).map((name) => [name, state.first[name]]));
   }
 
-  /** Another server has reported its first limits. A new server adopts them before it gets any entry. */
+  /**
+   * Handles the first limits that another server has reported. This server adopts them only if its log is empty and it
+   * has no non-default limits yet.
+   */
   heard(reported: unknown): void {
     const { context, state, group } = this.#parts;
     const isEmpty = group().isEmpty && (this.#isNew || group().serving);
@@ -89,19 +104,25 @@ export class FirstLimits {
     this.#writing = this.#write(theirs).catch(context.fail);
   }
 
-  /** A recovery does not know the first limits, so it must not need the entries that were applied with them. */
+  /**
+   * Takes a snapshot. This is called when the first entry with limits is applied, so that a later recovery does not
+   * have to replay the entries before it, which depend on the first limits.
+   */
   snapshot(): void {
     const group = this.#parts.group();
     group.running.then(() => group.raft.snapshot()).catch(() => {});
   }
 
-  /** Stops this server. Its next start applies the entries with the limits of the leader. */
+  /**
+   * Stops the node because it has applied entries with different limits from the leader's. Stores the leader's limits
+   * as the first limits, so that the next start replays the log with them.
+   */
   failAndKeep(leaders: Limits): void {
     const { state, group } = this.#parts;
     const { fail } = this.#parts.context;
     const context = { group: group().name, difference: differenceText(state.limits, leaders, 'on the leader') };
     this.#writing = this.#write(leaders).catch(fail);
-    // Not within the entry that is being applied, but before any reader gets the state.
+    // Fail after the current entry has been applied, but before any reader can see the diverged state.
     queueMicrotask(() => fail(nodeError('NODE_LIMITS_DIFFER', { context })));
   }
 
@@ -109,7 +130,7 @@ export class FirstLimits {
     return logFolder(this.#parts.context.dataDir?.folder ?? '', this.#parts.group().name);
   }
 
-  /** Undefined: another server has reported no limits, or some that this release does not know. */
+  /** Parses another server's report. Returns undefined if there is none, or if this release cannot use its limits. */
   #parse(reported: unknown): Limits | undefined {
     try {
       return isRecord(reported) ? this.#parts.table.resolve(reported) : undefined;
@@ -125,7 +146,10 @@ export class FirstLimits {
   }
 }
 
-/** The first limits of the group in this folder; undefined: it has no such file. @throws GrpError NODE_DATA_DIR_UNUSABLE */
+/**
+ * Reads the first limits from a group's folder. Returns undefined if the file does not exist.
+ * @throws GrpError NODE_DATA_DIR_UNUSABLE if the file is corrupt
+ */
 export async function readFirstLimits(folder: string): Promise<{} | undefined> {
   const text = await readOwnText(join(folder, firstFile), 65_536);
   if (text === undefined) return undefined;

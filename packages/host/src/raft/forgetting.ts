@@ -1,4 +1,11 @@
-// Removes a dead node from the groups of a cluster. A node that lacks a group asks one of its servers.
+// Removes a dead node from the groups of a cluster, for `Departure.forget` (the command `grp node forget`).
+//
+// The node that handles the command need not run every Raft group. It changes its own groups directly (`forgetHere`).
+// For any other group, it asks one of that group's servers to do so (`forgetElsewhere`). Roles that track their peers
+// without Raft, such as gms, are asked separately (`forgetInRoles`).
+//
+// Each attempt results in a `Forgetting`, which says whether anything was removed, and names an "obstacle" if the node
+// may still be in the group.
 import { causeText, GrpError, systemClock, type Address, type Clock, type Streams } from '@grp/core';
 import { reportAgeMaxMs } from '@grp/core/judgement';
 import { PeerRequests, wasConnected } from '@grp/raft/protocol';
@@ -10,15 +17,18 @@ import { groupsOf, serversOf, unseenRoles, type JudgedGroup, type Survey, type S
 
 /** What a node needs to forget another one. */
 export interface ForgettingParts extends SurveyParts {
-  /** Connects to the port of raft of other nodes, also if this node has no such port. */
+  /** Returns the streams with which to dial other nodes' Raft ports. This works even if this node has no Raft port. */
   readonly streams?: (() => Streams) | undefined;
   readonly clock?: Clock;
 }
 
-/** The other node asks all nodes, changes the servers of its group, and then the state of its role. */
+/**
+ * How long to wait for a node that forgets on our behalf. It has to survey all nodes, change the servers of its group,
+ * and then update the state of its role.
+ */
 const responseTimeoutMs = 20_000;
 
-/** Whether the membership, a group or a role has signs of life of this node. */
+/** Whether `node` is this node, or the membership, a Raft group or a role has heard from it recently. */
 export function isRunning({ name, membership, roles }: SurveyParts, survey: Survey, node: string): boolean {
   if ([...roles.values()].some((role) => role.hearsPeer?.(node) === true)) return true;
   const heard = groupsOf(survey).flatMap(({ reports }) => reports.filter(({ ageMs }) => ageMs <= reportAgeMaxMs));
@@ -26,7 +36,7 @@ export function isRunning({ name, membership, roles }: SurveyParts, survey: Surv
   return [name, ...heard.map((report) => report.node), ...living].includes(node);
 }
 
-/** Tries each group, also if another one fails. */
+/** Removes the node from every Raft group of the cluster. An obstacle in one group does not stop the others. */
 export async function forgetEverywhere(
   parts: ForgettingParts,
   survey: Survey,
@@ -36,12 +46,13 @@ export async function forgetEverywhere(
     const outcome = await (survey.own.includes(group) ? forgetHere : forgetElsewhere)(parts, group, node);
     return { group: group.name, ...outcome };
   });
+  // If the survey could not cover the groups of other nodes, report the dead node's roles that this node does not run.
   const unseen = survey.others === undefined ? unseenRoles(parts.membership, node) : [];
   const obstacle = 'this node lacks these roles; run the command on a node that has them';
   return [...(await Promise.all(tried)), ...unseen.map(({ of: group }) => ({ group, isRemoved: false, obstacle }))];
 }
 
-/** For the roles that have peers of their own. */
+/** Removes the node from the roles that keep their own list of peers. */
 export function forgetInRoles(
   { roles }: SurveyParts,
   node: string,
@@ -52,9 +63,9 @@ export function forgetInRoles(
   );
 }
 
-/** For a group of this node: removes the node's servers, and then what the role stores about it. */
+/** Removes the node from a Raft group that this node runs: first its servers, then what the role stores about it. */
 export async function forgetHere(parts: SurveyParts, group: JudgedGroup, node: string): Promise<Forgetting> {
-  if (group.doubt !== undefined) return inDoubt(group, group.doubt.reason);
+  if (group.doubt !== undefined) return obstacleFromDoubt(group, group.doubt.reason);
   const steps = serversOf(group, node).map((id) => ({ type: 'remove', id }) as const);
   try {
     if (steps.length > 0) await new RaftRequests(parts.groups).change(group.name, { steps });
@@ -67,20 +78,25 @@ export async function forgetHere(parts: SurveyParts, group: JudgedGroup, node: s
   return { ...stored, isRemoved: steps.length > 0 || stored?.isRemoved === true };
 }
 
-/** A group without its majority cannot remove a server, and a recovery is the only way on if the others stay away. */
-function inDoubt({ tolerance, missing }: JudgedGroup, reason: string): Forgetting {
+/**
+ * Describes why a group that is in doubt, for example without a leader, cannot remove a server. If it has lost its
+ * majority to silent or replaced voters, adds the advice to start them or to recover the group.
+ */
+function obstacleFromDoubt({ tolerance, missing }: JudgedGroup, reason: string): Forgetting {
   const isLost = tolerance < 0 && missing.some(({ cause }) => cause === 'silent' || cause === 'replaced');
   const hint = '; start a majority, or if their disks are lost permanently, see "grp raft recover --help"';
   return { isRemoved: false, obstacle: isLost ? `${reason}${hint}` : reason };
 }
 
+/** Removes the node from a Raft group that this node does not run, by asking the group's servers one after another. */
 async function forgetElsewhere(parts: ForgettingParts, group: JudgedGroup, node: string): Promise<Forgetting> {
   const { name, reports, doubt, hasContentElsewhere } = group;
+  // No running node has this group. That is an obstacle only if the dead node had it.
   if (reports.every(({ state }) => state === 'absent')) {
     const obstacle = `${node} has this group, and no running node does; start a node with its role`;
     return { isRemoved: false, ...(group.awayNodes?.includes(node) === true && { obstacle }) };
   }
-  if (doubt !== undefined) return inDoubt(group, doubt.reason);
+  if (doubt !== undefined) return obstacleFromDoubt(group, doubt.reason);
   const { streams, clock = systemClock() } = parts;
   const servers = reports.flatMap((report) => (report.state === 'member' ? report.node : []));
   let obstacle = `run the command on ${servers[0]}`;
@@ -91,16 +107,18 @@ async function forgetElsewhere(parts: ForgettingParts, group: JudgedGroup, node:
     try {
       return await askNode(requests, address, { ask: 'forget', group: name, node }, responseTimeoutMs);
     } catch (cause) {
+      // A server that accepts the connection and closes it without a response is assumed not to know this request.
       obstacle = wasConnected(cause)
         ? `${server} has an older release; run there: grp raft remove ${node} --group ${name}`
         : `${server} was asked in vain: ${causeText(cause)}`;
     }
   }
+  // No server has responded. That matters only if the node is a server of the group, or may hold some of its files.
   const mayHaveIt = serversOf(group, node).length > 0 || hasContentElsewhere === true;
   return { isRemoved: false, ...(mayHaveIt && { obstacle }) };
 }
 
-/** The port of raft of another node. */
+/** Returns another node's Raft address, from the membership or else from one of this node's groups. */
 function addressOf({ membership, groups }: SurveyParts, node: string): string | undefined {
   const servers = groups().flatMap((group) => group.servers().filter(({ peer }) => peer !== ''));
   return (

@@ -1,3 +1,5 @@
+// Lets a follower accept commands, by forwarding them to the leader of its Raft group. The roles kv and chat use this,
+// so that their clients can send a write to any server. The follower acts as an ordinary Raft client of the others.
 import { GrpError, silentLogger, type Address, type Clock, type Random, type Streams } from '@grp/core';
 import { RaftClient } from '@grp/raft/portable';
 import { withoutTracing, withPosition } from '@grp/raft/internal';
@@ -6,7 +8,7 @@ import { ownStoreOf } from './own-store.ts';
 import { overloaded, underOneLeader, type Proposing } from './replicated-log.ts';
 
 interface ForwardingParts {
-  /** It must serve clients. */
+  /** The group must have been opened with `servesClients`. */
   readonly group: HostedGroup;
   /** The streams of the raft port, encrypted if the cluster has a key. */
   readonly streams: Streams;
@@ -14,19 +16,28 @@ interface ForwardingParts {
   readonly random: Random;
 }
 
-/** Time for one attempt if the leader changes. The service then repeats the command itself. */
+/**
+ * After this time, an attempt is given up as soon as the leader has changed (see `underOneLeader`). The role then
+ * retries the command itself.
+ */
 const attemptMs = 2_000;
 
-/** Sends the commands of a follower to its leader. They have no session, so they need ids of their own. */
+/**
+ * Forwards commands to the leader. They are sent without a client session, so Raft does not detect duplicates. A
+ * command that may be retried needs a request id of its own.
+ */
 export class Forwarding {
   readonly #parts: ForwardingParts;
+  /** The current client, with the group name and the server addresses that it was created for. */
   #known: { readonly client: RaftClient; readonly group: string; readonly servers: string } | undefined;
 
   constructor(parts: ForwardingParts) {
     this.#parts = parts;
   }
 
-  /** Resolves with the leader's response. Undefined: this server does not know the others yet. */
+  /**
+   * Resolves with the leader's response. Returns undefined, and sends nothing, if no other server's address is known.
+   */
   propose(command: Uint8Array, options: Proposing): Promise<Uint8Array> | undefined {
     const client = this.#client();
     if (client === undefined) return undefined;
@@ -42,16 +53,17 @@ export class Forwarding {
     this.#known = undefined;
   }
 
+  /** Returns the cached client, or creates a new one if the group or the addresses of its servers have changed. */
   #client(): RaftClient | undefined {
     const { group, streams, clock, random } = this.#parts;
-    // A fork has no address of a server whose copy has not started.
+    // In a group made by `grp raft fork`, a server has no address until its copy has been started.
     const others = group.servers().filter(({ node, peer }) => node !== group.nodeName && peer !== '');
     if (others.length === 0) return undefined;
     const servers = others.map(({ peer }) => peer as Address);
     const key = servers.toSorted().join(' ');
     const known = this.#known;
     if (known?.group === group.wireName && known.servers === key) return known.client;
-    // Pending commands of the old client end as unknown and are sent again.
+    // The old client's pending commands fail with an unknown outcome, and their callers retry them.
     void known?.client.close();
     const leader = (): string | undefined => group.servers().find((server) => server.leader)?.peer || undefined;
     const client = new RaftClient(

@@ -1,4 +1,8 @@
-// What a node adds to the `Founder` of `@grp/raft`: the options, and the file with its promises.
+// Connects the `Founder` of `@grp/raft` to a node. The founder decides whether a server with an empty directory creates
+// ("founds") a new group together with other nodes, or waits to be added to an existing one.
+//
+// This file supplies the founder's options, and the file in which it records its promise to take part in a founding.
+// The promise must survive a crash, or the node could help to create a second group.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Address } from '@grp/core';
@@ -12,12 +16,12 @@ const schema = 'grp.raft.founding/1';
 const fileBytesMax = 262_144;
 
 /**
- * Decides the identity of a server with an empty directory. It can wait until the first voters are known. Undefined: the
- * options decide.
+ * Lets a role decide how a server with an empty directory starts: its id, and the initial voters if it founds the
+ * group. The function may wait until those voters are known. If it resolves with undefined, the node's options decide.
  */
 export type Beginning = (self: { readonly name: string; readonly address: Address }) => Promise<Identity | undefined>;
 
-/** The options of a node that say how it finds its groups. */
+/** Picks the node's options that determine whether it founds its groups or joins them. */
 export function founderOptions(
   self: FounderOptions['self'],
   { cluster, seeds, given }: Pick<ResolvedOptions, 'cluster' | 'seeds' | 'given'>,
@@ -26,7 +30,7 @@ export function founderOptions(
   return { self, cluster, hasSeeds: seeds.length > 0, expect, bootstrap, neverVote };
 }
 
-/** `founding.json` next to the log. If it is corrupt, `read` throws NODE_DATA_DIR_UNUSABLE. */
+/** Stores the promise in `founding.json`, next to the log. `read` throws NODE_DATA_DIR_UNUSABLE if it is corrupt. */
 export function promiseFile(folder: string): PromiseFile {
   const path = join(folder, 'founding.json');
   return {
@@ -42,7 +46,7 @@ async function readMemory(path: string, folder: string): Promise<FoundingMemory 
     const document = JSON.parse(text) as { schema?: unknown; memory?: FoundingMemory | null };
     if (document.schema === schema) return document.memory ?? undefined;
   } catch {
-    // An unreadable promise must not count as no promise.
+    // Fall through to the error. Treating a corrupt file as "no promise" could lead to a second group.
   }
   throw nodeError('NODE_DATA_DIR_UNUSABLE', { context: { folder, problem: 'founding.json in it is corrupt' } });
 }

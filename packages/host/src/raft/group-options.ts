@@ -1,4 +1,4 @@
-// The options of a hosted Raft group, and those of its server that follow from them.
+// The options with which a role opens its Raft group, and their translation into the options of the group's server.
 import { defined } from '@grp/core';
 import type { MemorySize, SizedState } from '@grp/core/edge';
 import type { ManagedServer } from '@grp/raft/internal';
@@ -11,31 +11,43 @@ import { recoverCommand } from './identity.ts';
 
 /** How a role runs its raft group. */
 export interface OpenOptions extends ConsistentState {
-  /** With it, the leader keeps the state within the memory of the smallest server. */
+  /** Measures the state. If given, the leader keeps the state small enough for the server with the least memory. */
   readonly sized?: SizedState | undefined;
   /** Decides the server's identity if its directory is empty (default: from the cluster file and the seeds). */
   readonly begin?: Beginning | undefined;
   /** Describes an applied entry for recordings. */
   readonly describe?: ((command: Uint8Array, result: Uint8Array) => readonly string[]) | undefined;
-  /** Memory for the newest entries, for followers that are slightly behind (default: that of storage and raft). */
+  /**
+   * The size of the cache of recent entries, which serves followers that are slightly behind (default: the defaults of
+   * `@grp/storage` and `@grp/raft`).
+   */
   readonly cacheBytesMax?: number | undefined;
   /** The role whose port the clients of this group use (default: there are no clients). */
   readonly clientRole?: string | undefined;
-  /** That port listens on the host of the HTTP API, and clients reach both in the same way (default false). */
+  /**
+   * Whether the port of `clientRole` listens on the same host as the HTTP API, so that clients reach both in the same
+   * way (default false).
+   */
   readonly isBesideApi?: boolean | undefined;
-  /** What this server tells servers older than 0.1.0, which know no format levels (default 1). */
+  /** The version of the commands, as reported to releases before 0.1.0, which have no format levels (default 1). */
   readonly commandVersion?: number | undefined;
-  /** Whether nodes can send commands over the port of raft (default false). */
+  /** Whether the server accepts commands from Raft clients on the Raft port, as `Forwarding` needs (default false). */
   readonly servesClients?: boolean | undefined;
-  /** The log only describes content that is stored outside it, so it is no backup (default false). */
+  /**
+   * Set this if the log only describes content that is stored outside it, as with the files of dfs. A copy of the log
+   * is then not a complete backup (default false).
+   */
   readonly hasContentElsewhere?: boolean | undefined;
-  /** Whether the state has only had the role's own bookkeeping. Such a group loses against one with data (default false). */
+  /**
+   * Whether the state holds only the role's own bookkeeping, and no user data (default false). If two groups of the
+   * same name meet, an unused one gives way to one with data.
+   */
   readonly isUnused?: (() => boolean) | undefined;
-  /** Tells the other servers the first limits of the state, and learns theirs. */
+  /** Exchanges the limits for the oldest log entries with the other servers (see first-limits.ts). */
   readonly firstLimits?: { own(): object; heard(theirs: unknown): void } | undefined;
   /** The number of voters, if an operator has set it (default: it follows the number of hosts). */
   readonly voterCount?: number | undefined;
-  /** Servers of older releases that ask to be added in a way of their role. */
+  /** Returns the servers of older releases that have asked to be added through the role's own protocol. */
   readonly announced?: (() => readonly RunningServer[]) | undefined;
 }
 
@@ -43,21 +55,24 @@ export interface OpenOptions extends ConsistentState {
 export interface GroupParts extends RaftContext, OpenOptions {
   readonly dataDir: DataDir;
   readonly contacts: Contacts;
-  /** The size of this state that the node can hold beside its other states. */
+  /** Returns how large this group's state may become, given the memory that the node's other states use. */
   readonly ownBytes: () => MemorySize;
 }
 
-/** Committed entries that are applied at once. Then the node does other things, such as responding to the leader. */
+/**
+ * The maximum size of the committed entries that are applied in one batch. Between batches, the node gets to do other
+ * work, such as responding to the leader.
+ */
 const applyBytesMax = 65_536;
 
-/** The group does not shrink by itself below this number of voters. */
+/** Returns the number of voters below which the group does not shrink automatically. */
 export function fewestVoters({ voterCount, options }: GroupParts): number {
   return voterCount ?? Math.max(votersMin, options.given.expect ?? 0, options.cluster.length);
 }
 
 type ServerOptions = ConstructorParameters<typeof ManagedServer>[1];
 
-/** Puts together what the node and the role say about a server. */
+/** Builds the options of a group's `ManagedServer` from those of the node and those of the role. */
 export function serverOptions(
   parts: GroupParts,
   { group, address, stateMachine }: Pick<ServerOptions, 'group' | 'address' | 'stateMachine'>,
@@ -78,6 +93,7 @@ export function serverOptions(
     state: parts,
     sized: parts.sized,
     isUnused: parts.isUnused,
+    // Without a logger, nobody would see a warning in the log.
     isUnread: given.logger === undefined,
     raft: {
       priority: given.priority ?? 0,

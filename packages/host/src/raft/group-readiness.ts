@@ -1,4 +1,11 @@
-// Whether the server of a hosted Raft group is ready, and what the operator is told if it is not.
+// Decides whether this node's server in a Raft group is ready, and what to tell the operator if it is not.
+//
+// There are two separate questions. A server is "ready" when it can serve requests (`notReady`). It has "started" when
+// it has done all that it can do alone, even if it still waits for other nodes or for an operator (`hasStarted`).
+//
+// `HostedGroup` owns the `Readiness` state. On each poll, it calls `updateRefusal` and then `reportChanges`. A
+// "refusal" is a reason why the server must not serve although its log is open: it is still checking that it is in the
+// right group, or it has found a conflict, for example that its group has been replaced by a recovered one.
 import type { Address, Millis } from '@grp/core';
 import type { Founder, ManagedServer } from '@grp/raft/internal';
 import type { Unready } from '../health/codes.ts';
@@ -16,28 +23,27 @@ import {
 } from './group-reports.ts';
 import { setAsideCommand } from './identity.ts';
 
-/** All that decides the readiness of a server. */
+/** The state that the functions in this file share, for one server. */
 export interface Readiness {
   readonly parts: GroupParts;
   readonly server: ManagedServer;
   readonly founder: Founder;
-  /** The address for other servers. */
+  /** The address at which other servers reach this one. */
   readonly address: Address;
   readonly watchMajority: ReturnType<typeof majorityWatch>;
   readonly watchSilence: ReturnType<typeof silenceWatch>;
   readonly watchForeignServers: ReturnType<typeof foreignServerWatch>;
-  /** When the log was opened as that of a new server; undefined: it was not. */
+  /** When the log was opened, if this is a new server. Undefined for any other server. */
   newSince?: Millis | undefined;
-  /** `refusal` of the server with its command, as of the last poll. */
+  /** The server's refusal as of the last poll. For a conflict, it includes the command that resolves it. */
   refusal?: Unready | undefined;
-  /** What the node was told last. */
+  /** The values at the last call of `reportChanges`, which compares against them. */
   reported: { readonly isReady: boolean; readonly hasStarted: boolean; readonly isRemoved: boolean };
 }
 
-/** A new server that has found its group counts as started when it is ready, or after this time. */
-const addedMs: Millis = 3_000;
+/** A new server that has found its group waits at most this long to be added before it is treated as started. */
+const addWaitMs: Millis = 3_000;
 
-/** The state before the server starts. */
 export function newReadiness(parts: GroupParts, server: ManagedServer, founder: Founder, address: Address): Readiness {
   const { dataDir, logger } = parts;
   return {
@@ -52,7 +58,7 @@ export function newReadiness(parts: GroupParts, server: ManagedServer, founder: 
   };
 }
 
-/** Why the server cannot serve now; undefined: it can. */
+/** Returns why the server cannot serve now, with advice for the operator, or undefined if it is ready. */
 export function notReady(state: Readiness): Unready | undefined {
   const { parts, server } = state;
   if (state.refusal !== undefined) return state.refusal;
@@ -63,6 +69,7 @@ export function notReady(state: Readiness): Unready | undefined {
 
   const found = server.notReady();
   if (found === undefined) return undefined;
+  // A running server with an empty log waits to be added to the group. Say why that has not happened yet.
   if (server.status() !== undefined && server.isEmpty) {
     if (parts.options.given.neverVote === true && !server.manager.hasMetServer()) return barredReason(group);
     if (lacksGroup(state)) return aloneReason(group);
@@ -72,6 +79,7 @@ export function notReady(state: Readiness): Unready | undefined {
     }
   }
 
+  // Corrupt logs, here or on other voters, can prevent an election. The operator may then have to recover the group.
   const { leader, loss, recoveringVoters } = server.status() ?? {};
   const awaitsRepair = found.code === 'recovering' || (found.code === 'no-leader' && recoveringVoters !== undefined);
   if (awaitsRepair && leader === undefined) {
@@ -82,7 +90,10 @@ export function notReady(state: Readiness): Unready | undefined {
   return withCommand(found, { group, id, address: state.address, dataDir: parts.dataDir.folder });
 }
 
-/** Whether the running nodes know that the group exists, and all of them wait to be added to it. */
+/**
+ * Whether the group is known to exist, but no responding node has its log, because all of them are new servers that
+ * wait to be added.
+ */
 function isLogMissing({ manager }: ManagedServer): boolean {
   const views = manager.invitedPeers().map(({ view }) => view);
   const isKnown = manager.finalId !== undefined || views.some((view) => view?.groupId?.state === 'final');
@@ -97,24 +108,27 @@ function missingLogReason(group: string, dataDir: string): Unready {
   };
 }
 
-/** Whether it serves, or only waits for other nodes or for an operator. */
+/** Whether the server is serving, or is waiting only for other nodes or for an operator. */
 export function hasStarted(state: Readiness): boolean {
   const { parts, server } = state;
   if (server.current === undefined) return state.founder.waitsFor !== undefined;
   if (state.refusal !== undefined) return state.refusal.code !== 'starting';
-  // The leader of a server that has responded adds new servers by itself.
+  // If a member of the group has responded, the leader should soon add this server, so wait a little for that.
   const isBeingAdded = notReady(state) !== undefined && server.manager.invitedMembers().length > 0;
-  return server.isServing && (!isBeingAdded || parts.clock.now() - (state.newSince ?? -Infinity) >= addedMs);
+  return server.isServing && (!isBeingAdded || parts.clock.now() - (state.newSince ?? -Infinity) >= addWaitMs);
 }
 
-/** Whether it was told to join a group, and has found none. */
+/**
+ * Whether this server is empty and has met no member of its group, although its options rely on finding one. With
+ * `expect`, `bootstrap: false` or a cluster file, waiting for other nodes is normal, and the result is false.
+ */
 export function lacksGroup({ parts, server }: Readiness): boolean {
   const { given, cluster } = parts.options;
   if (given.expect !== undefined || given.bootstrap === false || cluster.length > 0) return false;
   return server.isEmpty && !server.manager.hasMetServer();
 }
 
-/** Finds out whether the server must refuse requests, and logs a new conflict or a lost majority. */
+/** Updates `state.refusal`. Also logs a new conflict, servers of other groups, and a lost majority. */
 export function updateRefusal(state: Readiness): void {
   const { parts, server, refusal: before } = state;
   const { clock, dataDir, logger, options, hasContentElsewhere = false } = parts;
@@ -133,7 +147,7 @@ export function updateRefusal(state: Readiness): void {
   if (refusal === undefined) state.watchMajority(clock.now(), server.status(), manager.running());
 }
 
-/** Tells the node what has changed since the last call. */
+/** Tells the node if the readiness has changed, and reports this server's removal and servers that have gone silent. */
 export function reportChanges(state: Readiness): void {
   const { parts, server, reported: last } = state;
   const now = {
