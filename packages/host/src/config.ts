@@ -8,8 +8,8 @@ export const hostConfig = defineConfig(
     /** How long one attempt to join the cluster may take. After a timeout, the node keeps trying. */
     joinTimeoutMs: setting(5_000, 'ms', [100, 120_000]),
     /**
-     * The pause after the first failed attempt to join. It doubles with each further failure. It starts short because
-     * the nodes of a cluster often start at the same time.
+     * The pause after the first failed attempt to join. It doubles with each further failure, and jitter shortens each
+     * pause by up to half. The default is short because the nodes of a cluster often start at the same time.
      */
     joinRetryMinMs: setting(250, 'ms', [10, 60_000]),
     /** The longest pause between two attempts to join. */
@@ -26,7 +26,7 @@ export const hostConfig = defineConfig(
      * are accepted in addition.
      */
     connectionsMax: setting(256, 'count', [4, 65_536]),
-    /** How many streams each HTTP port keeps open, such as watches, event streams and chat sessions in browsers. */
+    /** How many streams may be open at each HTTP port, such as watches, event streams and chats in browsers. */
     streamsMax: setting(2_500, 'count', [1, 1_000_000]),
     /**
      * With --web-behind-proxy, the number of proxies in front of the node that append to X-Forwarded-For. For example,
@@ -44,7 +44,7 @@ export const hostConfig = defineConfig(
     eventBufferMax: setting(1_024, 'events', [1, 65_536]),
     /**
      * How many bytes of events are buffered for a slow client before the oldest are dropped. With the default settings,
-     * all streams together buffer at most 64 MiB.
+     * all event streams together buffer at most 64 MiB.
      */
     eventBufferBytesMax: setting(1_048_576, 'bytes', [4_096, 67_108_864]),
     /**

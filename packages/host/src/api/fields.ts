@@ -1,8 +1,7 @@
 // Declares the parameters of HTTP routes (see route.ts) and the command-line flags of roles.
 //
-// A "field" describes one parameter for both of its users. The node validates requests against the field's JSON Schema,
-// and the command line builds an argument or a flag from it. A field with an empty help text exists only in the HTTP
-// API.
+// A "field" describes one parameter. The node validates requests against the field's JSON Schema, and the command line
+// builds an argument or a flag from it. A field with an empty help text exists only in the HTTP API.
 import { checkValue, is, type Check } from '@grp/core/edge';
 
 /** One parameter of a request. The node validates it, and the command line turns it into an argument or a flag. */

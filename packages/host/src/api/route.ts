@@ -36,7 +36,8 @@ export interface Route<Role, Args extends Fields, Flags extends Fields, Result> 
   /** The optional parameters, which become the flags of the command. */
   readonly flags?: Flags;
   /**
-   * The default of `--timeout` (5,000 if omitted). If `flags` has `timeoutMs`, the timeout is also sent to the node.
+   * The default of `--timeout` (5,000 if omitted). If a POST route has the flag `timeoutMs`, the command also sends the
+   * timeout to the node.
    */
   readonly waitMs?: number;
   /** Set this if only the leader of the Raft group can respond, so that the command looks for the leader. */
@@ -53,8 +54,8 @@ export interface Route<Role, Args extends Fields, Flags extends Fields, Result> 
   /** The size limit of the request body (default: the host's setting `bodyBytesMax`). */
   readonly bodyBytesMax?: number;
   /**
-   * Set this to ignore unknown parameters and to accept a POST without a body, as clients of earlier releases may
-   * require. By default, such requests are refused, except that a GET route without parameters ignores its query.
+   * Set this to ignore unknown parameters and to accept a POST without a body, if clients of earlier releases send such
+   * requests. By default, they are refused, except that a GET route without parameters ignores its query.
    */
   readonly ignoresUnknown?: boolean;
   /** Handles the request in the node, and returns the body of the response. It throws a `GrpError` to fail. */
@@ -63,7 +64,7 @@ export interface Route<Role, Args extends Fields, Flags extends Fields, Result> 
   readonly text?: (result: Result, terminal: Terminal) => string;
 }
 
-/** What `answer` gets to know about a request, in addition to its parameters. */
+/** What `answer` is told about a request, in addition to its parameters. */
 interface RequestFacts {
   /** Aborts when the client disconnects before it has its response. */
   readonly signal: AbortSignal;

@@ -4,8 +4,8 @@
 // counts of refused clients. Roles see it as `context.clients`. A port is protected in one of two ways:
 // - Normally, the role calls `listener`. The resulting `OpenPort` checks the client's address and performs the TLS
 //   handshake. The role checks tokens itself, because each protocol sends them differently.
-// - Some ports are opened in other ways, such as the tracker's. For those, `ClientPorts` watches all connections that
-//   the process accepts, and closes those from networks that are not allowed. It adds no TLS there.
+// - Some ports are opened in other ways, such as the tracker's. `ClientPorts` watches all connections that the
+//   process accepts, and closes any that reach such a port from a network that is not allowed. It adds no TLS there.
 //
 // Connections from loopback addresses pass the network check on every port.
 import { X509Certificate } from 'node:crypto';
@@ -44,7 +44,7 @@ export class ClientPorts implements Clients {
   readonly #options: ResolvedOptions;
   readonly #allowed: { has(host: string): boolean };
   readonly #refusals: Refusals;
-  /** Returns the current port numbers of the whole node by name, including the ports between nodes. */
+  /** Returns the numbers of all the node's ports by name, including the ports that only other nodes use. */
   readonly #portNumbers: () => Readonly<Record<string, number>>;
   readonly #open = new Map<OpenPort, { readonly asksCertificate: boolean }>();
   /** The host on which each client port listens, by the name of the port. */

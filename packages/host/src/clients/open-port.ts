@@ -171,8 +171,8 @@ function isSignedBy(socket: TLSSocket, authorities: readonly X509Certificate[]):
   for (let link = socket.getPeerCertificate(true); link?.raw !== undefined; link = link.issuerCertificate) {
     const certificate = new X509Certificate(link.raw);
     if (authorities.some(({ publicKey }) => certificate.verify(publicKey))) return true;
-    // Node.js links a chain by issuer names alone, so a client could append a certificate that never signed its own.
-    // Verify each signature before following the link.
+    // Node.js links a chain by issuer names alone, so a client could append an "issuer" that never signed the client's
+    // certificate. Verify each signature before following the link.
     const issuer = link.issuerCertificate?.raw;
     if (link.issuerCertificate === link || !issuer || !certificate.verify(new X509Certificate(issuer).publicKey)) break;
   }

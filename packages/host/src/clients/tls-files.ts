@@ -1,4 +1,5 @@
-// Reads and validates the TLS files of a node, at the start and on each reload.
+// Reads and validates the TLS files of a node. `readTls` runs at the start and on each reload, and `readTrust` only at
+// the start.
 //
 // Mistakes in these files should be reported to the operator before they lock clients out. So `readTls` tries the files
 // in an in-memory handshake, `checkRenewal` refuses a reload that would make things worse, and `certificateWarning`

@@ -128,7 +128,7 @@ export async function openDataDir(
 
 /**
  * Lists the Raft groups in a data directory without locking it.
- * @throws GrpError the same errors as `openDataDir`, except for those about locks
+ * @throws GrpError NODE_DATA_DIR_UNUSABLE, NODE_DATA_FORBIDDEN, DISK_LINK_DANGLING
  */
 export function groupsIn(path: string): Promise<readonly string[]> {
   return listGroups(path).catch(unusable(resolve(path)));
@@ -137,7 +137,7 @@ export function groupsIn(path: string): Promise<readonly string[]> {
 /** The errors about volumes. They already tell the operator what to do, so they are passed on unchanged. */
 const volumeCodes: readonly string[] = ['DISK_SHARED', 'DISK_LINK_DANGLING', 'DISK_NOT_MOUNTED'];
 
-/** Returns a `catch` handler that rethrows an error as the reason why this data directory cannot be used. */
+/** Returns a `catch` handler that throws a `GrpError` saying why this data directory cannot be used. */
 function unusable(folder: string): (cause: unknown) => never {
   return (cause) => {
     if (cause instanceof GrpError && volumeCodes.includes(cause.code)) throw cause;

@@ -56,7 +56,7 @@ const fullShare = 0.01;
 const slowChecks = 3;
 const slowMs = 500;
 
-/** Periodically checks the free space and the writes of a data directory and its volumes. */
+/** Periodically checks that a data directory and its volumes have free space and accept writes. */
 export class DataDisk {
   readonly #parts: DataDiskParts;
   readonly #check: CheckDisk;

@@ -11,8 +11,8 @@ import { listGroups, listVolumes } from './layout.ts';
 interface SetAsideFolder {
   readonly folder: string;
   /**
-   * The groups of which this directory is merely an older copy, because the node still belongs to them. The list is
-   * empty if the directory holds anything else, or could not be inspected.
+   * If this directory holds nothing but older copies of groups that the node still belongs to, these are their names.
+   * The list is empty if the directory holds anything else, or could not be inspected.
    */
   readonly copyOf: readonly string[];
 }
@@ -29,7 +29,7 @@ export interface DiskContents {
  */
 export const setAsideFoldersMax = 16;
 
-/** Lists the contents of a data directory. Set-aside data that cannot be read is reported as a possible only copy. */
+/** Lists the contents of a data directory. Set-aside data that cannot be read is assumed to be the only copy. */
 export async function diskContents(dataDir: string | undefined): Promise<DiskContents> {
   if (dataDir === undefined) return { groups: [], setAside: [] };
   const { groupFolder } = await import('../raft/identity.ts');

@@ -40,7 +40,7 @@ const writeMs = 1_000;
 const pulseMs = 1_000;
 /** If a pulse is late by more than this, the process is considered to have been frozen. */
 const frozenMs = 3_000;
-/** Longer lines are dropped. */
+/** A line of more than this many bytes is dropped. */
 const lineMax = 4_096;
 /** How many lines of one kind may wait to be written. Beyond this, the oldest are never written to disk. */
 const unwrittenMax = 1_000;

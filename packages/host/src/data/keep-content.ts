@@ -15,8 +15,9 @@ const spareShare = 0.1;
 
 /**
  * Hard-links all files below `from` into the directory `wanted`, so that they survive if the originals are deleted. The
- * links take no extra space. Files that cannot be linked are copied instead. If `from` is on another disk, the files
- * stay on that disk, and `wanted` becomes a symbolic link to them. After an error, the partial result is removed.
+ * links take no extra space. Files that cannot be linked are copied instead. If `from` is a volume (see layout.ts),
+ * the links are created on that volume, and `wanted` becomes a symbolic link to their directory. After an error, the
+ * partial result is removed.
  * @param own matches the entries of `from` that belong to the role. See `listContent`.
  * @throws GrpError RECOVERY_NO_SPACE
  */

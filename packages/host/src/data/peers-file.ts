@@ -18,9 +18,7 @@ type PeersContext = Pick<HostContext, 'dataDir' | 'clock' | 'logger' | 'options'
 const schema = 'grp.node.peers/1';
 const peersMax = 256;
 const bytesMax = 262_144;
-/**
- * The short delay before an urgent write, such as the first one. It gets the peers saved even if the node soon crashes.
- */
+/** The delay before an urgent write, such as the first. It is short, in case the node crashes soon after joining. */
 const urgentWriteMs = 250;
 
 /** The writer of a peers file. See `openPeersFile`. */

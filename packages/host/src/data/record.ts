@@ -54,7 +54,7 @@ interface RecorderOptions {
 }
 
 const flushMs = 100;
-/** Longer labels are truncated, and longer values are replaced by their digest. */
+/** Beyond this many characters, a label is truncated and a value is replaced by its digest. */
 const textMax = 300;
 /** The part of `bytesMax` that is reserved for the lines that report omitted events. */
 const reservedBytes = 512;
