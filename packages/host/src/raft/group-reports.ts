@@ -1,4 +1,12 @@
-// What a raft group tells its operator: the commands that help, and the findings that are worth a line in the log.
+// The texts in which a Raft group explains its problems to an operator, often with a command that fixes them. Most
+// callers are in group-readiness.ts, which decides which problem applies.
+//
+// There are three kinds of function:
+// - Those that return an `Unready` say why a server cannot serve.
+// - Those named `…Warning` return an `Impaired`, which describes a problem of a server that keeps serving. They return
+//   undefined if there is nothing to report.
+// - Those named `…Watch` return a function to call on every poll. It remembers what it has logged, so that a lasting
+//   problem is logged once.
 import { listText, shellWord, type Logger, type Millis } from '@grp/core';
 import type { NotReady, RaftStatus, ServerId } from '@grp/raft';
 import { notReadyByConflict, type ManagedServer } from '@grp/raft/internal';
@@ -12,16 +20,16 @@ import {
 import type { Impaired, Unready } from '../health/codes.ts';
 import { recoverCommand, setAsideCommand } from './identity.ts';
 
-/** One server of a group. */
+/** The details of a server that appear in the suggested commands. */
 interface ServerPlace {
   readonly group: string;
   readonly id: ServerId;
-  /** Its address for other servers. */
+  /** The address at which other servers reach it. */
   readonly address: string;
   readonly dataDir: string;
 }
 
-/** Adds the command that helps to the reason why a server is not ready. */
+/** Extends the reason why a server is not ready with the command that fixes the problem, if there is one. */
 export function withCommand(found: NotReady, { group, id, address, dataDir }: ServerPlace): Unready {
   const { code, reason } = found;
   if (code === 'differs') {
@@ -37,7 +45,11 @@ export function withCommand(found: NotReady, { group, id, address, dataDir }: Se
   return { code, reason: `${reason}; ${when}, run this on another server: ${command}`, command };
 }
 
-/** Adds the way out for a group that has no leader because of corrupt or torn logs. */
+/**
+ * Extends the reason with instructions for `grp raft recover`, for a group that cannot elect a leader because of
+ * corrupt or torn logs.
+ * @param hasLoss whether this server's status reports lost entries
+ */
 export function withRecoverAdvice(
   { code, reason }: NotReady,
   group: string,
@@ -53,12 +65,15 @@ export function withRecoverAdvice(
   };
 }
 
-/** The finding of the servers that continue although the replicas differ. */
+/**
+ * Warns that the group's replicas differ. A quarantined server (`isAside`) gets no warning, because it already reports
+ * that it is not ready.
+ */
 export function differenceWarning({ check: { difference, isAside } }: ReplicaConsistency): Impaired | undefined {
   return difference === undefined || isAside ? undefined : { code: 'replicas', reason: differenceText(difference) };
 }
 
-/** The finding of a server that has been a slow leader, or that leads slow followers. */
+/** Warns that this server has recently been too slow as leader, or that it leads followers that lag by seconds. */
 export function slownessWarning(
   server: Pick<ManagedServer, 'group' | 'status' | 'slowFollowers'>,
 ): Impaired | undefined {
@@ -74,14 +89,17 @@ export function slownessWarning(
   return { code: 'slow-peer', reason };
 }
 
-/** The finding of a server whose snapshot waits for a format level. */
+/** Warns that this server takes no snapshots, because its snapshot needs a higher format level than the group has. */
 export function snapshotWarning({ level: { snapshotProblem } }: ReplicaConsistency): Impaired | undefined {
   return snapshotProblem === undefined
     ? undefined
     : { code: 'snapshot-blocked', reason: `it takes no snapshot, so its log grows: ${snapshotProblem}` };
 }
 
-/** The reason for a server with seeds but without `expect`, which has found no server of the group. */
+/**
+ * The reason for a server that has found no other server of its group. It was started with seeds but without
+ * `--expect`, so it can only join an existing group.
+ */
 export function aloneReason(group: string): Unready {
   return {
     code: 'unfounded',
@@ -89,7 +107,7 @@ export function aloneReason(group: string): Unready {
   };
 }
 
-/** The reason for a node that never votes, and has found no server of the group. */
+/** The reason for a node with `--never-vote` that has found no server of its group. It never creates a group itself. */
 export function barredReason(group: string): Unready {
   return {
     code: 'unfounded',
@@ -97,30 +115,34 @@ export function barredReason(group: string): Unready {
   };
 }
 
-/** The command that makes a server a learner. */
+/** The command that adds a server to its group as a learner. */
 export function addCommand(group: string, id: ServerId, address: string): string {
   return `grp raft add ${id} --address ${address} --group ${group}`;
 }
 
 const mayHoldWrites = 'may hold writes that the other side lacks';
 
-/** Where a group runs. */
+/** The details of a group and its node that `conflictReason` needs for its commands. */
 interface GroupPlace {
   readonly group: string;
   readonly dataDir: string;
+  /** The label of this node's cluster. */
   readonly label: string;
-  /** The group only describes files, which are stored beside it. */
+  /** Whether the log holds only metadata, and the files that it describes are stored next to it. */
   readonly hasFiles: boolean;
 }
 
-/** The reason for a server whose directory does not fit the other servers. It has the advice also as data. */
+/**
+ * The reason for a server whose data directory conflicts with the other servers, for example because it is a copy or
+ * its group has been replaced. The result also carries the cause and the advice as fields, for programs to read.
+ */
 export function conflictReason(
   conflict: GroupConflict,
   { group, dataDir, label, hasFiles }: GroupPlace,
 ): Unready & { readonly cause: GroupConflict['cause']; readonly advice: GroupAdvice } {
   const { cause, other, advice, isFinal, isSilent } = conflict;
   const { code, reason: finding } = notReadyByConflict(conflict, group, dataDir);
-  // A recovered group still has the names of these files.
+  // The group that has superseded this one was recovered from it and still refers to these files, so they should stay.
   const keep = cause === 'superseded' && hasFiles ? ' --keep-files' : '';
   const command = {
     'set-aside': `${setAsideCommand(group, dataDir)}${keep}`,
@@ -142,7 +164,7 @@ export function conflictReason(
   return { code, reason: `${finding}; ${todo}`, cause, advice, ...(command !== undefined && { command }) };
 }
 
-/** For a server that continues although these nodes have another group. Undefined: there are none. */
+/** Warns that `nodes` run a different Raft group with the same name, while this server keeps serving. */
 export function foreignServerWarning(group: string, nodes: readonly string[]): Impaired | undefined {
   if (nodes.length === 0) return undefined;
   const todo = `correct --join, or stop the nodes of one side, which ${mayHoldWrites}, and run there: ${setAsideCommand(group, 'DIR')}`;
@@ -153,10 +175,13 @@ export function foreignServerWarning(group: string, nodes: readonly string[]): I
   };
 }
 
-/** Returns a function to call regularly. It logs each server of another group once. */
+/**
+ * Returns a function that logs each foreign server, which is a server of a different group with the same name. A server
+ * is logged once, and again if `refusal` changes.
+ */
 export function foreignServerWatch(group: string, dataDir: string, logger: Logger) {
   let reported = new Set<string>();
-  /** `refusal`: why this server is fenced. */
+  /** `refusal` explains the conflict that keeps this server from serving. It is undefined if there is no conflict. */
   return (foreignServers: readonly PeerFacts[], refusal: string | undefined): void => {
     const keyOf = ({ node, id }: PeerFacts): string => `${node} ${id} ${refusal}`;
     for (const server of foreignServers.filter((one) => !reported.has(keyOf(one)))) {
@@ -169,10 +194,10 @@ export function foreignServerWatch(group: string, dataDir: string, logger: Logge
   };
 }
 
-/** A server that is only busy responds again within this time. */
+/** How long a node must be silent before it is logged. A server that is merely busy responds again sooner. */
 const silenceMs: Millis = 2_000;
 
-/** Another server of a group. It is neither running nor silent until it has been asked. */
+/** Another server of the group. Both flags are false until it has been polled. */
 interface WatchedServer {
   readonly node: string;
   readonly isRunning: boolean;
@@ -180,8 +205,10 @@ interface WatchedServer {
 }
 
 /**
- * Returns a function to call regularly. It logs when a node of the group stops responding, and when it is back. A node that
- * has lost its disk has two servers for a while, and runs if one of them does.
+ * Returns a function that logs when a node of the group stops responding, and when it is back.
+ *
+ * A node that has lost its disk has two servers in the group for a while, the old one and the new one. The node is
+ * treated as running if either of them is.
  */
 export function silenceWatch(group: string, logger: Logger) {
   const silent = new Map<string, { readonly since: Millis; isLogged: boolean }>();
@@ -202,18 +229,18 @@ export function silenceWatch(group: string, logger: Logger) {
   };
 }
 
-/** Longer than a restart of the other hosts. */
+/** How long the majority must be missing before it is logged. This leaves the other hosts time to restart. */
 const graceMs = 60_000;
 
 /**
- * Returns a function to call regularly. It logs what an operator can do if the majority of a group does not return, once
- * for each loss of the majority.
+ * Returns a function that logs how to recover once the group has had no leader and no majority for `graceMs`. It logs
+ * once per outage.
  * @param folder the data directory of the node
  */
 export function majorityWatch(group: string, folder: string, logger: Logger) {
   let aloneSince: Millis | undefined;
   let hasReported = false;
-  /** `running`: the ids of the running servers, including this one. */
+  /** `running` holds the ids of the running servers, including this one. */
   return (now: Millis, status: RaftStatus | undefined, running: readonly string[]): void => {
     const voters = status?.configuration.voters ?? [];
     const missing = voters.filter((id) => !running.includes(id));

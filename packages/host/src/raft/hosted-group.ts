@@ -1,3 +1,19 @@
+// Connects one Raft server to the node that runs it. A role such as kv gets its `HostedGroup` from `RaftHost.open`.
+//
+// The Raft logic is in `ManagedServer` (@grp/raft), which knows nothing about nodes. This class supplies it with a
+// directory, the network and the addresses of other servers. In the other direction, it passes the server's events and
+// readiness on to the node and the role.
+//
+// Life cycle:
+// - The constructor only connects the parts.
+// - `start` opens the log. If the directory is empty, the `Founder` first decides whether the server joins an existing
+//   group or founds a new one with other nodes. This can continue after `start` has resolved.
+// - `running` resolves once the log is open and the server has no refusal. A "refusal" is a reason why a server must
+//   not serve although its log is open, for example because its directory is a copy of another server's.
+// - `stop` hands over the leadership and closes the log.
+//
+// Besides the Raft protocol, the servers of a group poll each other and exchange "facts" (`ServerFacts` in rpc.ts),
+// such as their addresses and clock readings. A "stranger" is a server of a different group that has the same name.
 import { existsSync } from 'node:fs';
 import type { Address } from '@grp/core';
 import type { NodeName } from '@grp/core/judgement';
@@ -32,26 +48,31 @@ import { ownAddresses, ServerDirectory, type ServerAddresses } from './server-di
 import { ServerShortcuts } from './server-shortcuts.ts';
 
 interface HostedParts extends GroupParts {
-  /** The status of a group for operators. */
+  /** Builds the status document that operators see for a group. */
   readonly document: (group: HostedGroup) => object;
 }
 
-/** One raft group on this node. It connects a `ManagedServer` of `@grp/raft` to the node, and starts and stops it. */
+/** This node's server in one Raft group. */
 export class HostedGroup extends ServerShortcuts {
   readonly name: string;
   readonly server: ManagedServer;
   readonly #parts: HostedParts;
   readonly #network: RaftNetwork;
   readonly #folder: ServerFolder;
-  /** The address for other servers. */
+  /** The address at which other servers reach this one. */
   readonly #address: Address;
   readonly #directory: ServerDirectory;
   readonly #state: Readiness;
   readonly #running = withResolvers<void>();
+  /**
+   * Whether the log comes from a preview (a release before 0.1.0), and the group had not yet switched to encrypted
+   * streams at startup. See sealing.ts.
+   */
   #isUnsealedPreview = false;
   readonly #listeners: ((event: RaftEvent) => void)[] = [];
-  /** The addresses of the other servers that its directory named at the start. */
+  /** The addresses of the other servers, according to the configuration that was on disk at startup. */
   remembered: readonly string[] = [];
+  /** Exchanges the state machine's initial limits with the other servers. See first-limits.ts. */
   readonly firstLimits: GroupParts['firstLimits'];
 
   constructor(parts: HostedParts, network: RaftNetwork, name: string, stateMachine: StateMachine) {
@@ -61,7 +82,8 @@ export class HostedGroup extends ServerShortcuts {
     this.#network = network;
     this.name = name;
     this.firstLimits = parts.firstLimits;
-    const [path, format] = [logFolder(dataDir.folder, name), nodeFormat(dataDir.folder, name)];
+    const path = logFolder(dataDir.folder, name);
+    const format = nodeFormat(dataDir.folder, name);
     this.#folder = new ServerFolder({ path, group: name, format, clock, logger });
     this.#address = options.cluster.find(({ id }) => id === parts.name)?.peer ?? parts.network.self;
     this.server = this.#newServer(stateMachine);
@@ -79,7 +101,7 @@ export class HostedGroup extends ServerShortcuts {
       nodeOf: (id) => this.manager.nodeOf(id),
       peer: (id) => this.manager.peer(id),
     });
-    this.#running.promise.catch(() => {}); // nobody may be waiting for it
+    this.#running.promise.catch(() => {}); // Avoids an unhandled rejection in `stop` if nobody is waiting.
   }
 
   /** Calls `listener` with each event of the group's server, for as long as the group runs. */
@@ -96,13 +118,17 @@ export class HostedGroup extends ServerShortcuts {
     return this.#parts.options.given.label ?? '';
   }
 
+  /** Whether the log holds only metadata about content that is stored outside it, such as the files of dfs. */
   get hasContentElsewhere(): boolean {
     return this.#parts.hasContentElsewhere === true;
   }
 
-  /** Whether its directory belongs to another group than that of the other nodes, or this is not known yet. */
+  /**
+   * Whether this server's directory belongs to a different group from the other nodes', or that cannot be ruled out
+   * yet.
+   */
   get mayBeStranger(): boolean {
-    // Only a leader proves that the servers around a log are its own.
+    // A server with a log knows that it is among the servers of its own group only after it has seen a leader.
     return (
       this.server.current === undefined ||
       this.#state.refusal !== undefined ||
@@ -110,24 +136,27 @@ export class HostedGroup extends ServerShortcuts {
     );
   }
 
-  /** Whether its state machine can be read now without messages to others. */
+  /**
+   * Whether this server holds the leader's lease, so that its state machine can be read without asking other servers.
+   */
   get isLeased(): boolean {
     return this.#state.refusal === undefined && this.server.current?.isLeased() === true;
   }
 
-  /** Whether it serves, or only waits for other nodes or for an operator. */
+  /** Whether startup is over: the server either serves, or is only waiting for other nodes or for an operator. */
   get hasStarted(): boolean {
     return hasStarted(this.#state);
   }
 
-  /** Whether it was told to join a group, and has found none. */
+  /** Whether this server was told to join an existing group, and has not found it. */
   get lacksGroup(): boolean {
     return lacksGroup(this.#state);
   }
 
   /**
-   * Whether it works in its group although no seed of the membership may ever respond: the group was created again from
-   * one server, or its leader runs without the membership.
+   * Whether the node should stop waiting for its seeds. This is the case if the server is ready, and there is a reason
+   * why no seed may ever respond: the group was restored, recovered or forked, or its leader runs without the
+   * membership protocol (SWIM).
    */
   get needsNoSeed(): boolean {
     const leader = this.server.status()?.leader;
@@ -140,36 +169,49 @@ export class HostedGroup extends ServerShortcuts {
     return fewestVoters(this.#parts);
   }
 
-  /** Set if this server, or one of its followers, is slow. */
+  /** A warning if this server has been a slow leader, or if one of its followers is slow. */
   get slownessWarning(): Impaired | undefined {
     return slownessWarning(this.server);
   }
 
-  /** Whether this server is the only voter, and cannot lead because its disk is full. Then no election helps. */
+  /**
+   * Whether this server is the only voter and cannot lead because its disk is full. Waiting for an election is then
+   * pointless.
+   */
   get isStoppedByDisk(): boolean {
     return this.server.status()?.configuration.voters.length === 1 && this.notReady()?.code === 'disk';
   }
 
-  /** Resolves when the server is running: after `start`, or when the group was created. */
+  /**
+   * Resolves when the log is open and the server has no refusal. Rejects with NODE_STOPPED if `stop` is called first.
+   */
   get running(): Promise<void> {
     return this.#running.promise;
   }
 
-  /** Whether another server may run preview 1, which cannot encrypt. It takes no part above format level 1. */
+  /**
+   * Whether another server of the group might still run preview 1, which cannot encrypt Raft's streams. That release
+   * cannot take part in a group above format level 1.
+   */
   get mayHavePreview(): boolean {
     return this.#isUnsealedPreview && this.consistency.level.required === 1;
   }
 
-  /** Why the server cannot serve now; undefined: it can. */
+  /** Returns why the server cannot serve now, or undefined if it can. */
   notReady(): Unready | undefined {
     return notReady(this.#state);
   }
 
-  /** Why this server's clock must not set a time that the log keeps; undefined: a majority of the voters has about the same time. */
+  /**
+   * Returns why this server's wall clock must not be trusted for a time that is stored in the log. Returns undefined if
+   * a majority of the voters have about the same time.
+   */
   clockDoubt(): string | undefined {
     const { clock } = this.#parts;
     const { id, configuration } = this.raft.status();
     const others = configuration.voters.filter((voter) => voter !== id).map((voter) => this.manager.peer(voter));
+    // Estimate each voter's present time as the time that it reported plus the age of that report. A voter of release
+    // 0.1.0 reports no time, and is assumed to agree.
     const aheadMs = others.map((peer) => {
       const reported = (peer?.facts as ServerFacts | undefined)?.wallMs;
       return peer && (reported === undefined ? 0 : reported + clock.now() - peer.heardAt - clock.wallMs());
@@ -177,14 +219,16 @@ export class HostedGroup extends ServerShortcuts {
     return clockDoubt(aheadMs);
   }
 
-  /** Names the running nodes with another group, while this server continues. */
+  /**
+   * A warning that names the running strangers. Undefined if there are none, or if this server has a refusal itself.
+   */
   get strangerWarning(): Impaired | undefined {
     return this.#state.refusal === undefined
       ? foreignServerWarning(this.name, this.manager.runningStrangers())
       : undefined;
   }
 
-  /** The servers of the group with their addresses, the leader first. */
+  /** The servers of the group with their addresses, the leader first. Empty while this server is not serving. */
   servers(): readonly ServerAddresses[] {
     return this.serving ? this.#directory.servers() : [];
   }
@@ -201,15 +245,15 @@ export class HostedGroup extends ServerShortcuts {
   }
 
   /**
-   * Reads the log and joins the group. If the group must first be created with other nodes, this resolves and continues
-   * in the background.
-   * @throws GrpError if the disk has an error
+   * Reads the log and joins the group. If the group first has to be founded with other nodes, the call resolves early
+   * and the founding continues in the background.
+   * @throws GrpError on a disk error
    */
   async start(): Promise<void> {
     const { dataDir, options, logger, noteReady } = this.#parts;
     const { server } = this;
     await makeFolder(this.#folder.path);
-    await finishSwap(this.#folder);
+    await finishSwap(this.#folder); // Completes or discards an interrupted recovery.
     this.#isUnsealedPreview = await sealUnlessPreview(this.#folder, {
       keyring: options.keyring,
       folder: dataDir.folder,
@@ -224,7 +268,7 @@ export class HostedGroup extends ServerShortcuts {
     this.remembered = others.map(([, address]) => address);
   }
 
-  /** Hands over the leadership if there is time, then closes the log. */
+  /** Stops the server and closes its log. With `leave`, a leader first spends up to `timeoutMs` on a handover. */
   async stop({ leave, timeoutMs, signal }: RoleStop): Promise<void> {
     const { clock, logger } = this.#parts;
     this.#state.founder.stop();
@@ -246,13 +290,13 @@ export class HostedGroup extends ServerShortcuts {
     return askNode(this.#network.requests, to, request, timeoutMs);
   }
 
-  /** Responds to another node with the facts of this server, and what it knows about the other one. */
+  /** Responds to another server's poll with this server's facts, and with what it knows about the sender. */
   factsFor(request: PeerQuestion): ServerFacts {
     this.firstLimits?.heard((request.from as ServerFacts | undefined)?.firstLimits);
     return this.server.factsFor(request) as ServerFacts;
   }
 
-  /** Responds to nodes that look for this group. */
+  /** Responds to a node that is looking for this group or trying to found it. */
   founding(request: FoundingQuestion) {
     return this.#state.founder.respond(request);
   }
@@ -271,7 +315,7 @@ export class HostedGroup extends ServerShortcuts {
         nodes: () => addressesOfRole(membership, 'raft'),
         ask: (to, question, timeoutMs) => this.ask(to, { ask: 'founding', group: this.name, question }, timeoutMs),
         contacts,
-        onEmpty: () => this.#reportDrafts(),
+        onEmpty: () => this.#warnOfInterruptedRestore(),
         begin: () => begin?.(self),
         onFatal: fail,
       },
@@ -279,7 +323,7 @@ export class HostedGroup extends ServerShortcuts {
     );
   }
 
-  #reportDrafts(): void {
+  #warnOfInterruptedRestore(): void {
     const { dataDir, logger } = this.#parts;
     for (const draft of restoreDrafts(dataDir.folder, this.name).filter((path) => existsSync(path))) {
       const hint = `A restore was interrupted, so this node starts without the data of the backup. To get it, stop all nodes, run "grp node set-aside" on each, and restore the backup again.`;
@@ -299,6 +343,7 @@ export class HostedGroup extends ServerShortcuts {
         folder: this.#folder,
         ask: async (to, request, timeoutMs) => {
           const response = await this.ask(to, request, timeoutMs);
+          // A request with `from` is a poll, so the response holds the other server's facts.
           if ('from' in request) this.firstLimits?.heard((response as ServerFacts).firstLimits);
           return response;
         },
@@ -316,7 +361,7 @@ export class HostedGroup extends ServerShortcuts {
         ownBytes: parts.ownBytes,
         onOpen: (_raft, origin) => {
           this.#state.newSince = origin === 'new' ? clock.now() : undefined;
-          queueMicrotask(noteReady); // after the first poll
+          queueMicrotask(noteReady); // Deferred, so that it runs after the first poll.
         },
         onPoll: () => this.#poll(),
         onEvent: (event) => this.#onEvent(event),
@@ -327,7 +372,7 @@ export class HostedGroup extends ServerShortcuts {
     );
   }
 
-  /** Tells the node and the operator what has changed. */
+  /** Runs on every poll of the server. Refreshes the addresses and the refusal, and reports what has changed. */
   #poll(): void {
     const state = this.#state;
     const isOpen = this.server.status() !== undefined;
@@ -342,7 +387,7 @@ export class HostedGroup extends ServerShortcuts {
     reportChanges(state);
   }
 
-  /** The facts that only a node has. */
+  /** The part of this server's facts that comes from the node. `ManagedServer` supplies the rest. */
   #facts(): Partial<ServerFacts> {
     const { commandVersion = 1, membership } = this.#parts;
     return {
@@ -354,6 +399,7 @@ export class HostedGroup extends ServerShortcuts {
     };
   }
 
+  /** Passes an event of the server to the group's listeners, and publishes some kinds as events of the node. */
   #onEvent(event: RaftEvent): void {
     const { publish, noteReady } = this.#parts;
     const { name: group } = this;
@@ -374,7 +420,10 @@ export class HostedGroup extends ServerShortcuts {
     this.#emit(event);
   }
 
-  /** The role learns in this way whether it may serve, and serve reads. */
+  /**
+   * Emits a `role` event although the Raft role has not changed. This prompts the listeners to check again whether the
+   * server may serve requests and reads.
+   */
   #repeatRole(): void {
     const status = this.server.status();
     if (status !== undefined) this.#emit({ type: 'role', role: status.role, term: status.term, leader: status.leader });

@@ -1,4 +1,11 @@
-// Where a node stores its raft groups, and how it encodes their small files. Raft is loaded only when they are read.
+// Says where a node stores its Raft groups, and reads the small files that identify them.
+//
+// Each group has the directory `DATA_DIR/raft/GROUP`. It holds the log and the server's identity, which includes the
+// server id and the lineage. A lineage is a short string that distinguishes a restored, recovered or forked group from
+// the group that it came from. A fork is a copy of a cluster's data that `grp raft fork` has turned into a separate
+// cluster.
+//
+// The Raft package is imported lazily, so that importing this file does not load it.
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,8 +17,11 @@ import { listGroups } from '../data/layout.ts';
 import { nodeError } from '../errors.ts';
 
 /**
- * The lineage of a group that was forked for a cluster with this label. All copies compute the same one. It differs from
- * that of release 0.2.0, so it also shows that every node of the fork can name its cluster.
+ * Returns the lineage of a group that was forked for the cluster with this label. It depends only on the label, so all
+ * copies compute the same lineage without talking to each other.
+ *
+ * Release 0.2.0 derived a different lineage from the label. This one therefore also shows that the fork was made by a
+ * later release, in which every node can name its cluster.
  */
 export function lineageOfFork(label: string): string {
   return checksum(`fork 2 ${label}`).slice(0, 8);
@@ -20,20 +30,22 @@ export function lineageOfFork(label: string): string {
 const forkFile = 'fork.json';
 const forkSchema = 'grp.node.fork/1';
 
-/** Stores the label for which a data directory is forked. */
+/** Records the label that a data directory was forked with, for `checkLabelOfFork`. */
 export function saveLabelOfFork(dataDir: string, label: string): Promise<void> {
   return writeAtomically(join(dataDir, forkFile), `${JSON.stringify({ schema: forkSchema, label })}\n`);
 }
 
 /**
- * Only the label keeps swim and gms of a fork apart from the original, so its node must not start with another one.
+ * Refuses to start a forked node with a different label from the one that it was forked with. The lineage protects only
+ * the Raft groups. For swim and gms, the label is all that keeps the fork apart from the original cluster.
  * @throws GrpError NODE_LABEL_OF_FORK
  */
 export async function checkLabelOfFork(dataDir: string, given = ''): Promise<void> {
   const { schema, label } = parseRecord((await readOwnText(join(dataDir, forkFile), 4_096)) ?? '') ?? {};
   if (schema !== forkSchema || typeof label !== 'string' || label === given) return;
   for (const group of await listGroups(dataDir)) {
-    // The groups of the fork may have been set aside since. A group reports a corrupt file when it starts.
+    // The label matters only while a forked group is still here; they may all have been set aside since. A corrupt
+    // identity is ignored, because the group reports it when it starts.
     const identity = await readIdentity(dataDir, group).catch(() => undefined);
     if (identity?.lineage === lineageOfFork(label)) {
       throw nodeError('NODE_LABEL_OF_FORK', { context: { folder: dataDir, label: shellWord(label) } });
@@ -46,12 +58,12 @@ export function logFolder(dataDir: string, group: string): string {
   return join(dataDir, 'raft', group);
 }
 
-/** Shows whether the text of a small file has changed. */
+/** The SHA-256 of a text, in hex. */
 export function checksum(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
 
-/** The command that makes a new group from what one server has. */
+/** The command that turns the data of one surviving server into a new group. */
 export function recoverCommand(group: string, dataDir: string): string {
   return `grp raft recover --data-dir ${shellWord(dataDir)} --group ${group}`;
 }
@@ -61,7 +73,7 @@ export function setAsideCommand(group: string, dataDir: string): string {
   return `grp node set-aside --data-dir ${shellWord(dataDir)} --group ${group}`;
 }
 
-/** One line of JSON, and a second line with its checksum. */
+/** The format in which a node writes a group's small files: one line of JSON, and a second line with its checksum. */
 export function nodeFormat(dataDir: string, group: string): FolderFormat {
   return {
     encode(value) {
@@ -91,7 +103,10 @@ export function nodeFormat(dataDir: string, group: string): FolderFormat {
   };
 }
 
-/** The files of a group in a data directory. @param path default: where a node has them */
+/**
+ * Returns the `ServerFolder` through which a group's files are read and written.
+ * @param path the group's directory, if it is not in the usual place
+ */
 export async function groupFolder(
   dataDir: string,
   group: string,
@@ -101,19 +116,25 @@ export async function groupFolder(
   return new raft.ServerFolder({ path, group, format: nodeFormat(dataDir, group) });
 }
 
-/** Undefined: the directory contains no server. @throws GrpError NODE_DATA_DIR_UNUSABLE if it is corrupt */
+/**
+ * Reads the identity of the node's server in a group. Returns undefined if there is no such server.
+ * @throws GrpError NODE_DATA_DIR_UNUSABLE if the identity is corrupt
+ */
 export async function readIdentity(dataDir: string, group: string): Promise<Identity | undefined> {
   return (await groupFolder(dataDir, group)).readIdentity();
 }
 
-/** Whether this is the directory of a server of `openRaft`, which has its files at the top. */
+/**
+ * Whether the directory belongs to a program that calls `openRaft` directly, rather than to a node. Such a program
+ * keeps its server's files at the top level instead of under `raft/GROUP`.
+ */
 export function isFolderOfProgram(dataDir: string): boolean {
   return ['server.json', 'log'].every((name) => existsSync(join(dataDir, name))) && !existsSync(join(dataDir, 'raft'));
 }
 
-/** The name that a node had when its servers began; undefined: the directory has no server. */
+/** Returns the name that the node had when its servers were created, or undefined if the directory has no server. */
 export async function storedName(dataDir: string): Promise<string | undefined> {
-  // The start reports a directory that cannot be read, and a corrupt file.
+  // Ignore an unreadable directory or a corrupt file here. The node reports them later in its startup.
   for (const group of await listGroups(dataDir).catch(() => [])) {
     const identity = await readIdentity(dataDir, group).catch(() => undefined);
     if (identity !== undefined) return firstNodeOf(identity.id);

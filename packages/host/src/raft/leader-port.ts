@@ -1,18 +1,29 @@
+// Warns when a follower reaches its leader over Raft, but a role's requests to that leader do not get through.
+//
+// Roles such as dfs and chat use a port of their own, which a firewall may block while Raft's port is open. Raft sees a
+// healthy leader, so no election ends the problem, and an operator has to be told. `LeaderPort` sends nothing itself.
+// Once a second, it asks the role whether its requests are failing.
 import type { Cancel, Clock, Logger, Millis } from '@grp/core';
 import type { Impaired } from '../health/codes.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
 const checkIntervalMs: Millis = 1_000;
-/** Checks are counted, not seconds, so that a pause of this process is no reason. */
+/**
+ * The number of failed checks that raises the warning. Counting checks instead of seconds prevents a pause of this
+ * process from raising it.
+ */
 const failedChecksMin = 6;
-/** On a busy host, a follower loses its leader for moments. So many checks in a row without it change nothing. */
+/**
+ * A check is "idle" if this server follows no leader at the time. That happens briefly on a busy host, so up to this
+ * many idle checks in a row do not reset the count of failed checks.
+ */
 const idleChecksMax = 3;
 
 interface LeaderPortParts {
   readonly group: Pick<HostedGroup, 'name' | 'raft' | 'notReady'>;
-  /** What needs the port, such as `puts`. */
+  /** What the warning calls the requests that need the port, such as `puts`. */
   readonly requests: string;
-  /** Whether they do not get through at the moment. */
+  /** Whether these requests are currently failing to get through. */
   readonly isFailing: () => boolean;
   /** The leader's address for these requests. */
   readonly address: () => string | undefined;
@@ -20,7 +31,8 @@ interface LeaderPortParts {
   readonly logger: Logger;
 }
 
-interface Failed {
+/** The current run of failed checks, all under the same leader. */
+interface FailureStreak {
   readonly leader: string;
   readonly address: string;
   readonly checks: number;
@@ -28,15 +40,13 @@ interface Failed {
 }
 
 /**
- * Notices on a follower that Raft reaches the leader, but the requests of a role do not, because they need another port. No
- * election ends that. It sends nothing itself.
- *
- * Invariant: it counts only checks at which this server followed the same leader, and no request got through in between. For
- * example, requests also fail for some seconds after a leader has crashed, but then no server leads, or another one.
+ * Counts the checks at which the role's requests were failing. The count starts over when the requests get through or
+ * this server follows a different leader. This avoids a false warning after a leader has crashed: requests then also
+ * fail for a few seconds, but during that time there is either no leader or a new one.
  */
 export class LeaderPort {
   readonly #parts: LeaderPortParts;
-  #failed: Failed | undefined;
+  #failed: FailureStreak | undefined;
   #cancel: Cancel = () => {};
 
   constructor(parts: LeaderPortParts) {
@@ -60,12 +70,12 @@ export class LeaderPort {
     const { requests, isFailing } = this.#parts;
     if (this.#failed === undefined) return undefined;
     const { leader, address, checks } = this.#failed;
-    if (checks < failedChecksMin || !isFailing() || (this.#followed() ?? leader) !== leader) return undefined;
+    if (checks < failedChecksMin || !isFailing() || (this.#followedLeader() ?? leader) !== leader) return undefined;
     return { code: 'leader-port', reason: `${requests} get no response from the leader at ${address}` };
   }
 
-  /** Undefined: this server leads, knows no leader, or is not ready. */
-  #followed(): string | undefined {
+  /** The leader that this server follows. Undefined if this server leads, knows no leader, or is not ready. */
+  #followedLeader(): string | undefined {
     const { group } = this.#parts;
     if (group.notReady() !== undefined) return undefined;
     const { id, leader } = group.raft.status();
@@ -78,9 +88,11 @@ export class LeaderPort {
       this.#failed = undefined;
       return;
     }
-    const leader = this.#followed();
+    const leader = this.#followedLeader();
     if (leader === undefined) {
-      if (this.#failed !== undefined && ++this.#failed.idleChecks > idleChecksMax) this.#failed = undefined;
+      if (this.#failed === undefined) return;
+      this.#failed.idleChecks++;
+      if (this.#failed.idleChecks > idleChecksMax) this.#failed = undefined;
       return;
     }
 

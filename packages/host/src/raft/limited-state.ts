@@ -1,51 +1,69 @@
-// Limits that decide what a log entry does, such as the number of files. They are a part of the replicated state: an
-// entry changes them, and snapshots have them. So every server applies each entry with the same limits, also when it
-// replays its log after an operator has changed them.
+// Makes a state machine's limits, such as the maximum number of files, part of its replicated state.
+//
+// Limits decide whether a command succeeds, so every server must apply each entry under the same limits, even when it
+// replays its log after an operator has changed them. `LimitedState` therefore wraps a state machine and takes the
+// limits from the log: a special entry changes them, and from then on snapshots begin with them. agreed-limits.ts
+// decides when the leader proposes that entry.
+//
+// Until the log contains such an entry, the "first limits" apply. They are normally the defaults, but release 0.1.0
+// took them from each server's options, so they can differ between servers (see first-limits.ts). To detect this, the
+// entry also records the limits that the leader was using before it.
+//
+// The entry and the prefix of a snapshot are both encoded as a "frame": the marker `head`, the length of the JSON in
+// two bytes (big-endian), and the JSON itself.
 import { parseRecord, type ConfigDefinition, type ConfigTable } from '@grp/core';
 import { joined } from '@grp/core/wire';
 import type { StateMachine } from '@grp/raft';
 import { nodeError } from '../errors.ts';
 
-/** The format level of a log that has limits. */
+/** The format level that a log needs before it may contain limits. */
 export const limitsLevel = 4;
 
-/** The values of a table of limits. */
+/** The value of each limit, by name. */
 export type Limits = Readonly<Record<string, number | boolean>>;
 
 type PiecePlace = Parameters<StateMachine['restore']>[1];
 
-/** A state machine with limits. */
+/** The state machine to wrap, and the definition of its limits. */
 export interface LimitedParts {
-  /** It restores snapshots in pieces, and skips a command that begins with `head`. */
+  /** The machine must restore snapshots piece by piece, and must ignore commands that begin with `head`. */
   readonly machine: {
     apply(command: Uint8Array, index: number): Uint8Array;
     snapshot(): Iterable<Uint8Array>;
     restore(piece: Uint8Array, place: PiecePlace): void;
     setLimits(limits: {}): void;
   };
+  /** The default limits, and a function that validates given limits and fills in the missing ones. */
   readonly table: Pick<ConfigDefinition<ConfigTable>, 'defaults'> & { resolve(given: {}): Limits };
 }
 
-/** What a running server learns from its state. */
+/** How a `LimitedState` notifies the running server. */
 export interface LimitsListener {
-  /** The log has changed the limits. */
+  /** Called after an entry with limits has been applied or a snapshot has set the limits. */
   onChange(): void;
-  /** The first entry with limits has come, and the limits before it were not the defaults. */
+  /** Called at the log's first entry with limits, if the limits before it were not the defaults. */
   onFirst(): void;
-  /** The leader has applied the entries so far under these limits, but this server has used others. */
+  /**
+   * Called at the log's first entry with limits, if the leader applied the earlier entries under `leaders` but this
+   * server used different limits. Its state may then differ from the leader's.
+   */
   onDiverged(leaders: Limits): void;
 }
 
-/** Begins the entry with limits, and a snapshot with them. Then come their length (two bytes) and JSON. */
+/** The marker at the start of a frame. */
 const head = Buffer.from('\u00ffgrp-limits', 'latin1');
+/** The offset of the JSON in a frame. */
 const jsonAt = head.length + 2;
 
-function framed(document: object): Uint8Array {
+function encodeFrame(document: object): Uint8Array {
   const json = Buffer.from(JSON.stringify(document));
   return joined([head, Uint8Array.of(json.length >> 8, json.length & 0xff), json]);
 }
 
-/** The size of the frame at the beginning of these bytes. 0: there is none. Undefined: more bytes are needed. */
+/**
+ * Returns the size of the frame at the start of `bytes`, or 0 if they do not start with a frame. Returns undefined if
+ * more bytes are needed to tell or to complete the frame.
+ */
 function frameSize(bytes: Uint8Array): number | undefined {
   for (let at = 0; at < head.length && at < bytes.length; at++) if (bytes[at] !== head[at]) return 0;
   if (bytes.length < jsonAt) return undefined;
@@ -58,7 +76,7 @@ export function differing(one: Limits, other: Limits): readonly string[] {
   return Object.keys(one).filter((name) => one[name] !== other[name]);
 }
 
-/** The limits that differ, in words. */
+/** Describes the differences for an operator. `where` says where `other` applies, such as "on the leader". */
 export function differenceText(own: Limits, other: Limits, where: string): string {
   return differing(own, other)
     .map((name) => `${name} is ${own[name]} here and ${other[name]} ${where}`)
@@ -70,16 +88,20 @@ export class LimitedState implements StateMachine {
   readonly inPieces = true;
   readonly #parts: LimitedParts;
   readonly #listener: LimitsListener | undefined;
-  /** The limits until the log has some. */
   #first: Limits;
   #limits: Limits;
   #isInLog = false;
+  /** Whether a command that may depend on the limits has been applied since the start or the last `restore`. */
   #hasApplied = false;
+  /** Set when `onDiverged` is called. It prevents snapshots, which would make the wrong state permanent. */
   #hasDiverged = false;
-  /** The beginning of a snapshot, until it shows whether it has limits. */
+  /** The first bytes of the snapshot being restored, buffered while they might be an incomplete frame. */
   #beginning: Uint8Array | undefined;
 
-  /** Without a listener, the state is that of a stopped server, which must stay recoverable. */
+  /**
+   * Omit the listener to replay the log of a stopped server. Diverged limits then do not prevent snapshots, because a
+   * recovery has to take one.
+   */
   constructor(parts: LimitedParts, listener?: LimitsListener) {
     this.#parts = parts;
     this.#listener = listener;
@@ -91,11 +113,12 @@ export class LimitedState implements StateMachine {
     return this.#limits;
   }
 
+  /** Whether the current limits come from an entry or a snapshot, as opposed to being the first limits. */
   get isInLog(): boolean {
     return this.#isInLog;
   }
 
-  /** The limits for the entries before the first one with limits. */
+  /** The first limits, which apply until the log contains an entry with limits. */
   get first(): Limits {
     return this.#first;
   }
@@ -106,18 +129,19 @@ export class LimitedState implements StateMachine {
     this.#use(this.#first);
   }
 
-  /** Snapshots have the present limits from now on. Only for a state that becomes the first one of a new group. */
+  /** Includes the current limits in all later snapshots. Use this only on a state that a new group will start from. */
   keepInSnapshots(): void {
     this.#isInLog = true;
   }
 
-  /** The entry that changes the present limits to these. */
+  /** Returns the log entry that replaces the current limits with `limits`. */
   entryFor(limits: Limits): Uint8Array {
-    return framed({ limits, before: this.#limits });
+    return encodeFrame({ limits, before: this.#limits });
   }
 
   apply(command: Uint8Array, index: number): Uint8Array {
-    // The entry that raises the format level begins with the same byte, and depends on no limit.
+    // The entry that raises the format level starts with the same byte as a frame. It does not depend on any limit, so
+    // it must not set `#hasApplied` either.
     if (command[0] !== head[0]) this.#hasApplied = true;
     else if (frameSize(command) === command.length) this.#applyLimits(command);
     return this.#parts.machine.apply(command, index);
@@ -126,10 +150,14 @@ export class LimitedState implements StateMachine {
   snapshot(): Iterable<Uint8Array> {
     if (this.#hasDiverged) throw invalid('this server has applied entries with other limits than the leader');
     const pieces = this.#parts.machine.snapshot();
-    return this.#isInLog ? after(framed({ limits: this.#limits }), pieces) : pieces;
+    return this.#isInLog ? prepend(encodeFrame({ limits: this.#limits }), pieces) : pieces;
   }
 
-  /** @throws GrpError NODE_LIMITS_INVALID, and as the machine */
+  /**
+   * Takes the limits from the frame at the start of a snapshot, and passes the rest to the wrapped machine. The frame
+   * may span several pieces. A snapshot without a frame gets the first limits.
+   * @throws GrpError NODE_LIMITS_INVALID, and whatever the wrapped machine throws
+   */
   restore(piece: Uint8Array, { isFirst, isLast }: PiecePlace): void {
     const { machine } = this.#parts;
     if (!isFirst && this.#beginning === undefined) return machine.restore(piece, { isFirst, isLast });
@@ -147,8 +175,10 @@ export class LimitedState implements StateMachine {
   }
 
   #applyLimits(entry: Uint8Array): void {
-    const [limits, before] = [this.#read(entry, 'limits'), this.#read(entry, 'before')];
-    if (limits === undefined || before === undefined) return; // no leader writes this, so a client has made it up
+    const limits = this.#read(entry, 'limits');
+    const before = this.#read(entry, 'before');
+    // No leader writes an invalid entry, so this is a client's command that only looks like one.
+    if (limits === undefined || before === undefined) return;
     const { table } = this.#parts;
     if (!this.#isInLog && this.#hasApplied && differing(before, this.#limits).length > 0) {
       this.#hasDiverged = this.#listener !== undefined;
@@ -159,6 +189,7 @@ export class LimitedState implements StateMachine {
     this.#listener?.onChange();
   }
 
+  /** Returns one set of limits from a frame, or undefined if it is missing or invalid. */
   #read(frame: Uint8Array, field: 'limits' | 'before'): Limits | undefined {
     const values = parseRecord(frame.subarray(jsonAt))?.[field];
     try {
@@ -174,10 +205,13 @@ export class LimitedState implements StateMachine {
   }
 }
 
-/** No generator, because the machine must also learn of a reader that stops after the first piece. */
-function after(first: Uint8Array, pieces: Iterable<Uint8Array>): IterableIterator<Uint8Array> {
+/**
+ * Yields `first` and then `pieces`. This is not a generator, because `return` must reach the machine's iterator even if
+ * the reader stops after `first`, so that the machine can clean up.
+ */
+function prepend(first: Uint8Array, pieces: Iterable<Uint8Array>): IterableIterator<Uint8Array> {
   const rest = pieces[Symbol.iterator]();
-  // A machine may expect that its first piece is read before the next command.
+  // Fetch the machine's first piece now, because a machine may rely on that happening before the next command.
   const ahead: IteratorResult<Uint8Array>[] = [{ done: false, value: first }, rest.next()];
   return {
     next: () => ahead.shift() ?? rest.next(),

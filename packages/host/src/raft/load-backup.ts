@@ -1,22 +1,32 @@
-// Loads the backup of a Raft group into the state machine of its role, as the first start after a restore would.
+// Tests whether the backup of a Raft group is usable, by loading it into its role's state machine as the first start
+// after a restore would. The CLI runs this in a child process, because a large state can exhaust the heap.
 import { causeText, GrpError } from '@grp/core';
 import type { StateMachine } from '@grp/raft';
 import { firstPart, readContent } from '@grp/storage/internal';
 import { raftFactsOf, readBackup } from './backup.ts';
 import { replicatedFacts, type RecoveredRoles } from './recovery.ts';
 
-/** Empty: the state has loaded. */
+/** The result of `loadBackup`. If neither field is set, the state has loaded successfully. */
 export interface LoadVerdict {
-  /** Why this process cannot load it. This says nothing about the backup. */
+  /**
+   * Why this process could not test the backup, which may still be fine: it belongs to an application's own role, it
+   * needs a newer release, or memory ran out.
+   */
   readonly skipped?: 'own-role' | 'newer-format' | 'memory';
   /** What is wrong with the backup. */
   readonly problem?: string;
 }
 
-/** How a state of `replicate` begins. A program can give its own role the name of a built-in one. */
+/**
+ * Matches the start of a snapshot that `replicate` has written. An application may give its own role the name of a
+ * built-in role, and such a backup must not be reported as corrupt when the built-in state machine rejects it.
+ */
 const programState = /^(?:[[{]|\u00ffgrp-(?:state|parts))/;
 
-/** Needs as much memory as a server of the group. @throws GrpError if the file is no backup of a Raft group */
+/**
+ * Loads the backup in `file`, and returns whether that worked. This needs as much memory as a server of the group.
+ * @throws GrpError if the file is not a backup of a Raft group
+ */
 export async function loadBackup(file: string, roles: RecoveredRoles): Promise<LoadVerdict> {
   const { SessionedStateMachine } = await import('@grp/raft/portable');
   const { isOutOfMemory, sessionsVersion } = await import('@grp/raft/internal');
@@ -25,6 +35,8 @@ export async function loadBackup(file: string, roles: RecoveredRoles): Promise<L
   const machine = (await replicatedFacts(roles, group)?.offline())?.stateMachine;
   if (machine === undefined) return { skipped: 'own-role' };
 
+  // To classify a failure, record two things while loading. `version` is the first byte of the content, which is the
+  // format version of the client sessions. `beginning` is the start of the role's own state.
   let version: number | undefined;
   async function* content(): AsyncGenerator<Uint8Array> {
     for await (const piece of readContent(parts)) {

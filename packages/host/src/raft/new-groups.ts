@@ -1,5 +1,12 @@
-// Writes new Raft groups into the data directory of a stopped node: all of them, or none. Each is first a draft on the disk
-// on which it will lie.
+// Writes new Raft groups into the data directory of a stopped node, for example to restore backups. Either all of the
+// groups appear, or none.
+//
+// Each group is first written to a temporary "draft" directory. When all drafts are complete, `decideMoves` records in
+// a journal the renames that put them in place, and `finishMoves` performs them. After a crash, the next process that
+// opens the data directory completes the renames in the journal.
+//
+// A rename cannot cross file systems. So if a group's directory or its `log` is a "volume" (a mount point or a symbolic
+// link), the draft for that part is created inside the volume, and its files are moved one by one.
 import { realpath, rm, rmdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { SnapshotPieces } from '@grp/raft';
@@ -19,14 +26,17 @@ import { listGroups, staysInPlace } from '../data/layout.ts';
 import { recoveryError } from './backup.ts';
 import { groupFolder, logFolder } from './identity.ts';
 
-/** The first state of a new group. */
+/** The snapshot that a new group starts from, and its position in the log. */
 export interface NewGroup {
   readonly group: string;
   readonly position: { readonly index: number; readonly term: number };
   readonly content: SnapshotPieces;
 }
 
-/** Returns the lineages of the groups. @throws GrpError RESTORE_FOLDER_TAKEN, and as `openDataDir` */
+/**
+ * Creates the groups, each with this node as its only server, and returns their lineages in the same order.
+ * @throws GrpError RESTORE_FOLDER_TAKEN if one of the groups already exists, and the errors of `openDataDir`
+ */
 export async function writeNewGroups(
   node: { readonly dataDir: string; readonly name: string },
   groups: readonly NewGroup[],
@@ -34,7 +44,8 @@ export async function writeNewGroups(
 ): Promise<readonly string[]> {
   const { restoreInto } = await import('@grp/raft/internal');
   const dataDir = await openDataDirAsOwner(node.dataDir, contentFolders);
-  const [lineages, moves]: [string[], Move[]] = [[], []];
+  const lineages: string[] = [];
+  const moves: Move[] = [];
   const removeDrafts = async (): Promise<void> => {
     for (const { group } of groups) {
       for (const draft of restoreDrafts(dataDir.folder, group)) await rm(draft, { recursive: true, force: true });
@@ -61,7 +72,7 @@ export async function writeNewGroups(
       await decideMoves(dataDir.folder, moves);
     } catch (cause) {
       await removeDrafts();
-      if (!hadRaft) await rmdir(dataDir.file('raft')).catch(() => {}); // it may not have been created
+      if (!hadRaft) await rmdir(dataDir.file('raft')).catch(() => {}); // It may not have been created yet.
       throw cause;
     }
 
@@ -73,13 +84,19 @@ export async function writeNewGroups(
   }
 }
 
-/** Where an interrupted restore of a group may have left its drafts. The first one is that of earlier releases. */
+/**
+ * The paths at which an interrupted restore may have left drafts of a group. Only earlier releases use the first path.
+ */
 export function restoreDrafts(dataDir: string, group: string): readonly string[] {
   const folder = logFolder(dataDir, group);
   const onVolumes = [folder, join(folder, 'log')].map((path) => join(path, volumeDraftName));
   return [join(dataDir, 'restoring'), `${folder}.restoring`, ...onVolumes];
 }
 
+/**
+ * Creates an empty draft for the group in `folder`, and returns its path. If the group's `log` is a volume, the draft's
+ * `log` is a link into that volume.
+ */
 async function makeDraft(folder: string): Promise<string> {
   const draft = (await staysInPlace(folder)) ? join(folder, volumeDraftName) : `${folder}.restoring`;
   await makeFolder(draft);
@@ -91,6 +108,7 @@ async function makeDraft(folder: string): Promise<string> {
   return draft;
 }
 
+/** Returns the renames that turn a complete draft into the group's directory. */
 async function movesOfDraft(draft: string, folder: string): Promise<readonly Move[]> {
   if (!(await staysInPlace(folder))) return [[draft, folder]];
 

@@ -1,13 +1,18 @@
-// The store of a node's Raft server, as the node's own clients and its stored content know it.
+// Tells the clients inside a node, and the content that the node stores, which Raft group the node's server belongs to.
+//
+// Clients identify a group by its "store name", `GROUP_ID+LINEAGE`, so that they notice when a different group responds
+// at a known address. A name is "final" once it can no longer change. See store-identity.ts in @grp/core.
 import { isFinalName, noStore, type OwnStore, type StoreName } from '@grp/core/internal';
 import type { ManagedServer } from '@grp/raft/internal';
 
-/** Follows the server: after a recovery, a restore or a fork, it names the new group. */
+/** Returns the `OwnStore` of a server. After a recovery, a restore or a fork, it names the new group. */
 export function ownStoreOf(server: ManagedServer): OwnStore {
-  /** A server with a log keeps its final id and its lineage while its process runs. */
+  /** Cached, because a server with a log keeps its final id and its lineage for as long as its process runs. */
   let finalName: StoreName | undefined;
 
-  /** The server marks its name while it must not serve, although the id stays. */
+  /**
+   * The server marks its name as provisional while it must not serve, even if its id is final. This strips that mark.
+   */
   const groupName = (): StoreName => {
     const { finalId, storeName } = server.manager;
     return finalId === undefined ? storeName : storeName.slice(storeName.indexOf(finalId));
@@ -15,7 +20,7 @@ export function ownStoreOf(server: ManagedServer): OwnStore {
 
   const name = (): StoreName => {
     if (finalName !== undefined) return finalName;
-    // An empty server may still take the lineage of the leader that adds it.
+    // A server without a log has no name yet, because it may still adopt the lineage of the leader that adds it.
     if (server.isEmpty) return '';
     const found = groupName();
     if (isFinalName(found)) finalName = found;
@@ -23,6 +28,8 @@ export function ownStoreOf(server: ManagedServer): OwnStore {
   };
 
   const expected = (): string | undefined => {
+    // A server in a conflict, such as a copy of another server, expects an id that nobody has. Its node's requests then
+    // have no effect anywhere.
     if (server.conflict !== undefined) return noStore;
     const isLoading = server.current === undefined;
     const found = isLoading ? groupName() : name();

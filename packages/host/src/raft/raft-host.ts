@@ -1,3 +1,11 @@
+// Runs the Raft groups of one node. A role calls `open` or `replicate` to get its group (see hosted-group.ts), and
+// `RaftHost` owns what all the groups share:
+// - The Raft port. Besides Raft's own messages, it carries requests between nodes (rpc.ts), which `#respond` routes to
+//   the right group.
+// - The memory budget, which limits the combined size of the groups' states.
+// - The routes under `/v1/raft/` and the metrics.
+//
+// If the node is making a recording, this file also passes every Raft message and applied entry to the recorder.
 import { Readable } from 'node:stream';
 import { invariant, type Address } from '@grp/core';
 import { settlesWithin, type MemorySize } from '@grp/core/edge';
@@ -28,13 +36,13 @@ import { raftStreams } from './sealing.ts';
 
 type Join = RaftNetwork['join'];
 
-/** The raft groups of one node, which share its port of raft, its HTTP API and its metrics. */
+/** The Raft groups of one node. */
 export class RaftHost {
   readonly #context: RaftContext;
   readonly #network: RaftNetwork;
   readonly #groups = new Map<string, HostedGroup>();
   readonly #contacts: Contacts;
-  /** The states of all groups share this memory. */
+  /** The memory that the states of all groups may use together. */
   readonly #budget: MemorySize;
 
   constructor(context: RaftContext) {
@@ -69,12 +77,12 @@ export class RaftHost {
   }
 
   /**
-   * Prepares a group. Its `start` opens the log.
+   * Creates a group without starting it. Call the group's `start` to open its log.
    * @throws GrpError NODE_DATA_DIR_NEEDED
    */
   open(group: string, stateMachine: StateMachine, options: OpenOptions = {}): HostedGroup {
     const { dataDir, recorder } = this.#context;
-    // A server without a disk would forget its votes.
+    // A server without a disk would forget its votes on a restart, and could then vote twice in one term.
     if (dataDir === undefined) throw nodeError('NODE_DATA_DIR_NEEDED', { context: { group } });
     const machine =
       recorder === undefined ? stateMachine : tapStateMachine(group, stateMachine, recorder, options.describe);
@@ -84,18 +92,19 @@ export class RaftHost {
     return hosted;
   }
 
-  /** Opens the group of a role whose state machine uses JSON. */
+  /** Opens a group for a role whose commands and responses are JSON values. See replicate.ts. */
   replicate<State, Command, Answer>(role: string, machine: ReplicatedMachine<State, Command, Answer>) {
     return replicate(this.#context, role, machine, (stateMachine, state) =>
       this.open(role, stateMachine, { servesClients: true, ...state }),
     );
   }
 
-  /** The format level of a group that was opened. */
+  /** The format level of a group, which must already have been opened. */
   levelOf(group: string): GroupLevel {
     return this.#opened(group).consistency.level;
   }
 
+  /** The memory that one group's state may use: the node's budget minus what the other groups use now. */
   #bytesLeftFor(name: string): MemorySize {
     let { heapBytes, memoryBytes } = this.#budget;
     for (const group of this.#groups.values()) {
@@ -112,7 +121,10 @@ export class RaftHost {
     return group;
   }
 
-  /** Before the node stops: waits until all its groups have taken its votes, or cannot take them. */
+  /**
+   * Asks each group to remove this node's server from its voters, before the node stops. Resolves when every group has
+   * done so or cannot do so now. If that takes longer than `timeoutMs`, it logs a warning and resolves anyway.
+   */
   async giveUpVotes({ timeoutMs, signal }: RoleStop): Promise<void> {
     const { clock, logger } = this.#context;
     const leaving = Promise.all(this.groups.map(({ manager }) => manager.leave()));
@@ -123,7 +135,7 @@ export class RaftHost {
     });
   }
 
-  /** `/v1/raft/…`, for all groups. */
+  /** Registers the routes under `/v1/raft/`, which serve all groups. */
   routes(app: Router): void {
     const requests = new RaftRequests(() => this.groups);
     serve(app, raftApi, requests);
@@ -134,7 +146,10 @@ export class RaftHost {
     addRaftMetrics(registry, () => this.groups.map(({ server }) => server), this.#network);
   }
 
-  /** Responds to a request of another node. @throws Error if it cannot; then there is no response */
+  /**
+   * Responds to a request from another node.
+   * @throws Error if the request cannot be handled, in which case no response is sent
+   */
   async #respond(bytes: Uint8Array): Promise<Uint8Array> {
     const request = decodeRequest(bytes);
     if (request === undefined) throw new Error('this version does not know that request');
@@ -147,15 +162,21 @@ export class RaftHost {
     return encodeJson(await group.server.answer(request));
   }
 
-  /** Undefined: this node has no group with the name and lineage that the request needs. */
+  /**
+   * Returns the group that a request is for, or undefined if this node has none with that name and a fitting lineage.
+   * The lineage distinguishes a restored, recovered or forked group from the one that it came from.
+   */
   #groupFor(request: Exclude<NodeRequest, { ask: 'forget' }>): HostedGroup | undefined {
     const group = this.#groups.get(groupOfWire(request.group));
-    // A node that looks for its group does not know its lineage yet.
+    // A node that is still looking for its group does not know the lineage yet, so the name is enough.
     return request.ask === 'founding' || group?.server.accepts(request) === true ? group : undefined;
   }
 
+  /** The response to a `server` request for which `#groupFor` has found no group. */
   #factsWithoutGroup({ group, id }: Extract<NodeRequest, { ask: 'server' }>): ServerFacts {
-    // A server that sends its facts stores the verdict permanently, so only the manager, which compares them, gives it.
+    // Tell a server of our former group that a recovery has superseded it. Here, its id alone decides. A sender that
+    // includes its own facts would store this verdict permanently, so such a request goes to the group's manager
+    // instead, which compares the facts first.
     const isSuperseded = this.#groups.get(groupOfWire(group))?.formerServers.includes(id ?? '') === true;
     return {
       node: this.#context.name,
@@ -171,13 +192,13 @@ export class RaftHost {
   }
 }
 
-/** A state can have a gigabyte, which is first written to disk. */
+/** The default timeout of a backup. It is long because a state can take a gigabyte, and is first written to disk. */
 const snapshotTimeoutMs = 600_000;
 const flags = { group: text('', 64), timeoutMs: whole('', 1, 2_147_483_647) };
 
 /**
- * `GET /v1/raft/backup`: the state of a group as one file. It contains everything that was acknowledged before the
- * request.
+ * Registers `GET /v1/raft/backup`, which streams the state of a group as one file. The file contains every write that
+ * was acknowledged before the request.
  */
 function backupRoute(app: Router, find: (group: string | undefined) => HostedGroup): void {
   const summary = 'Download a backup of a group. The response is the content of the file';
@@ -188,12 +209,13 @@ function backupRoute(app: Router, find: (group: string | undefined) => HostedGro
     const snapshot = await group.openBackup(query.timeoutMs ?? snapshotTimeoutMs);
     reply.header('content-type', 'application/octet-stream');
     const backup = Readable.from(raftBackup(group, snapshot), { objectMode: false });
-    // If the client has left, the generator never starts. An open snapshot stays on the disk.
+    // Close the snapshot here, because the generator never starts if the client has already disconnected. A snapshot
+    // that stays open is not deleted from the disk.
     return reply.send(backup.once('close', () => snapshot.close()));
   });
 }
 
-/** A network that records each message of raft. */
+/** A `RaftNetwork` that reports every Raft message that it sends or receives to the recorder. */
 class RecordedNetwork extends RaftNetwork {
   readonly #recorder: Recorder;
 
@@ -221,14 +243,19 @@ class RecordedNetwork extends RaftNetwork {
   }
 }
 
+/** Describes a message for a recording. `label` is displayed, and `key` matches a departure with its arrival. */
 function raftMessage(group: string, message: Message): RecordedMessage {
   const { type } = message;
-  const label = `${type.replace('append-request', 'append').replace('append-response', 'ack')} ${numbers(message)}`;
+  const label = `${type.replace('append-request', 'append').replace('append-response', 'ack')} ${summarize(message)}`;
   const kind = type === 'append-request' && message.entries.length === 0 ? 'heartbeat' : type;
-  return { kind, label, key: `${group} ${type} ${numbers(message)} ${'round' in message ? message.round : ''}` };
+  return { kind, label, key: `${group} ${type} ${summarize(message)} ${'round' in message ? message.round : ''}` };
 }
 
-function numbers(message: Message): string {
+/**
+ * Abbreviates a message's fields. For example, `t3 41+2 c40` is an append in term 3 of two entries after index 41, with
+ * commit index 40.
+ */
+function summarize(message: Message): string {
   const term = `t${message.term}`;
   if (message.type === 'append-request') {
     return `${term} ${message.previous.index}+${message.entries.length} c${message.commit}`;

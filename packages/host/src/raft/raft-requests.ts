@@ -1,3 +1,5 @@
+// Implements the HTTP requests under `/v1/raft/` that api.ts declares, such as those for a group's status, a membership
+// change or a snapshot.
 import { defined } from '@grp/core';
 import { changeServers, transferLeadership, type Change } from '@grp/raft/internal';
 import { asDocument } from '../api/documents.ts';
@@ -6,7 +8,7 @@ import type { HostedGroup } from './hosted-group.ts';
 
 const snapshotTimeoutMs = 10_000;
 
-/** The requests of the HTTP API to the raft groups of a node. Without a name, they mean the first group. */
+/** The handlers. Each takes the name of a group, and uses the node's first group if the name is undefined. */
 export class RaftRequests {
   readonly #groups: () => readonly HostedGroup[];
 
@@ -27,7 +29,7 @@ export class RaftRequests {
     return raftStatus(this.find(name));
   }
 
-  /** Changes the servers of a group. */
+  /** Changes the membership of a group, and resolves with the leader's status. */
   change(name: string | undefined, change: Change): Promise<RaftStatusDocument> {
     return changeServers(this.find(name).server, change) as Promise<RaftStatusDocument>;
   }
@@ -38,7 +40,11 @@ export class RaftRequests {
     return raftStatus(group);
   }
 
-  /** @throws GrpError RAFT_REPLICAS_DIFFER, RAFT_NOT_VERIFIED */
+  /**
+   * Compares the digests of the group's replicas. With `clearsAlarm`, it first clears the alarm of an earlier
+   * difference.
+   * @throws GrpError RAFT_REPLICAS_DIFFER, RAFT_NOT_VERIFIED
+   */
   async verify(name: string | undefined, timeoutMs: number | undefined, clearsAlarm = false) {
     const { name: group, consistency } = this.find(name);
     if (clearsAlarm) await consistency.check.clear();
@@ -47,14 +53,14 @@ export class RaftRequests {
     return asDocument('raft.verify', { group, index, isEqual, digests });
   }
 
-  /** Hands over the leadership. @param to undefined: to the best of the other servers */
+  /** Transfers the leadership to the server `to`. If that is undefined, the leader chooses the best successor. */
   async transfer(name: string | undefined, to: string | undefined) {
     const { from, leader } = await transferLeadership(this.find(name).server, to);
     return asDocument('raft.transfer', { from, leader });
   }
 }
 
-/** `grp.raft.status/1`. After a change, it can contain a warning about the new server. */
+/** The document `grp.raft.status/1`. After a membership change, it can contain a warning about the new server. */
 export type RaftStatusDocument = ReturnType<typeof raftStatus> & { readonly warning?: string };
 
 /** `GET /v1/raft/status`: the status of one server of a group, and the addresses of the others. */

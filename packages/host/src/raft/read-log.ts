@@ -1,3 +1,5 @@
+// Lists the entries of a Raft log straight from a data directory, for `grp raft log`. It opens the files read-only and
+// takes no lock, so it also works while the node runs.
 import { checkValue, is } from '@grp/core/edge';
 import type { Payload } from '@grp/raft/protocol';
 import { inspectLog } from '@grp/storage';
@@ -17,7 +19,7 @@ export interface LoggedEntry {
   /** The new voters, if the entry changes the configuration. */
   readonly voters?: readonly string[];
   readonly learners?: readonly string[];
-  /** The client session of a command. */
+  /** The client session that sent the command, if any. `sequence` numbers the commands within that session. */
   readonly session?: number;
   readonly sequence?: number;
 }
@@ -32,12 +34,12 @@ const indexCheck = is.such(
 const pageBytes = 1_048_576;
 
 /**
- * Reads the raft log of a group without changing it, even while the node runs. Without `wanted`, it is that of the
- * first role in the directory.
+ * Reads the Raft log of the group `wanted` without changing it. By default, it reads the group of the first of `roles`
+ * that has a log in the directory, or else the first group there.
  * @throws GrpError RAFT_LOG_NONE, DISK_IO, STORAGE_NEWER
  */
 export async function readRaftLog(dataDir: string, wanted: string | undefined, roles: RecoveredRoles) {
-  // The directory of a server of `openRaft` has one log, whatever its group is called.
+  // A program that calls `openRaft` directly has a single log in its directory, so any group name selects that log.
   const isOfProgram = isFolderOfProgram(dataDir);
   const groups: readonly string[] = isOfProgram ? [wanted ?? 'raft'] : await groupsIn(dataDir);
   const group = wanted ?? groupsOf(roles).find((name) => groups.includes(name)) ?? groups[0];
@@ -56,8 +58,9 @@ export async function readRaftLog(dataDir: string, wanted: string | undefined, r
     firstIndex: entries.firstIndex,
     lastIndex: entries.lastIndex,
     snapshotIndex: snapshots.latest?.index ?? 0,
-    /** The corruption in the log; null: there is none. */
+    /** The corruption that was found in the log, or null if there is none. */
     damage: recovered.damage ?? null,
+    /** Yields the entries with indexes from `from` to `to`, inclusive, as far as the log has them. */
     async *entries(this: void, from: number, to: number): AsyncGenerator<LoggedEntry> {
       for (const [name, index] of Object.entries({ from, to })) checkValue('entries', name, index, indexCheck);
       const last = Math.min(to, entries.lastIndex);

@@ -1,3 +1,19 @@
+// Creates new Raft groups in the data directory of a stopped node. There are three ways to do so:
+// - `restoreGroup` (`grp raft restore`) starts a group from a backup.
+// - `continueFromSurvivor` (`grp raft recover`) starts a group from the log of one remaining server, the "survivor",
+//   after the majority has been lost permanently. The new group replaces the old one.
+// - `forkGroups` (`grp raft fork`) turns a copy of a cluster's directories into a separate cluster, for example for
+//   staging. The original keeps running.
+//
+// In each case the group gets a new "lineage". That string is part of the group's name in every message, which keeps
+// the servers of the old and the new group from mixing their logs.
+//
+// The work on the log itself is in @grp/raft. This file locks the data directory and supplies what depends on the
+// group's role: its state machine, and the handling of its "content". Content is data that a role stores outside the
+// log, such as the files of dfs. A new group may delete content that its log does not refer to, so a recovery first
+// preserves the content under `set-aside`, normally as hard links.
+//
+// Modules are loaded before `openDataDirAsOwner`, because that call may switch to a user who cannot read them.
 import { join } from 'node:path';
 import { defined, systemClock, systemRandom } from '@grp/core';
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
@@ -16,18 +32,17 @@ import { writeNewGroups, type NewGroup } from './new-groups.ts';
 /** The roles, or their factories, whose groups may be in a data directory. */
 export type RecoveredRoles = readonly Pick<Role, 'definition'>[];
 
-/** Called with the number of restored bytes and of all bytes. */
 type OnProgress = (doneBytes: number, allBytes: number) => void;
 
 /** The options of `restoreGroup`. */
 export interface RestoreOptions {
-  /** The backup. */
+  /** The path of the backup file. */
   readonly file: string;
-  /** The data directory of the new group's first node, which must not run. */
+  /** The data directory of the new group's first node. That node must not be running. */
   readonly dataDir: string;
   /** The name that this node will have. */
   readonly name: string;
-  /** Gets the number of restored bytes, and that of all bytes. */
+  /** Called with the number of bytes restored so far, and the total. */
   readonly onProgress?: OnProgress;
 }
 
@@ -36,7 +51,10 @@ export interface RestoredGroup extends RaftBackupFacts {
   readonly lineage: string;
 }
 
-/** Reads all of a backup and changes nothing. @throws GrpError as `readBackup` */
+/**
+ * Checks a backup by reading all of it, and returns its description. Changes nothing.
+ * @throws GrpError the errors of `readBackup`
+ */
 export async function checkBackup(file: string, onProgress: OnProgress = () => {}): Promise<RaftBackupFacts> {
   checkValue('checkBackup', 'onProgress', onProgress, is.function);
   const parts = readBackup(file);
@@ -46,24 +64,25 @@ export async function checkBackup(file: string, onProgress: OnProgress = () => {
 }
 
 /**
- * Creates a new Raft group with one server from a backup. Servers of the old group cannot join it. If the process ends
- * early, the directory has no log.
- * @throws GrpError RESTORE_FOLDER_TAKEN, NODE_DATA_DIR_LOCKED, and as `readBackup`
+ * Creates a new Raft group with one server from a backup. Servers of the old group cannot join it. An interrupted
+ * restore leaves no partial log in the group's directory.
+ * @throws GrpError RESTORE_FOLDER_TAKEN, NODE_DATA_DIR_LOCKED, and the errors of `readBackup`
  */
 export async function restoreGroup(options: RestoreOptions, roles: RecoveredRoles): Promise<RestoredGroup> {
   const [restored] = await restoreGroups(options, [options], roles);
   return restored as RestoredGroup;
 }
 
-/** As `restoreGroup`, for several backups. The directory gets all their groups, or none. */
+/** Like `restoreGroup`, but for several backups. Either all of their groups are restored, or none. */
 export async function restoreGroups(
   node: Pick<RestoreOptions, 'dataDir' | 'name'>,
   backups: readonly Pick<RestoreOptions, 'file' | 'onProgress'>[],
   roles: RecoveredRoles,
 ): Promise<readonly RestoredGroup[]> {
   const { indexAfterLoss } = await import('@grp/raft/internal');
-  const [found, groups]: [RaftBackupFacts[], NewGroup[]] = [[], []];
-  // Opens the files first, so that an invalid one creates no directory.
+  const found: RaftBackupFacts[] = [];
+  const groups: NewGroup[] = [];
+  // Read the header of every backup first, so that no directory is created if one of them is invalid.
   for (const { file, onProgress } of backups) {
     const parts = readBackup(file);
     const facts = raftFactsOf(file, await firstPart(parts));
@@ -71,6 +90,7 @@ export async function restoreGroups(
     const saved = readContent(parts, (done) => onProgress?.(done, allBytes));
     const content = await restoredContent(await replicatedFacts(roles, group)?.offline(), saved, facts);
     found.push(facts);
+    // Clients may have seen later indexes than the backup has, so the new log skips ahead to avoid reusing them.
     groups.push({ group, position: { index: indexAfterLoss(index, systemClock().wallMs()), term }, content });
   }
 
@@ -79,7 +99,10 @@ export async function restoreGroups(
   return found.map((facts, at) => ({ ...facts, lineage: lineages[at] as string }));
 }
 
-/** The first snapshot of the group that a backup becomes. */
+/**
+ * Returns the snapshot that a restored group starts from. This is the backup's content as it is, unless the role has a
+ * `rewrite` step (kv uses it to skip lost revisions). In that case the state is loaded, rewritten and saved again.
+ */
 async function restoredContent(
   state: OfflineState | undefined,
   saved: AsyncIterable<Uint8Array>,
@@ -100,7 +123,10 @@ async function restoredContent(
   })();
 }
 
-/** Returns the new group's lineage. @throws GrpError as `restoreGroup` */
+/**
+ * Creates a new Raft group with one server from the given snapshot, and returns its lineage.
+ * @throws GrpError RESTORE_FOLDER_TAKEN, NODE_DATA_DIR_LOCKED
+ */
 export async function beginGroup({
   dataDir,
   name,
@@ -111,30 +137,30 @@ export async function beginGroup({
   return lineage as string;
 }
 
-/** The data that a stopped server has of its group. */
+/** What a stopped server still has of its group, and what a recovery from it would lose. */
 export interface SurvivorFacts extends Remains {
   readonly group: string;
   readonly lost?: NonNullable<Remains['lost']> & {
-    /** The same as `contentKeptIn` of the facts. */
+    /** The same as the top-level `contentKeptIn`. */
     readonly contentKeptIn?: string;
   };
-  /** The directory that keeps the stored content as it is now, if the group has any. */
+  /** The directory in which the recovery preserves the group's stored files. Absent if its role stores none. */
   readonly contentKeptIn?: string;
-  /** The servers of the old group that run and have longer logs, the longest first. */
+  /** The servers of the old group that are running and have a longer log than this one, the longest first. */
   readonly ahead?: readonly { readonly id: string; readonly address: string; readonly lastIndex: number }[];
-  /** The addresses of the old group at which nobody has responded. Its servers may still run. */
+  /** The addresses of the old group's servers that did not respond. These servers may still be running. */
   readonly silent?: readonly string[];
 }
 
 /** The options of `goOnFromSurvivor`. */
 export interface GoOnOptions {
-  /** The data directory of the remaining server, which must not run. */
+  /** The data directory of the remaining server. Its node must not be running. */
   readonly dataDir: string;
   /** Required if the directory contains several groups. */
   readonly group?: string | undefined;
   /** The key file of the cluster. Without it, the servers of a cluster with a key do not respond. */
   readonly keyFile?: string | undefined;
-  /** Called before anything changes. If it throws an error, nothing changes. */
+  /** Called with the findings before anything is changed. Throw to cancel the recovery. */
   readonly confirm: (facts: SurvivorFacts) => Promise<void>;
 }
 
@@ -144,10 +170,13 @@ export interface ContinuedGroup extends SurvivorFacts {
 }
 
 /**
- * Turns one stopped server into a new Raft group, without the majority. Committed entries that it lacks are lost. The
- * group gets a new lineage, so that servers of the old one can never connect to it.
- * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED, NODE_DATA_DIR_LOCKED, RAFT_LOG_EMPTY,
- * RAFT_SURVIVOR_INCOMPLETE, RAFT_SNAPSHOT_UNSAVED, RAFT_RECOVERY_UNFINISHED. The call can be repeated after each of them
+ * Turns one stopped server into a new Raft group, without the consent of a majority. Committed entries that this server
+ * lacks are lost. The group gets a new lineage, so that servers of the old group cannot join it with their logs.
+ *
+ * The call can be repeated after any of the errors below.
+ * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED,
+ * RECOVERY_ROLE_UNKNOWN, NODE_DATA_DIR_LOCKED, RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE, RAFT_SNAPSHOT_UNSAVED,
+ * RAFT_RECOVERY_UNFINISHED
  */
 export async function continueFromSurvivor(
   { dataDir: path, group: given, keyFile, confirm }: GoOnOptions,
@@ -174,6 +203,7 @@ export async function continueFromSurvivor(
       identity,
       lineage,
       replacesGroup: true,
+      // Runs after the log has been replayed and before it is replaced, so throwing here cancels the recovery.
       async prepare(remains, addresses) {
         const polled = { remains, addresses, lineage: identity.lineage };
         const old = await dialRequests('goOnFromSurvivor', keys, (requests) =>
@@ -185,7 +215,8 @@ export async function continueFromSurvivor(
         const found = stopped.factsOf(remains, dataDir);
         facts = { ...found, ...(silent.length > 0 && { silent }), ...(ahead.length > 0 && { ahead }) };
         await confirm(facts);
-        // Even a whole log may lack the names of files whose replicas this server has.
+        // Preserve the content even if the log is intact. The log may lag behind the lost majority, and so not refer to
+        // some files that this server already stores.
         await stopped.keepContent(dataDir, found.contentKeptIn);
         await stopped.renewStoreRecord(dataDir);
         return stopped.lastCommands(found);
@@ -197,7 +228,7 @@ export async function continueFromSurvivor(
   }
 }
 
-/** Stands for the state machine of a role that this program does not have. */
+/** A placeholder for the state machine of a role that this program does not have. It cannot take a snapshot. */
 const unknownMachine = (group: string): StateMachine => ({
   inPieces: true,
   apply: () => new Uint8Array(0),
@@ -208,8 +239,9 @@ const unknownMachine = (group: string): StateMachine => ({
 });
 
 /**
- * What the role of a group does when one server continues alone. This loads all modules, before the user changes.
- * @param suffix makes the names in `set-aside` unique
+ * Returns the role-specific steps for making one stopped server the only voter of its group. Call this before
+ * `openDataDirAsOwner`, because it imports modules.
+ * @param suffix makes the names of the directories under `set-aside` unique
  */
 async function stoppedRole(roles: RecoveredRoles, group: string, suffix: string) {
   const { keepContent, renewStoreRecord } = await import('../data/keep-content.ts');
@@ -218,7 +250,12 @@ async function stoppedRole(roles: RecoveredRoles, group: string, suffix: string)
   const { contentFolder: content, contentNames } = replicatedFacts(roles, group) ?? {};
   const state = await replicatedFacts(roles, group)?.offline();
   return {
+    /** The role's offline state machine, or undefined if none of `roles` has this group. */
     state,
+    /**
+     * Returns the options for `continueAlone`. If the role is unknown, the entries are copied instead of being replaced
+     * by a snapshot.
+     */
     async survivor({ path }: ServerFolder, { folder }: DataDir) {
       const { stateMachine = unknownMachine(group), raiseLevel, rewrite } = state ?? {};
       if (stateMachine instanceof LimitedState) stateMachine.beginWith((await readFirstLimits(path)) ?? {});
@@ -232,11 +269,13 @@ async function stoppedRole(roles: RecoveredRoles, group: string, suffix: string)
     async keepContent(dataDir: DataDir, keptIn: string | undefined): Promise<void> {
       if (content !== undefined && keptIn !== undefined) await keepContent(dataDir.file(content), keptIn, contentNames);
     },
+    /** Removes the record of which group owns the content, so that the new group adopts the content. */
     async renewStoreRecord(dataDir: DataDir): Promise<void> {
       if (content !== undefined) await renewStoreRecord(dataDir.file(content));
     },
+    /** Returns the commands that the role appends to the old log. For example, dfs declares the lost nodes down. */
     lastCommands({ lost }: SurvivorFacts): readonly Uint8Array[] {
-      // Lost entries need a snapshot.
+      // A log that has lost entries must be replaced by a snapshot, which only the role's state machine can write.
       if (lost !== undefined && state === undefined) {
         throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
       }
@@ -247,11 +286,13 @@ async function stoppedRole(roles: RecoveredRoles, group: string, suffix: string)
 
 /** The options of `forkGroups`. */
 export interface ForkOptions {
-  /** The copied data directory, whose node must not run. */
+  /** The copied data directory. Its node must not be running. */
   readonly dataDir: string;
   /** The label of the new cluster. */
   readonly label: string;
-  /** This is the only copy, so its server becomes the only voter of each group (default false). */
+  /**
+   * Set this if no other directory was copied. This server then becomes the only voter of each group (default false).
+   */
   readonly singleCopy?: boolean | undefined;
 }
 
@@ -259,15 +300,15 @@ export interface ForkOptions {
 export interface ForkedGroups {
   readonly groups: readonly string[];
   readonly lineage: string;
-  /** With `singleCopy`: the stored files of which this copy has no replica. */
+  /** With `singleCopy`, the names of the stored files of which this copy has no replica. */
   readonly lackedFiles?: readonly string[];
 }
 
 /**
- * Makes the Raft groups in a stopped node's data directory those of a new cluster, with the same data. Directories that
- * are forked with the same label belong together if they start together. They forget the addresses of the cluster from
- * which they were copied, and can never connect to it.
- * @throws GrpError RECOVERY_NO_SERVER, RECOVERY_COPY_INCOMPLETE, and as `openDataDir`
+ * Turns the Raft groups in a stopped node's copied data directory into those of a new cluster, with the same data.
+ * Directories that are forked with the same label form one cluster if they are started together. They forget the
+ * addresses of the cluster that they were copied from, and can never connect to it.
+ * @throws GrpError RECOVERY_NO_SERVER, RECOVERY_COPY_INCOMPLETE, and the errors of `openDataDir`
  */
 export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = []): Promise<ForkedGroups> {
   const checks = { dataDir: required(is.string), label: required(is.string), singleCopy: is.flag };
@@ -285,11 +326,12 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
   const lineage = lineageOfFork(label);
   const lackedFiles: string[] = [];
 
+  /** Forks one of several copies. The log and the voters stay, but the group gets a new id and lineage. */
   async function forkWithOthers(
     folder: ServerFolder,
     { id, bootstrap, lineage: own, forkedAt }: Identity,
   ): Promise<void> {
-    // The lineage is written last, and shows that the group is forked. So the command can be repeated.
+    // The lineage is written last and marks the group as forked, so an interrupted command can be run again.
     if (own !== lineage) {
       await folder.saveMemory(forkedMemory(await folder.readMemory(), systemRandom(), systemClock().wallMs()));
       forkedAt = await folder.lastIndex();
@@ -298,22 +340,24 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
   }
 
   try {
-    // All groups are checked before the first one changes.
+    // Check all groups before forking any of them. `stopped` is defined only with `singleCopy`.
     const servers = [];
     for (const [at, group] of all.entries()) {
-      const [folder, stopped] = [await groupFolder(dataDir.folder, group), stoppedRoles[at]];
+      const folder = await groupFolder(dataDir.folder, group);
+      const stopped = stoppedRoles[at];
       await finishSwap(folder);
       const identity = await folder.readIdentity();
       if (identity === undefined) continue;
       servers.push({ folder, identity, stopped });
 
       if (stopped === undefined) {
-        // If no other copy has these entries, the fork never elects a leader.
+        // Refuse a copy that has lost entries. If no other copy had them, the fork would never elect a leader.
         const entries = await lostEntries(folder);
         if (entries !== undefined) {
           throw recoveryError('RECOVERY_COPY_INCOMPLETE', { context: { folder: folder.path, entries } });
         }
       } else {
+        // The content is preserved only if the log has lost entries.
         const { remains } = await inspectRemains(folder, identity);
         await stopped.keepContent(dataDir, stopped.factsOf(remains, dataDir).lost?.contentKeptIn);
       }
@@ -329,7 +373,7 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
           for (const file of (await stopped.state?.lackedFiles?.(dataDir.folder)) ?? []) lackedFiles.push(file);
           return stopped.lastCommands(stopped.factsOf(remains, dataDir));
         };
-        // A snapshot replaces the entries, and so the addresses in them.
+        // If the role is known, a snapshot replaces the entries, which also removes the original's addresses in them.
         const survivor = await stopped.survivor(folder, dataDir);
         await continueAlone(folder, { ...survivor, identity, lineage, replacesGroup: false, prepare });
       }
@@ -340,7 +384,10 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
   }
 }
 
-/** @throws GrpError RECOVERY_FOLDER_OF_PROGRAM */
+/**
+ * Throws if the directory belongs to a program that calls `openRaft` directly, rather than to a node.
+ * @throws GrpError RECOVERY_FOLDER_OF_PROGRAM
+ */
 export function refuseFolderOfProgram(folder: string): void {
   if (isFolderOfProgram(folder)) throw recoveryError('RECOVERY_FOLDER_OF_PROGRAM', { context: { folder } });
 }
@@ -364,7 +411,7 @@ export function noServer(folder: string, group: string | undefined, groups: read
   return recoveryError('RECOVERY_NO_SERVER', { context });
 }
 
-/** What the role of a group says about its recovery; undefined: none of these roles has the group. */
+/** Returns what a group's role declares about recovering it, or undefined if none of `roles` has the group. */
 export function replicatedFacts(roles: RecoveredRoles, group: string): ReplicatedFacts | undefined {
   return allFacts(roles).find((facts) => facts.group === group);
 }

@@ -1,3 +1,10 @@
+// Gives a role a replicated state without making it deal with Raft. The role supplies an initial state and an `apply`
+// function (`ReplicatedMachine`), and gets back `propose` and `read` (`Replicated`), which work on every node.
+//
+// `replicate` wraps the role's functions in a Raft state machine whose commands and responses are JSON, and opens a
+// group for it. Commands go through a `RaftClient`, even on the leader. The client finds the leader and retries, and
+// its session ensures that a retried command is applied only once. Reads run on the local replica, once it has caught
+// up.
 import { jsonCodec, silentLogger } from '@grp/core';
 import { checkOptions, checkValue, is, required, type Report, type SizedState } from '@grp/core/edge';
 import { RaftClient, type StateMachine, type Versions, type WaitOptions } from '@grp/raft/portable';
@@ -29,22 +36,32 @@ import { differenceWarning, snapshotWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
 import { ownStoreOf } from './own-store.ts';
 
-/** A state machine whose commands and responses are JSON values. Its state can also have a `Map`, `Set` or `bigint`. */
+/**
+ * A state machine whose commands and responses are JSON values. Its state may also contain `Map`, `Set` and `bigint`
+ * values.
+ */
 export interface ReplicatedMachine<State, Command, Answer> extends Omit<
   StateFunctions<State, Command, Answer>,
   'apply'
 > {
   /**
-   * Changes the state, and returns the response. Every node calls it with the same commands in the same order, so it
-   * must not use the time, random numbers or anything else outside. To refuse a command, throw before you change the
-   * state. If the machine declares a `version`, that of the group is passed, too.
+   * Changes the state and returns the response. Every node calls it with the same commands in the same order, and must
+   * reach the same result. So it must not depend on the time, random numbers or anything else outside its arguments.
+   *
+   * To refuse a command, throw before you change the state. If the machine declares a `version`, the third argument is
+   * the version that the group currently uses.
    */
   apply(state: State, command: Command, version?: number): Answer;
-  /** With it, the node shows the size of the state, and commands fail with RAFT_FULL before a node runs out of memory. */
+  /**
+   * Enables memory accounting. The node then reports the size of the state, and commands fail with RAFT_FULL before a
+   * node runs out of memory.
+   */
   readonly memory?: {
-    /** About how much memory the state needs. It is called for each command, so keep a running sum in the state. */
+    /**
+     * Estimates the memory that the state uses. It is called for each command, so keep a running total in the state.
+     */
     usedBytes(state: State): number;
-    /** Whether a command can make the state larger. All others pass also when the state is full. */
+    /** Whether a command can make the state larger. Commands that cannot are accepted even when the state is full. */
     grows(command: Command): boolean;
   };
 }
@@ -52,40 +69,47 @@ export interface ReplicatedMachine<State, Command, Answer> extends Omit<
 /** A state of which every node with the role has a replica. */
 export interface Replicated<State, Command, Answer> {
   /**
-   * This node's replica, which may lack the newest commands; until `restore` has succeeded, all of them. Do not change
-   * it.
+   * This node's replica. It may lack the newest commands, or even all commands until the machine's `restore` has
+   * succeeded. Do not modify it.
    */
   readonly local: State;
   /** The version of the group's state machine. */
   readonly versions: Versions;
   /**
-   * Applies a command once, and resolves when a majority has it on disk. Works on every node.
-   * @throws GrpError NODE_COMMAND_REFUSED if `apply` throws; RAFT_STARTING, RAFT_NO_LEADER, RAFT_VERSION_UNAVAILABLE, RAFT_FULL
-   * (nothing was done); RAFT_ANSWER_LOST (it was applied); RAFT_OUTCOME_UNKNOWN
+   * Applies a command once, and resolves with the response of `apply` after a majority has the command on disk. Works
+   * on every node.
+   * @throws GrpError NODE_COMMAND_REFUSED if `apply` throws
+   * @throws GrpError RAFT_STARTING, RAFT_NO_LEADER, RAFT_VERSION_UNAVAILABLE or RAFT_FULL if the command was not
+   * applied
+   * @throws GrpError RAFT_ANSWER_LOST if it was applied, but its response is not available
+   * @throws GrpError RAFT_OUTCOME_UNKNOWN if it may or may not have been applied
    */
   propose(command: Command, options?: { readonly signal?: AbortSignal; readonly timeoutMs?: number }): Promise<Answer>;
   /**
-   * Reads a state that has every command that was acknowledged before the call, and returns a copy of the result. Works
-   * on every node.
+   * Calls `read` with a state that includes every command acknowledged before this call, and resolves with a copy of
+   * the result. Works on every node.
    * @throws GrpError CALLBACK_FAILED if `read` throws; RAFT_STARTING, RAFT_NO_LEADER, RAFT_REPLICAS_DIFFER
    */
   read<Value>(read: (state: State) => Value, options?: WaitOptions): Promise<Value>;
 }
 
-/** A response in the log's sessions and on the wire. Nodes of 0.1.0 write and read only `answer` and `problem`. */
+/**
+ * The outcome of a command, as it is stored in the client's session and sent over the network. `isApplied` marks a
+ * command that took effect although its response was lost. Release 0.1.0 knows only `answer` and `problem`.
+ */
 type Outcome<Answer> =
   | { readonly answer: Answer }
   | { readonly problem: string; readonly thrown?: Thrown; readonly isApplied?: true };
 
-function failed(cause: unknown, more: { readonly isApplied?: true } = {}): Uint8Array {
+function encodeFailure(cause: unknown, more: { readonly isApplied?: true } = {}): Uint8Array {
   const thrown = describeThrown(cause);
   return Buffer.from(JSON.stringify({ problem: thrown.message, thrown, ...more }));
 }
 
 const answers: AnswerFormat = {
   done: (answer, encode) => encode({ answer }),
-  refused: (cause) => failed(cause),
-  lost: (cause) => failed(cause, { isApplied: true }),
+  refused: (cause) => encodeFailure(cause),
+  lost: (cause) => encodeFailure(cause, { isApplied: true }),
 };
 
 /** @throws GrpError NODE_COMMAND_REFUSED, RAFT_ANSWER_LOST */
@@ -112,7 +136,10 @@ const machineChecks = {
   memory: memoryCheck,
 };
 
-/** Opens the raft group of a role. Returns its state, and the function that adds the group's lifecycle to the role. */
+/**
+ * Opens the Raft group of a role. Returns the replicated `state`, and `runWith`, which wraps the role so that the group
+ * starts and stops with it.
+ */
 export function replicate<State, Command, Answer>(
   context: RaftContext,
   role: string,
@@ -144,9 +171,12 @@ export function replicate<State, Command, Answer>(
   let isStopped = false;
   let current: { readonly client: RaftClient; readonly group: string } | undefined;
 
-  /** The client finds the leader, and has a session, so that a command that it repeats is applied once. */
+  /**
+   * Returns the client for proposals. It is created on first use, and replaced if the group's name in messages changes,
+   * which happens when a new server adopts the lineage of a restored, recovered or forked group.
+   */
   function client(): RaftClient {
-    const { raft, wireName } = group; // throws while the server is not running
+    const { raft, wireName } = group; // Reading `raft` throws while the server is not running.
     if (isStopped) throw stoppedError(role);
     if (current?.group === wireName) return current.client;
     void current?.client.close();
@@ -168,6 +198,8 @@ export function replicate<State, Command, Answer>(
       versions,
       async propose(command, options) {
         const encoded = jsonCodec.encode(command ?? null);
+        // If the command needs a newer version of the state machine than the group uses, try to raise the version
+        // first.
         if (versions.isBehind && consistent.versioned.neededBy(encoded) > versions.current) {
           await versions.prepare(encoded, options);
         }
@@ -199,7 +231,10 @@ function sizedOf<State, Command>(
   );
 }
 
-/** Adds the lifecycle and the findings of its group to a role. */
+/**
+ * Wraps a role so that its group starts before it and stops after it. The role's readiness, warnings and capacities
+ * then include those of the group.
+ */
 function withGroup(own: RunningRole, group: HostedGroup, closeClient: () => Promise<void>): RunningRole {
   return {
     ...own,

@@ -1,3 +1,11 @@
+// Adapts a `HostedGroup` to the log interface that the services kv, chat and dfs are written against.
+//
+// Proposals go to this node's own server. A follower refuses them, and the service or its client then turns to the
+// leader. On top of that, this file does three things:
+// - It waits out a leadership handover, which is brief, instead of failing the request (`acrossHandover`).
+// - It limits how long a proposal may take, but gives a large command more time while the leader stays the same
+//   (`underOneLeader`).
+// - It adds a retry delay to the error of an overloaded log (`overloaded`).
 import { GrpError, type Clock } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { retryUntil } from '@grp/core/edge';
@@ -8,15 +16,21 @@ import type { RoleStop } from '../network/ports.ts';
 import { differenceWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
 
-/** A request waits this long for a handover, which takes some milliseconds. */
+/** How long a request waits for a leadership handover to end. A handover normally takes a few milliseconds. */
 const handoverWaitMs = 500;
 const handoverPollMs = 10;
 const overloadedRetryMs = 100;
 const leaderCheckMs = 500;
 
-/** After a change of the leader, the outcome is unknown after this time. Services that can repeat a command then do so. */
+/**
+ * How long a proposal waits for its response before its outcome is reported as unknown, as happens after a change of
+ * leader. A service that can safely retry the command then does so.
+ */
 const responseTimeoutMsMax = 5_000;
-/** A shorter command always ends after that time. Its rare copy costs less than watching the leader for each one. */
+/**
+ * Only commands of at least this size may outlast `responseTimeoutMsMax`. For smaller commands, an occasional needless
+ * retry is cheaper than watching the leader during every proposal.
+ */
 const watchedBytesMin = 1_024;
 
 interface Asking {
@@ -24,28 +38,37 @@ interface Asking {
   readonly timeoutMs?: number;
 }
 
-/** How a service proposes a command. */
+/** The options of a proposal. */
 export interface Proposing extends Asking {
-  /** For a command with a request id: an index that was committed before its first attempt. */
+  /**
+   * For a command with a request id, a log index that was already committed before its first attempt. The leader uses
+   * it to detect retries that are too old to be deduplicated.
+   */
   readonly position?: number | undefined;
 }
 
 /**
- * The log of a service, in a raft group. Translates raft's refusals into those that services expect.
- * @param options.leader returns the leader's address for clients of the service
+ * Returns the log through which a service uses its Raft group.
+ * @param options.leader returns the address at which the service's clients reach the leader
  */
 export function replicatedLog<Leader extends string>(
   group: HostedGroup,
   options: {
     readonly clock: Clock;
     readonly leader: () => Leader | undefined;
-    /** `majority`: the leader's replica counts as current only after a majority has confirmed this. */
+    /**
+     * With `lease` (the default), a leader that holds its lease treats its replica as current. With `majority`,
+     * `isCurrent` is always false, so that the service has to use `readBarrier`.
+     */
     readonly reads?: 'lease' | 'majority' | undefined;
-    /** For a service with features above format level 1. */
+    /** The group's format level, for a service with features that need a level above 1. */
     readonly levels?: GroupLevel | undefined;
     /**
-     * For a service that checks its commands: checks one again that has waited for a handover. Undefined: it may be
-     * proposed now. Otherwise, resolves with the refusal, or without one if it must be checked again.
+     * For a service that validates commands before it proposes them. It is called for a command that has waited for a
+     * handover, because the state may have changed meanwhile.
+     *
+     * Returns undefined if the command may be proposed now. Otherwise it returns a promise, which resolves with the
+     * error that refuses the command, or with undefined to have `recheck` called again.
      */
     readonly recheck?: (command: Uint8Array) => Promise<GrpError | undefined> | undefined;
   },
@@ -62,39 +85,43 @@ export function replicatedLog<Leader extends string>(
       group.raft.propose(command, withPosition(wait, position)),
     );
   };
-  const propose = (command: Uint8Array, how: Proposing, hasWaited: boolean): Promise<Uint8Array> =>
-    (hasWaited ? recheck?.(command) : undefined)?.then((refusal) => {
+  const propose = (command: Uint8Array, how: Proposing, waitedMs: number): Promise<Uint8Array> =>
+    (waitedMs > 0 ? recheck?.(command) : undefined)?.then((refusal) => {
       if (refusal !== undefined) throw refusal;
-      return propose(command, how, true);
+      return propose(command, how, waitedMs);
     }) ?? proposeNow(command, how);
 
   return {
     propose: (command: Uint8Array, how: Proposing): Promise<Uint8Array> =>
-      acrossHandover(clock, how.signal, (waitedMs) => propose(command, how, waitedMs > 0)),
+      acrossHandover(clock, how.signal, (waitedMs) => propose(command, how, waitedMs)),
+    /** Resolves when this server's replica includes everything that was committed before the call. */
     readBarrier: ({ signal }: Asking): Promise<void> =>
       acrossHandover(clock, signal, () => group.server.read(() => undefined)),
-    /** Whether this server's replica contains everything that is committed now: true on a leader with a lease. */
+    /** Whether this server's replica is known to include everything committed so far, as on a leader with a lease. */
     isCurrent: (): boolean => reads === 'lease' && group.isLeased,
     leader,
     levels,
     /** The servers' addresses for clients of the service, the leader first. */
     servers: (): readonly string[] => group.clientAddresses(),
-    /** The text by which clients recognize the group. */
+    /** The group's id and lineage, by which clients tell it from other groups with the same name. */
     storeName: (): string => group.manager.storeName,
     get leading(): boolean {
       return group.serving && summaryOf(group.raft)?.role === 'leader';
     },
     get serving(): boolean {
+      // `isAside` means that the server is quarantined, because its state differs from the majority's.
       return group.serving && !group.consistency.check.isAside;
     },
   };
 }
 
 /**
- * One attempt at a command. It lasts beyond `attemptMs` while the leader stays. That leader still has the command, or
- * is receiving it, so a second copy would only wait behind the first one. `signal` ends the attempt at once, and `caller` only
- * after `attemptMs`.
- * @throws GrpError RAFT_OUTCOME_UNKNOWN, and what `propose` throws
+ * Makes one attempt at a command. The attempt may outlast `attemptMs`, up to `timeoutMs`, as long as the leader and the
+ * term stay the same. That leader still has the command or is receiving it, so a retry would only queue behind it.
+ *
+ * Aborting `signal` ends the attempt immediately. Aborting `caller` only prevents it from continuing beyond
+ * `attemptMs`.
+ * @throws GrpError RAFT_OUTCOME_UNKNOWN, and whatever `propose` throws
  */
 export function underOneLeader(
   { group, clock }: { readonly group: HostedGroup; readonly clock: Clock },
@@ -107,22 +134,25 @@ export function underOneLeader(
     return propose({ ...(signal && { signal }), timeoutMs: Math.min(timeoutMs, attemptMs) });
   }
 
-  const over = new AbortController();
+  const giveUp = new AbortController();
   const response = propose({
-    signal: signal === undefined ? over.signal : anySignal([signal, over.signal]),
+    signal: signal === undefined ? giveUp.signal : anySignal([signal, giveUp.signal]),
     timeoutMs,
   });
   const check = (): void => {
     const now = group.serving ? summaryOf(group.raft) : undefined;
     if (now?.term === first.term && now.leader === first.leader && caller?.aborted !== true) {
       cancel = clock.wakeAt(clock.now() + leaderCheckMs, check);
-    } else over.abort(raftError('RAFT_OUTCOME_UNKNOWN'));
+    } else giveUp.abort(raftError('RAFT_OUTCOME_UNKNOWN'));
   };
   let cancel = clock.wakeAt(clock.now() + attemptMs, check);
   return response.finally(() => cancel());
 }
 
-/** Waits for the end of a handover. After other errors, the service or its client chooses the next server. */
+/**
+ * Calls `ask`, and retries it for up to `handoverWaitMs` while the leadership is being handed over. Other errors are
+ * not retried, because the service or its client decides which server to try next.
+ */
 function acrossHandover<Value>(
   clock: Clock,
   signal: AbortSignal | undefined,
@@ -135,13 +165,13 @@ function acrossHandover<Value>(
   return retryUntil({ clock, timeoutMs: handoverWaitMs, backoffMs: handoverPollMs, retriesAfter }, ask);
 }
 
-/** The error of a log that has too many commands, for services, which try again soon. */
+/** Copies a RAFT_OVERLOADED error and adds `retryAfterMs`, which tells a service to try again soon. */
 export function overloaded(cause: GrpError): GrpError {
   const { code, message, kind, hint } = cause;
   return new GrpError({ code, message, kind, hint, context: { retryAfterMs: overloadedRetryMs }, cause });
 }
 
-/** The lifecycle and the findings of a role that is one raft group. */
+/** The life cycle and health methods for a role that consists of a single Raft group. */
 export function lifecycleOf(group: HostedGroup) {
   return {
     start: (): Promise<void> => group.start(),

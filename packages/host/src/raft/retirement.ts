@@ -1,4 +1,9 @@
-// The retirement of this node. It continues by itself, because the command that has begun it may be interrupted.
+// Retires this node: moves its Raft votes and its stored files to other nodes, so that it can be removed for good.
+//
+// A request to retire reaches `Retirement.want` through departure.ts. From then on, the node takes a "step" about once
+// a second, in which it lets each role move more data away and counts what is left. The node drives the steps itself,
+// because the command that began the retirement may be interrupted. They continue until the retirement is cancelled or
+// the node stops. Nothing is stored, so a restart also ends the retirement.
 import { plural, type Cancel, type Clock } from '@grp/core';
 import { callbackError, type Report } from '@grp/core/edge';
 import { judgeGroup } from '@grp/core/judgement';
@@ -12,27 +17,27 @@ export interface Remainder {
   readonly votesLeft: number;
   readonly filesLeft: number;
   readonly bytesLeft: number;
-  /** Why it cannot finish without help. */
+  /** The reasons why the retirement cannot finish without an operator's help. */
   readonly waitsFor: string[];
-  /** The facts do not say whether it can finish. Absent: they do. */
+  /** True if too little is known about a group to tell whether the retirement can finish. */
   readonly isUnknown?: boolean;
 }
 
 const stepMs = 1_000;
 
-/** Whether nothing is left. */
+/** Whether the node has nothing left to move and nothing to wait for. */
 export function isRetired({ votesLeft, filesLeft, bytesLeft, waitsFor }: Remainder): boolean {
   return votesLeft + filesLeft + bytesLeft + waitsFor.length === 0;
 }
 
-/** Moves the votes and the data of this node to others, until it is cancelled or the node stops. */
+/** The state of this node's retirement. It is idle until `want(true)` is called. */
 export class Retirement {
   readonly #parts: SurveyParts;
   readonly #clock: Clock;
   readonly #report: Report;
-  /** As of the last step; undefined: the node does not retire. */
+  /** What was left after the last step. Undefined before the first step and after a cancellation. */
   #left: Remainder | undefined;
-  /** Steps run one at a time, so that a late one cannot undo a cancellation. */
+  /** The tail of the queue of steps. They run one at a time, so that a slow step cannot undo a later cancellation. */
   #steps: Promise<unknown> = Promise.resolve();
   #cancelTimer: Cancel = () => {};
   #isWanted = false;
@@ -44,17 +49,19 @@ export class Retirement {
     this.#report = report;
   }
 
-  /** Begins, continues or cancels it, and says what is left. */
+  /**
+   * Begins or continues the retirement, or cancels it if `isWanted` is false. Runs a step, and returns what is left.
+   */
   want(isWanted: boolean): Promise<Remainder> {
     this.#isWanted = isWanted;
     for (const { manager } of this.#isClosed ? [] : this.#parts.groups()) {
       if (!isWanted) manager.stay();
       else if (!manager.isLeaving) void manager.retire();
     }
-    return this.#next();
+    return this.#enqueueStep();
   }
 
-  /** For the status of the node. */
+  /** Describes the progress for the node's status. Returns undefined if the node is not retiring. */
   warning(): Impaired | undefined {
     if (!this.#isWanted) return undefined;
     const left = this.#left;
@@ -66,26 +73,26 @@ export class Retirement {
     return { code: 'retiring', reason };
   }
 
-  /** The node stops. */
+  /** Stops scheduling steps. Called when the node stops. */
   close(): void {
     this.#isClosed = true;
     this.#cancelTimer();
   }
 
-  #next(): Promise<Remainder> {
+  #enqueueStep(): Promise<Remainder> {
     this.#cancelTimer();
     const step = this.#steps.then(() => this.#step());
-    // Only the last step plans another one. Otherwise, slow steps would pile up.
-    const last: Promise<unknown> = step.catch(() => {}).then(() => this.#steps === last && this.#plan());
+    // Only the last step in the queue schedules another step. Otherwise, slow steps would pile up.
+    const last: Promise<unknown> = step.catch(() => {}).then(() => this.#steps === last && this.#scheduleStep());
     this.#steps = last;
     return step;
   }
 
-  /** Also a node that has retired keeps looking: if another one fails, its roles may be needed again. */
-  #plan(): void {
+  /** Steps continue even after nothing is left, because this node may be needed again if another node fails. */
+  #scheduleStep(): void {
     if (!this.#isWanted || this.#isClosed) return;
     const step = (): void =>
-      void this.#next().catch(
+      void this.#enqueueStep().catch(
         (cause: unknown) => this.#isClosed || this.#report(callbackError('The function retire of a role', cause)),
       );
     this.#cancelTimer = this.#clock.wakeAt(this.#clock.now() + stepMs, step);
@@ -111,7 +118,10 @@ export class Retirement {
   }
 }
 
-/** Whether the group may still count on the vote of this node's server. One that is starting may have a vote. */
+/**
+ * Whether the group may still depend on this node's vote. A server that is starting or recovering is assumed to have a
+ * vote. A vote is gone only when the configuration that removes it has been committed.
+ */
 function hasVote(group: HostedGroup): boolean {
   if (!group.serving) return ['starting', 'recovering'].includes(group.notReady()?.code ?? '');
   const { id, configuration, committedConfiguration } = group.raft.status();

@@ -1,3 +1,11 @@
+// The requests that nodes send each other on the Raft port, outside the Raft protocol itself, and the validation of
+// both requests and responses. All of them are JSON, and the field `ask` gives the kind:
+// - `server` polls another server for its "facts", which are what it reports about itself (`ServerFacts`).
+// - `change` and `transfer` forward a membership change or a leadership transfer to the leader.
+// - `founding` looks for a group, or takes part in creating it.
+// - `forget` removes a dead node from a group.
+//
+// `RaftHost` (raft-host.ts) responds to them.
 import { isRecord, parseRecord } from '@grp/core';
 import {
   encodeJson,
@@ -20,10 +28,13 @@ import {
 } from '@grp/raft/protocol';
 import type { Forgetting } from '../roles/running-role.ts';
 
-/** The requests between nodes on the port of raft. `group` is the name with the lineage. */
+/** A request between nodes. For a group that was restored, recovered or forked, `group` can be `NAME+LINEAGE`. */
 export type NodeRequest =
   | GroupRequest
-  /** Forgets a dead node, for a node that lacks the group. Release 0.1.0 closes the stream. */
+  /**
+   * Asks the receiver to remove the dead `node` from a group that the sender does not run itself. Release 0.1.0 does
+   * not know this request, and closes the stream.
+   */
   | { readonly ask: 'forget'; readonly group: string; readonly node: string }
   | { readonly ask: 'founding'; readonly group: string; readonly question: FoundingQuestion };
 
@@ -31,17 +42,26 @@ export type NodeRequest =
 export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   /** Its address for clients of the group's service. */
   readonly client: string | null;
-  /** The address of its HTTP API, if hosts that reach `peer` can reach it. */
+  /** The address of its HTTP API. Null if it has none that is reachable for hosts that reach `peer`. */
   readonly http: string | null;
-  /** Behind NAT: the ports to try if those of `client` and `http` are closed. Releases up to 0.3.0 do not report it. */
+  /**
+   * For a server behind NAT, the ports to try if those in `client` and `http` are closed. Releases up to 0.3.0 do not
+   * report this.
+   */
   readonly otherPorts?: { readonly client?: number; readonly http?: number };
-  /** False: its node does not run the membership, so it responds at no seed address. */
+  /** False if its node does not run the membership protocol (SWIM), and therefore cannot serve as a seed. */
   readonly hasSwim?: boolean;
-  /** The size of the group's state that its memory can hold, beside its other states. Release 0.1.0 does not report it. */
+  /**
+   * How large this group's state may grow in the node's memory, given the node's other states. Release 0.1.0 does not
+   * report this.
+   */
   readonly budgetBytes?: number;
   /** Its clock when it sent these facts, in Unix ms. Release 0.1.0 does not report it. */
   readonly wallMs?: number;
-  /** Of the limits for entries before the first one with limits, those that are no defaults. 0.2.0 does not report it. */
+  /**
+   * Those of its first limits that differ from the defaults. The first limits apply until the log contains an entry
+   * with limits (see first-limits.ts). Release 0.2.0 does not report this.
+   */
   readonly firstLimits?: unknown;
 }
 
@@ -52,7 +72,10 @@ export interface Responses extends GroupResponses {
   readonly founding: FoundingAnswer;
 }
 
-/** Sends a request to the node at `to`. @throws GrpError RAFT_PEER_SILENT, also for an invalid response */
+/**
+ * Sends a request to the node at `to`, and returns its validated response.
+ * @throws GrpError RAFT_PEER_SILENT, RAFT_ANSWER_INVALID
+ */
 export async function askNode<Request extends NodeRequest>(
   requests: PeerRequests,
   to: string,
@@ -67,7 +90,9 @@ export async function askNode<Request extends NodeRequest>(
   return response as unknown as Responses[Request['ask']];
 }
 
-/** Undefined: this is not a request of this version. */
+/**
+ * Parses and validates a request. Returns undefined if it is malformed, or of a kind that this release does not know.
+ */
 export function decodeRequest(bytes: Uint8Array): NodeRequest | undefined {
   const value = parseRecord(bytes);
   if (!isText(value?.['group'])) return undefined;
@@ -79,6 +104,7 @@ export function decodeRequest(bytes: Uint8Array): NodeRequest | undefined {
   return undefined;
 }
 
+/** The most members that a `pledge` request may list as the founders of a group. */
 const foundersMax = 64;
 
 const isResponse: Readonly<Record<NodeRequest['ask'], (response: Record<string, unknown>) => boolean>> = {

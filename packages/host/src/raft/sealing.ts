@@ -1,4 +1,14 @@
-// Encrypts the streams of raft, and ends the phase in which a group still accepts unencrypted ones.
+// Encrypts ("seals") Raft's streams with the cluster's key, and decides when a group still accepts unencrypted streams.
+//
+// The releases before 0.1.0 are called previews, and preview 1 does not encrypt Raft's streams even if it has a key. To
+// allow a rolling upgrade, a group can go through a "plaintext phase", in which it accepts both kinds of stream. The
+// setting `--raft-plaintext` controls this:
+// - `auto`: only a group whose log comes from a preview and is still at format level 1 has the phase.
+// - `accept`: every group accepts unencrypted streams.
+// - `refuse`: no group does.
+//
+// The phase ends when all other servers of the group have proved that they have the key. A marker file records this, so
+// that with `auto`, a restart does not reopen the phase.
 import { closeSync, existsSync, fsyncSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Clock, Keyring, Logger, Millis, Streams } from '@grp/core';
@@ -8,7 +18,7 @@ import { sealStreams } from '@grp/transport-udp';
 import type { RaftPlaintext, ResolvedOptions } from '../options/options.ts';
 import { logFolder } from './identity.ts';
 
-/** A file next to the log. It exists if the group refuses unencrypted streams. */
+/** The name of the marker file in a group's directory. If it exists, the group has no plaintext phase under `auto`. */
 const markName = 'sealed';
 const warnEveryMs: Millis = 60_000;
 
@@ -19,20 +29,22 @@ const refusalHint =
 
 interface RaftStreamsOptions {
   readonly streams: Streams;
-  /** Undefined: the cluster has no key, so nothing is encrypted. */
+  /** Undefined if the cluster has no key, in which case nothing is encrypted. */
   readonly keyring: Keyring | undefined;
   readonly handshakes?: ResolvedOptions['handshakes'];
-  /** The data directory of the node. Without one, it has no log, so it never needs unencrypted streams. */
+  /** The node's data directory. A node without one has no log, so it never needs unencrypted streams. */
   readonly folder: string | undefined;
   /** Default `auto`. */
   readonly plaintext?: RaftPlaintext | undefined;
-  /** Whether a group has the unsealed log of a preview, and format level 1. */
+  /** Whether a group has a preview's log, had no marker file at startup, and is still at format level 1. */
   readonly mayHavePreview: (group: string) => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The ports of `RaftNetwork` that depend on the key of the cluster. */
+/**
+ * Returns the arguments of `RaftNetwork` that depend on the cluster's key: its streams, and the plaintext phase if any.
+ */
 export function raftStreams(options: RaftStreamsOptions): {
   readonly streams: Streams;
   readonly plaintext?: PlaintextPhase;
@@ -40,10 +52,12 @@ export function raftStreams(options: RaftStreamsOptions): {
   const { streams, keyring, clock, logger, plaintext: setting = 'auto', folder, handshakes } = options;
   if (keyring === undefined) return { streams };
   const sealed = sealStreams({ streams, keyring, clock, logger: withRefusalHint(logger), ...handshakes });
+  // A node that refuses the old handshake without TLS has no plaintext phase either, whatever the setting.
   if (setting === 'refuse' || handshakes?.oldHandshake === 'refuse' || folder === undefined) return { streams: sealed };
   return { streams: sealed, plaintext: plaintextPhase(sealed.plain, folder, options) };
 }
 
+/** Wraps a logger to add advice to the message about a peer that was refused because it has no key. */
 function withRefusalHint(logger: Logger): Logger {
   return {
     log(level, event, fields) {
@@ -54,8 +68,9 @@ function withRefusalHint(logger: Logger): Logger {
 }
 
 /**
- * Invariant: only the operator or the log of a preview opens the phase. Example: a new cluster gets its key later, while
- * one server is down. Its groups have no mark, but nobody can speak for that server without the key.
+ * Only the setting `accept` or a preview's log opens the phase; a missing marker file is not enough. For example, a
+ * cluster may start without a key and get one later, while one of its servers is down. Its groups have no marker file.
+ * If that opened the phase, anybody could impersonate the absent server without the key.
  */
 function plaintextPhase(streams: Streams, folder: string, options: RaftStreamsOptions): PlaintextPhase {
   const { clock, logger, mayHavePreview, plaintext: setting = 'auto' } = options;
@@ -84,8 +99,9 @@ function plaintextPhase(streams: Streams, folder: string, options: RaftStreamsOp
 }
 
 /**
- * Marks a group that starts with a key, unless its log comes from a preview. Call this before its directory is written.
- * @returns whether it is the unsealed log of a preview
+ * Writes the marker file for a group that starts with a key, unless its log comes from a preview. Call this before the
+ * server writes to its directory, because those writes change what `hasLogOfPreview` finds.
+ * @returns true if the node has a key, the log comes from a preview, and there is no marker file yet
  */
 export async function sealUnlessPreview(
   files: ServerFolder,
@@ -98,14 +114,20 @@ export async function sealUnlessPreview(
   return false;
 }
 
-/** Previews store entries, but no id of their group. When the group gets one, the server notes where its log came from. */
+/**
+ * Whether a preview wrote this log. Previews store entries but no group id, so a log with entries and no id is theirs.
+ * When such a group later gets an id, the server records the log's origin in `isFromPreview`.
+ */
 async function hasLogOfPreview(files: ServerFolder): Promise<boolean> {
   const { groupId, firstLevel, isFromPreview } = await files.readMemory();
   if (groupId !== undefined || firstLevel !== undefined) return isFromPreview === true;
   return (await files.readIdentity()) !== undefined && (await files.lastIndex()) > 0;
 }
 
-/** A group that was created again has the name `NAME+LINEAGE` in messages, but the same directory. */
+/**
+ * The path of a group's marker file. `group` may be `NAME+LINEAGE`, as in the messages of a restored, recovered or
+ * forked group, but the directory has the plain name.
+ */
 function markOf(folder: string, group: string): string {
   return join(logFolder(folder, groupOfWire(group)), markName);
 }
@@ -116,7 +138,7 @@ function markSealed(folder: string, group: string, logger: Logger): void {
     fsyncSync(file);
     closeSync(file);
   } catch (cause) {
-    // For the log of a preview, the next start opens the phase again, until all servers have proved the key.
+    // This is not fatal. At worst, the next start reopens the phase until all servers have proved the key again.
     logger.log('warn', 'raft.plaintext-not-noted', { group, problem: String(cause) });
   }
 }

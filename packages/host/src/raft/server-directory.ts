@@ -1,3 +1,14 @@
+// Keeps track of the addresses of a Raft group's servers. Each `HostedGroup` has one `ServerDirectory`.
+//
+// A server has up to three addresses: `peer` for other servers, `client` for clients of the group's service, and `http`
+// for the HTTP API. The configuration in the log holds only `peer`, and goes stale when a server moves. So the
+// directory also uses the cluster file, the membership (SWIM), and the "facts" that servers report about themselves
+// when they poll each other. It passes the candidates for `peer` to the network, and lists all three addresses for
+// clients and for status documents.
+//
+// NAT makes the addresses for clients ambiguous. With `--bind :7946 --advertise HOST:8946`, a service that listens on
+// 7951 may be reachable from outside at 8951 or at 7951. A server that cannot tell which reports both ports, and the
+// other servers test them (see forwarded-ports.ts). The address as seen from outside is called the "outer" address.
 import { defined, formatAddress, tryParseAddress, type Clock, type HostPort, type Millis } from '@grp/core';
 import type { NodeName, ServerId } from '@grp/core/judgement';
 import type { ClusterServer } from '@grp/core/cluster-file';
@@ -11,11 +22,14 @@ import { advertisedPort } from '../network/ports.ts';
 import type { GroupParts } from './group-options.ts';
 import type { ServerFacts } from './rpc.ts';
 
-/** The kinds of addresses at which a server has clients. */
+/** The kinds of address that a server offers to clients. */
 const kinds = ['client', 'http'] as const;
 type Kind = (typeof kinds)[number];
 
-/** The addresses of this server for clients: from the cluster file, otherwise at the host that other servers use. */
+/**
+ * Returns the `client` and `http` addresses that this server reports about itself. `client` comes from the cluster file
+ * if that lists it. Otherwise, the addresses normally use the host of `peer`, at which other servers reach this one.
+ */
 export function ownAddresses(
   { options, ports, name, clients, forwarding, clientRole: role, isBesideApi = false }: GroupParts,
   peer: string,
@@ -23,7 +37,8 @@ export function ownAddresses(
   const host = tryParseAddress(peer)?.host;
   const hasApi = options.roles.some(({ definition }) => definition.provides === 'api');
   const api = hasApi ? httpAddress(options.http, peer) : null;
-  // An API that listens on another address than the advertised one is not behind the NAT.
+  // An API that listens on a different host from the advertised one is not behind the NAT, so its port is used as it
+  // is.
   const isApiDirect = api !== null && tryParseAddress(api)?.host !== host;
 
   const outer = (of: string, port: number | undefined): { address: string | null; otherPort?: number | undefined } => {
@@ -49,8 +64,8 @@ export function ownAddresses(
 }
 
 /**
- * The address of the HTTP API for nodes that reach this one at `peer`. Null: it listens only on loopback, and they are
- * on other hosts.
+ * Returns the address of the HTTP API for nodes that reach this one at `peer`. Returns null if they cannot reach the
+ * API, for example because it listens only on loopback and `peer` is not a loopback address.
  */
 function httpAddress({ host, port }: HostPort, peer: string): string | null {
   const own = tryParseAddress(peer)?.host;
@@ -67,8 +82,9 @@ export interface ServerAddresses {
   readonly node: NodeName;
   readonly voter: boolean;
   readonly leader: boolean;
+  /** The address at which other servers reach it. */
   readonly peer: string;
-  /** Its address for clients of the group's service; null: unknown, or there is no such service. */
+  /** Its address for clients of the group's service. Null if that is unknown, or the group has no such service. */
   readonly client: string | null;
   readonly http: string | null;
   /** The time of its last response in ISO 8601; null for this server itself, and if it has never responded. */
@@ -78,7 +94,7 @@ export interface ServerAddresses {
 type Addresses = Pick<PeerFacts, 'peer'> & Partial<Pick<ServerFacts, Kind | 'otherPorts'>>;
 
 interface ServerDirectoryOptions {
-  /** The group's name with the lineage. */
+  /** The group's name in messages, which includes its lineage if it has one. */
   readonly group: () => string;
   /** The role whose port clients of the group use. */
   readonly clientRole: string | undefined;
@@ -90,45 +106,49 @@ interface ServerDirectoryOptions {
   /** The current servers of the cluster file. */
   readonly cluster: () => readonly ClusterServer[];
   readonly status: () => RaftStatus | undefined;
+  /** This server's own addresses. */
   readonly self: () => Addresses;
   readonly nodeOf: (id: ServerId) => NodeName;
   /** What another server has said about itself, and when. */
   readonly peer: (id: string) => { readonly facts: Addresses; readonly heardAt: Millis } | undefined;
 }
 
+/** When nothing else is known, a server's client port is assumed to be this far above its Raft port. */
 const clientAboveRaft = 1;
 
-/**
- * The current addresses of a group's servers. They come from the servers themselves, the cluster file, the membership and the
- * group's log. The network uses them to connect.
- */
+/** The current addresses of a group's servers. */
 export class ServerDirectory {
   readonly #options: ServerDirectoryOptions;
-  /** The addresses that servers have sent about themselves, by id. */
+  /** The `peer` address that each server has reported for itself, by server id. */
   readonly #heard = new Map<string, string>();
-  /** What the network knows, by id. */
+  /**
+   * What was last passed to the network for each server id, joined into one string so that changes are easy to detect.
+   */
   readonly #published = new Map<string, string>();
-  /** For servers behind NAT that offer two ports, by id. */
+  /** The port tests for servers behind NAT that report two possible ports, by server id. */
   readonly #forwarded = new Map<string, Partial<Record<Kind, PeerForwarding>>>();
 
   constructor(options: ServerDirectoryOptions) {
     this.#options = options;
   }
 
-  /** A server has sent its address. */
+  /** Records the `peer` address that a server has reported for itself. */
   heard(id: string, address: string): void {
     if (this.#heard.get(id) === address) return;
     this.#heard.set(id, address);
     this.updateNetwork();
   }
 
-  /** Call it from time to time, so that the addresses are known before a client asks for them. */
+  /**
+   * Updates the network and starts any port tests that are due. Call it regularly, so that the addresses are known
+   * before a client asks for them.
+   */
   poll(): void {
     this.updateNetwork();
     for (const id of this.#published.keys()) for (const kind of kinds) this.#outerAddress(id, kind);
   }
 
-  /** Passes the possible addresses of each server to the network, the most likely one first. */
+  /** Passes each server's candidate addresses to the network, the most likely first, and forgets removed servers. */
   updateNetwork(): void {
     const { status, network, group, cluster, membership } = this.#options;
     const { configuration, id: self } = status() ?? {};
@@ -155,7 +175,7 @@ export class ServerDirectory {
     }
   }
 
-  /** The addresses at which the other servers are reached, or are tried next. */
+  /** For each other server, the address that the network is using or will try next. */
   addresses(): readonly string[] {
     const { network, group, status } = this.#options;
     const { configuration, id: self } = status() ?? {};
@@ -189,11 +209,15 @@ export class ServerDirectory {
       .toSorted((a, b) => Number(b.leader) - Number(a.leader));
   }
 
-  /** Of the two ports that another server offers, the one that is open. Undefined: the address in its facts holds. */
+  /**
+   * For a server that reports two possible ports, returns the address that the port tests have chosen. Returns
+   * undefined if the address in its facts should be used as it is.
+   */
   #outerAddress(id: string, kind: Kind): string | undefined {
     const { peer: peerOf, self, clock } = this.#options;
     const facts = peerOf(id)?.facts;
-    const [address, otherPort = 0] = [facts?.[kind], facts?.otherPorts?.[kind]];
+    const address = facts?.[kind];
+    const otherPort = facts?.otherPorts?.[kind] ?? 0;
     if (!facts || !address || !Number.isInteger(otherPort) || otherPort < 1 || otherPort > 65_535) return undefined;
 
     let forwarding = this.#forwarded.get(id)?.[kind];
@@ -202,15 +226,16 @@ export class ServerDirectory {
       this.#forwarded.set(id, { ...this.#forwarded.get(id), [kind]: forwarding });
     }
 
-    // Several servers may share an outer host, where only one has the usual ports.
+    // Several servers may be behind the same outer host, so the open port may belong to a different server. Ignore an
+    // address that a server already reports as its own.
     const found = forwarding.address();
     const all = [self(), ...Array.from(this.#published.keys(), (one) => peerOf(one)?.facts)];
     return all.some((one) => one?.[kind] === found) ? undefined : found;
   }
 
   /**
-   * The client address of a server that has not sent it: from the cluster file, from membership, otherwise the port after
-   * that of raft.
+   * Guesses the client address of a server that has not reported one. It tries the cluster file, then the membership,
+   * and finally the port after the server's Raft port.
    */
   #clientOf(id: string, peer: string): string | null {
     const { cluster, membership, clientRole, isInClusterFile } = this.#options;

@@ -1,3 +1,7 @@
+// The base class of `HostedGroup`. It holds the members that merely delegate to the group's `ManagedServer`.
+//
+// Third-party roles reach these members through `host.groups()`, so they cannot be removed. Do not add more; new code
+// should use `group.server` directly.
 import { defined, type Millis } from '@grp/core';
 import type { Histogram } from '@grp/core/metrics';
 import type { MembershipStep, Raft } from '@grp/raft';
@@ -5,19 +9,16 @@ import type { ManagedServer } from '@grp/raft/internal';
 import type { Budget, GroupManager, ReplicaConsistency } from '@grp/raft/protocol';
 import type { SnapshotReader } from '@grp/storage';
 
-/**
- * The members of a `HostedGroup` that only pass on to its server. Roles of other authors reach them through
- * `host.groups()`, so they stay. Add none: use `group.server`.
- */
+/** The members of a `HostedGroup` that delegate to its `server`. */
 export abstract class ServerShortcuts {
   abstract readonly server: ManagedServer;
 
-  /** Decides to which group this server belongs, and who votes. */
+  /** Decides which group this server belongs to, and which servers vote. */
   get manager(): GroupManager {
     return this.server.manager;
   }
 
-  /** Its format level, the version of its state machine, and the comparison of its replicas. */
+  /** Tracks the group's format level and the version of its state machine, and compares its replicas. */
   get consistency(): ReplicaConsistency {
     return this.server.consistency;
   }
@@ -32,7 +33,7 @@ export abstract class ServerShortcuts {
     return this.consistency;
   }
 
-  /** The memory for its state; undefined: the size of the state is not known. */
+  /** The memory budget of the group's state. Undefined if the role does not report the size of its state. */
   get budget(): Budget | undefined {
     return this.server.budget;
   }
@@ -42,21 +43,27 @@ export abstract class ServerShortcuts {
     return this.server.syncs;
   }
 
+  /** How many `role` events have named a leader. It is 0 until this server has seen a leader. */
   get leaderChanges(): number {
     return this.server.leaderChanges;
   }
 
-  /** Set in a group that was restored, recovered or forked. */
+  /**
+   * Distinguishes a restored, recovered or forked group from the group that it came from. Undefined in other groups.
+   */
   get lineage(): string | undefined {
     return this.server.identity?.lineage;
   }
 
-  /** The server. @throws GrpError RAFT_STARTING before it runs, and while it must not serve */
+  /**
+   * The running Raft server.
+   * @throws GrpError RAFT_STARTING before the server runs, and while it must not serve
+   */
   get raft(): Raft {
     return this.server.raft;
   }
 
-  /** Whether it can serve: it has read its disk, lacks no acknowledged entries, and is in the cluster's group. */
+  /** Whether this server can serve: it has read its disk, lacks no acknowledged entries, and is in the right group. */
   get serving(): boolean {
     return this.server.isServing;
   }
@@ -66,22 +73,22 @@ export abstract class ServerShortcuts {
     return this.manager.isRemoved;
   }
 
-  /** The servers of the former group, if this server has continued alone. */
+  /** If this server has been recovered into a new group, the ids of the other servers of its former group. */
   get formerServers(): readonly string[] {
     return this.server.identity?.former ?? [];
   }
 
-  /** The group's name on the wire. */
+  /** The group's name in messages: `NAME`, or `NAME+LINEAGE` if it has a lineage. */
   get wireName(): string {
     return this.server.wireName;
   }
 
-  /** Whether it has no log yet and belongs to no group. */
+  /** Whether this server has no log yet and belongs to no group. */
   get isEmpty(): boolean {
     return this.server.isEmpty;
   }
 
-  /** Whether this server, as the only voter, has dropped an incomplete end of its log at its start. */
+  /** Whether this server, as the only voter, discarded an incomplete tail of its log at startup. */
   get hasDroppedWrites(): boolean {
     return this.server.hasDroppedWrites;
   }
@@ -92,20 +99,23 @@ export abstract class ServerShortcuts {
   }
 
   /**
-   * An operator's change of the servers, on the leader. A step names a server or its node. A learner that it adds or
-   * demotes stays one until it is promoted.
-   * @throws as `change` of `Raft`
+   * Changes the group's membership on behalf of an operator. Call it on the leader. A step may name a server or its
+   * node. A server that is added as a learner or demoted stays a learner until it is explicitly promoted.
+   * @throws the errors of `Raft.change`
    */
   async change(steps: readonly MembershipStep[], timeoutMs: Millis | undefined): Promise<void> {
     await this.manager.changeByOperator(steps, defined({ timeoutMs }));
   }
 
-  /** Takes a snapshot of the current state. False: it was not finished within `timeoutMs`. */
+  /** Takes a snapshot of the current state. Resolves with false if it is not finished within `timeoutMs`. */
   takeSnapshot(timeoutMs: number): Promise<boolean> {
     return this.server.takeSnapshot(timeoutMs);
   }
 
-  /** A snapshot with everything that was acknowledged before the call. @throws GrpError RAFT_SNAPSHOT_SLOW, as `read` */
+  /**
+   * Opens a snapshot that includes every write acknowledged before the call.
+   * @throws GrpError RAFT_SNAPSHOT_SLOW, and the errors of `Raft.read`
+   */
   openBackup(timeoutMs: number): Promise<SnapshotReader> {
     return this.server.openBackup(timeoutMs);
   }

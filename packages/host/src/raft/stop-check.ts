@@ -1,9 +1,14 @@
-// Collects the facts of all nodes for the health check, and asks the roles, when a node is to stop or lose its disk.
+// Finds the reasons why a node must not be stopped, or why its disk must not be discarded. departure.ts uses this for
+// `grp node check-stop`, and when a node retires or is forgotten.
 //
-// Each `StopObstacle` names the group or role that objects (`of`), and the action that it forbids (`against`).
+// A check begins with a "survey", which polls the nodes about all Raft groups. `groupObstacles` then derives reasons
+// from the survey and from the contents of the node's disk, and `roleObstacles` asks the roles for theirs. Each reason
+// is a `StopObstacle`, which names the group or role that objects (`of`) and the action that it forbids (`against`).
+// Missing information is an obstacle too, marked with `isUnknown`.
 //
-// Invariant: a disk may go only if its contents are known, and a working group has each of them. Example: n3 has data of
-// kv, but runs without that role. While kv has no leader, this may be the only copy. So n3 may stop, but keeps its disk.
+// Invariant: a disk may be discarded only if its contents are known, and a working group has a replica of each part.
+// For example, n3 has data of kv but runs without that role. While kv has no leader, this may be the only copy. So n3
+// may stop, but must keep its disk.
 import { listText } from '@grp/core';
 import {
   currentNodeOf,
@@ -26,24 +31,31 @@ export interface SurveyParts {
   readonly name: string;
   readonly groups: () => readonly HostedGroup[];
   readonly roles: ReadonlyMap<string, RunningRole>;
+  /** Returns the Raft group of a role, if it has one. */
   readonly groupOf?: (role: string) => HostedGroup | undefined;
   readonly membership?: Membership | undefined;
   readonly dataDir?: string | undefined;
 }
 
-/** The facts about one group, and what follows from them. */
+/** The nodes' reports about one group, and the conclusions that `judgeGroup` draws from them. */
 export type JudgedGroup = GroupReports & GroupJudgement;
 
 /** All groups of the cluster, as far as this node can learn of them. */
 export interface Survey {
+  /** The groups that this node runs. */
   readonly own: readonly JudgedGroup[];
-  /** The groups that only other nodes have. Undefined: no role of this node can ask them. */
+  /**
+   * The groups that only other nodes run. Undefined if this node has no role that can ask for them, as the console can.
+   */
   readonly others: readonly JudgedGroup[] | undefined;
 }
 
 const judged = (facts: GroupReports): JudgedGroup => ({ ...facts, ...judgeGroup(facts) });
 
-/** A group takes a server for caught up while it lacks few entries. Only the console notices that it stays behind. */
+/**
+ * Marks a server in `own` as not caught up if the console's reports (`reported`) say so. The group itself considers a
+ * server caught up as long as it lacks only a few entries. Only the console notices that it stays behind.
+ */
 function withLagging(own: GroupReports, reported: readonly GroupReports[] = []): GroupReports {
   const behind =
     reported.find(({ name }) => name === own.name)?.reports.filter((one) => one.isCaughtUp === false) ?? [];
@@ -53,7 +65,7 @@ function withLagging(own: GroupReports, reported: readonly GroupReports[] = []):
   return { ...own, reports };
 }
 
-/** Asks all nodes now. Takes about a second if one is silent. */
+/** Polls all nodes for fresh reports. This takes about a second if one of them does not respond. */
 export async function surveyGroups({ groups, roles }: SurveyParts): Promise<Survey> {
   const reporter = [...roles.values()].find((role) => role.groupReports !== undefined);
   const [reported] = await Promise.all([
@@ -64,7 +76,10 @@ export async function surveyGroups({ groups, roles }: SurveyParts): Promise<Surv
   return { own, others: reported?.filter(({ name }) => !own.some((group) => group.name === name)).map(judged) };
 }
 
-/** What a node has in its data directory. Undefined: it is silent, or no role of this node can ask it. */
+/**
+ * Returns what a node has in its data directory. Returns undefined if it does not respond, or if no role of this node
+ * can ask it.
+ */
 export async function readDisk({ name, dataDir, roles }: SurveyParts, node: string): Promise<DiskContents | undefined> {
   if (node === name) return diskContents(dataDir);
   const reporter = [...roles.values()].find((role) => role.diskOf !== undefined);
@@ -76,12 +91,15 @@ export function groupsOf({ own, others = [] }: Survey): readonly JudgedGroup[] {
   return [...own, ...others];
 }
 
-/** The servers that a node has in a group. An old one may be left from a disk that it has lost. */
+/** The ids of a node's servers in a group. A node that has lost its disk may still have its old server there too. */
 export function serversOf({ servers, reports }: JudgedGroup, node: string): readonly string[] {
   return allServers(servers).filter((id) => currentNodeOf(id, reports) === node);
 }
 
-/** Why the raft groups need a node or its disk, or why this is not known. */
+/**
+ * Returns the reasons why the Raft groups need a node or its disk, including those that stem from missing information.
+ * @param disk the contents of that node's disk, or undefined if they are unknown
+ */
 export function groupObstacles(
   parts: SurveyParts,
   survey: Survey,
@@ -89,7 +107,7 @@ export function groupObstacles(
   disk: DiskContents | undefined,
 ): readonly StopObstacle[] {
   const all = groupsOf(survey);
-  // The obstacles of these groups already cover what the node has of them.
+  // For these groups, `obstacleTo` already accounts for the node's data, so `diskObstacles` skips them.
   const covered = node === parts.name ? survey.own : all;
   return [
     ...all.flatMap((group) => group.obstacleTo(node) ?? []),
@@ -98,7 +116,11 @@ export function groupObstacles(
   ];
 }
 
-/** The data on a node's disk of which no working group has a replica. */
+/**
+ * Returns an obstacle for each piece of data on a node's disk that may be the only copy: the log of a group whose role
+ * the node no longer runs, or a directory under `set-aside`. Such data is expendable only if it belongs to a working
+ * group, which is one that has a leader and a majority.
+ */
 function diskObstacles(
   { groups = [], setAside = [] }: Partial<DiskContents>,
   node: string,
@@ -127,7 +149,10 @@ function diskObstacles(
   ];
 }
 
-/** Data is set aside while a node is stopped, so not even its last response would show that. */
+/**
+ * The obstacle for a node whose disk contents are unknown. An earlier response from that node would not help, because
+ * data is set aside while a node is stopped.
+ */
 function unseenDisk(groups: readonly JudgedGroup[], node: string): StopObstacle {
   const isRunning = groups.some(({ reports }) =>
     reports.some((report) => report.node === node && report.ageMs <= reportAgeMaxMs),
@@ -143,12 +168,16 @@ function unseenDisk(groups: readonly JudgedGroup[], node: string): StopObstacle 
   };
 }
 
+/** The obstacle for a question that this node cannot answer. It tells the operator to ask `node` instead. */
 function askInstead(subject: string, why: string, node: string): StopObstacle {
   const advice = [{ action: 'ask', node } as const];
   return { of: subject, against: 'stop', reason: `${why}; ask ${node}`, waitMs: null, isUnknown: true, advice };
 }
 
-/** Only a node with the role knows the replicas of its files. */
+/**
+ * Returns an obstacle if a group that this node does not run may keep files on `node`. Only nodes with the group's role
+ * know where the replicas of its files are.
+ */
 function unseenFiles({ name, reports, hasContentElsewhere, doubt }: JudgedGroup, node: string): StopObstacle[] {
   const isAbsent = reports.some((report) => report.node === node && report.state === 'absent');
   const server = reports.find(({ state }) => state === 'member');
@@ -156,7 +185,10 @@ function unseenFiles({ name, reports, hasContentElsewhere, doubt }: JudgedGroup,
   return [askInstead(name, 'this node does not know where the replicas of the files are', server.node)];
 }
 
-/** Without facts of the other nodes, only the membership shows that a node has roles that this one lacks. */
+/**
+ * Returns an obstacle if `node` uses Raft and runs roles that this node lacks. This is the fallback for a survey
+ * without `others`, when only the membership's tags reveal such roles.
+ */
 export function unseenRoles(membership: Membership | undefined, node: string): StopObstacle[] {
   const ours = rolesOfPorts(membership?.self.tags['ports']);
   const theirs = rolesOfPorts(membership?.members().find(({ name }) => name === node)?.tags['ports']);
@@ -165,7 +197,7 @@ export function unseenRoles(membership: Membership | undefined, node: string): S
   return [askInstead(lacking.join(','), `this node does not run ${listText(lacking)}`, node)];
 }
 
-/** Why the roles of this node need another node or its disk, for example for the replicas of files. */
+/** Asks this node's roles why they need `node` or its disk, for example because it holds replicas of files. */
 export async function roleObstacles(
   parts: SurveyParts,
   survey: Survey,
@@ -175,7 +207,8 @@ export async function roleObstacles(
   for (const [roleName, role] of parts.roles) {
     const hosted = parts.groupOf?.(roleName);
     const group = survey.own.find(({ name }) => name === hosted?.name);
-    // The role could not respond: its group forbids the stop already, or does not exist yet.
+    // Skip a role that could not answer. Either its group is in doubt and already forbids the stop, or the group does
+    // not exist yet.
     const isForbidden = group?.doubt !== undefined && group.obstacleTo(node)?.against === 'stop';
     if (isForbidden || hosted?.manager.awaitsOthers() === true) continue;
 
