@@ -3,15 +3,19 @@ import type { Registry } from '@grp/host';
 import { Histogram } from '@grp/host/api';
 import type { FastifyInstance } from 'fastify';
 
-/** Requests of operators and monitoring are left out, because they say nothing about the speed of a service. */
-const ofRole = /^\/v1\/(?!(?:node|cluster|events|swim|tracker)(?:\/|$))([a-z][a-z0-9-]*)(?:\/|$)/;
+/**
+ * Captures the role in a path such as `/v1/kv/status`. The routes for operators and monitoring are excluded, because
+ * they say nothing about the speed of a service.
+ */
+const roleInPath = /^\/v1\/(?!(?:node|cluster|events|swim|tracker)(?:\/|$))([a-z][a-z0-9-]*)(?:\/|$)/;
 
-/** Counts how long the HTTP API takes to respond to the requests for each role. Call it before the routes are added. */
+/** Records the latency of HTTP requests in one histogram per role. Call it before the routes are added. */
 export function timeRequests(app: FastifyInstance, registry: Registry): void {
   const byRole = new Map<string, Histogram>();
   app.addHook('onResponse', async ({ routeOptions, raw }, reply) => {
-    const role = ofRole.exec(routeOptions.url ?? '')?.[1];
-    // The console reads its own node without a socket. A stream of events has no length, and lasts as its reader wants.
+    const role = roleInPath.exec(routeOptions.url ?? '')?.[1];
+    // Skip event streams, which have no length and last as long as the client likes. Also skip requests without a real
+    // socket, which the console injects to read its own node.
     const isStream = !reply.hasHeader('content-length');
     if (role === undefined || isStream || !(raw.socket instanceof Socket)) return;
     const histogram = byRole.get(role) ?? new Histogram();

@@ -1,4 +1,8 @@
-// Lets the declarations name the type of a verdict.
+// The routes that every node with an HTTP API has, whatever its roles: status, stopping, retiring, forgetting and
+// simulated faults. They are declared as a table, so that the server (host-routes.ts) and the command line work from
+// the same paths, parameters and help texts. Each `answer` runs on the server, and gets a `NodeHandle`.
+
+// This empty import lets the generated .d.ts file name the type of the verdict that `checkStop` returns.
 // oxlint-disable-next-line import/no-empty-named-blocks, unicorn/require-module-specifiers -- see above
 import type {} from '@grp/core/judgement';
 import type { HostStatus, TokenRight } from '@grp/host';
@@ -12,7 +16,7 @@ const name = optional(text('name of the node (default: the one that is asked)', 
 const delay = number(0, 60_000);
 const probability = number(0, 1);
 
-/** `/v1/node/…`, and `/v1/swim/leave`, which stops the node. */
+/** The routes below `/v1/node/`, and `/v1/swim/leave`, which is here because it stops the whole node. */
 export const hostApi = {
   status: get('/v1/node/status', {
     summary: 'Show the state of a node, and why it is not ready',
@@ -102,26 +106,26 @@ export const hostApi = {
   }),
 };
 
-/** `id, group?` */
+/** Lists the parameters of a route, with a question mark after optional ones: `id, group?`. */
 function takenText({ properties = {}, required = [] }: RequestSchema = {}): string {
   return Object.keys(properties)
     .map((name) => (required.includes(name) ? name : `${name}?`))
     .join(', ');
 }
 
-/** The JSON Schema of a request's values. */
+/** The JSON Schema of a route's parameters. */
 export interface RequestSchema {
   readonly properties?: Readonly<Record<string, object>>;
   readonly required?: readonly string[];
 }
 
-/** A request of the HTTP API. */
+/** Describes one route of the HTTP API, as `GET /v1` lists it. */
 export interface RouteFacts {
   readonly method: string;
   readonly path: string;
   readonly summary: string | undefined;
   readonly takes: RequestSchema | undefined;
-  /** The least right of a token; null: it needs no token. Nodes of 0.2.0 do not send it. */
+  /** The weakest right that a token needs, or null if no token is needed. Nodes of 0.2.0 do not send this field. */
   readonly right?: TokenRight | null;
 }
 
@@ -134,6 +138,6 @@ export interface NodeHandle {
   readonly faults: FaultSet;
   readonly registry: Pick<Registry, 'contentType' | 'metrics'>;
   readonly routes: () => readonly RouteFacts[];
-  /** Whether a request can see the reasons, too. */
+  /** Whether this request may see why the node is not ready, in `/readyz?verbose`. */
   readonly isTrusted: (request: FastifyRequest) => boolean;
 }

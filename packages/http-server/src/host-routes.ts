@@ -3,14 +3,17 @@ import { asDocument } from '@grp/host/api';
 import type { FastifyInstance } from 'fastify';
 import { hostApi, type NodeHandle, type RequestSchema, type RouteFacts } from './host-api.ts';
 
-/** The probes, `/metrics`, `/v1` (the list of routes), `/v1/node/…`, and `/v1/swim/leave`, which stops the node. */
+/**
+ * Adds the routes of the host itself: `/livez`, `/readyz`, `/metrics`, `/v1` (the list of routes), and those in
+ * `hostApi`. Call it before other routes are added, or they will be missing from the list.
+ */
 export function nodeRoutes(app: FastifyInstance, node: Omit<NodeHandle, 'routes'>): void {
   const routes = listRoutes(app);
   app.get('/v1', { config: { summary: 'List the routes of this node', right: 'metrics' } }, async () =>
     asDocument('node.routes', { routes }),
   );
   serve(app, hostApi, { ...node, routes: () => routes });
-  // Orchestrators use the probes, which say only yes or no.
+  // The probes are for orchestrators. They need no token, because they reveal little more than yes or no.
   const live = { summary: 'Liveness probe: 200 while the process responds. Needs no token', isOpen: true };
   app.get('/livez', { config: live }, async () => asDocument('node.livez', { status: 'live' }));
   readyRoute(app, node);
@@ -20,7 +23,7 @@ export function nodeRoutes(app: FastifyInstance, node: Omit<NodeHandle, 'routes'
   );
 }
 
-/** `?verbose` adds the reasons. If the node has a token, requests without it get only the status. */
+/** Adds `/readyz`. `?verbose` adds the reasons why the node is not ready, but needs a token if the node has any. */
 function readyRoute(app: FastifyInstance, node: Pick<NodeHandle, 'status' | 'isTrusted'>): void {
   const summary = 'Readiness probe: 200 or 503. Needs no token. With the token, `verbose` adds the reasons';
   const options = { config: { summary, isOpen: true } };
@@ -37,7 +40,7 @@ function readyRoute(app: FastifyInstance, node: Pick<NodeHandle, 'status' | 'isT
   });
 }
 
-/** Collects all routes that are added from now on. */
+/** Returns a live list, which grows with every route that is added to `app` from now on. */
 function listRoutes(app: FastifyInstance): readonly RouteFacts[] {
   const routes: RouteFacts[] = [];
   app.addHook('onRoute', ({ method, url: path, config, schema = {} }) => {

@@ -10,7 +10,10 @@ import type { HttpApi } from './role.ts';
 
 export type { HttpApi } from './role.ts';
 
-/** The HTTP API: the routes of all roles, the status, probes, metrics and events, at the address `http` of the host. */
+/**
+ * The role that serves the HTTP API: the routes of all roles, and the node's status, probes, metrics and events. It
+ * listens at the address in the host's option `http`.
+ */
 export const httpApi = defineRole<{}, HttpApi>({
   name: 'http',
   summary: 'The HTTP API',

@@ -1,3 +1,7 @@
+// Serves the static files of a web page that was built ahead of time, such as the console or the chat's page.
+//
+// `PageFiles` holds the files in memory, both plain and gzipped. `pageRoutes` serves them at `/` and `/assets/`, with a
+// strict content security policy.
 import { readdir, readFile, stat } from 'node:fs/promises';
 import type { IncomingHttpHeaders } from 'node:http';
 import { extname, join, relative, sep } from 'node:path';
@@ -6,15 +10,16 @@ import { gzip } from 'node:zlib';
 import { httpError } from '@grp/host/api';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 
-/** One file of a page. */
 interface PageFile {
+  /** The media type, for `Content-Type`. */
   readonly type: string;
   readonly bytes: Buffer;
   readonly gzipped: Buffer;
-  /** Whether its name changes with its content, so that browsers can cache it. */
+  /** Whether the file's name changes with its content, so that browsers can cache it indefinitely. */
   readonly isNamedByContent: boolean;
 }
 
+// Limits on what is loaded into memory. Files beyond them are not served, and neither are types not listed here.
 const filesMax = 64;
 const bytesMax = 8 * 1_048_576;
 const types: Readonly<Record<string, string>> = {
@@ -25,12 +30,13 @@ const types: Readonly<Record<string, string>> = {
 };
 
 /**
- * The files of a built page, in memory. Requests only look up names in it, so no request can read another path. The
- * files are read at the first request, and again after a new build.
+ * The files of a built page, in memory. A request only looks up a name in a map, so it cannot reach other paths on the
+ * disk. The files are read at the first request, and again when an HTML file is requested after a new build.
  */
 export class PageFiles {
   readonly #folder: string;
   #files: ReadonlyMap<string, PageFile> = new Map();
+  /** The modification time of the loaded `index.html`, which identifies the build. It is -1 until one is loaded. */
   #builtAt = -1;
 
   constructor(folder: string) {
@@ -38,8 +44,8 @@ export class PageFiles {
   }
 
   /**
-   * Finds a file by its path below `/`. The page itself is `index.html`. Undefined: the file does not exist, or the
-   * page was not built.
+   * Finds a file by its path without the leading `/`, such as `index.html`. Resolves with undefined if the file does
+   * not exist or the page has not been built.
    */
   async find(path: string): Promise<PageFile | undefined> {
     if (path.endsWith('.html') || this.#builtAt === -1) await this.#refresh();
@@ -53,7 +59,7 @@ export class PageFiles {
       this.#files = await readAll(this.#folder);
       this.#builtAt = mtimeMs;
     } catch {
-      // The page was not built, or is being built. Then the known files stay.
+      // The page has not been built, or a build is in progress. Keep serving the files that we have.
     }
   }
 }
@@ -80,9 +86,9 @@ async function readAll(folder: string): Promise<ReadonlyMap<string, PageFile>> {
 }
 
 /**
- * The content security policy: a page can run its own scripts and send requests to its own node. Other pages cannot
- * embed it.
- * @param others further origins to which it can send requests
+ * Returns the content security policy for a page. The page may run its own scripts and send requests to its own node,
+ * and other pages may not embed it.
+ * @param others additional origins to which the page may send requests
  */
 export function pagePolicy(others: readonly string[] = []): string {
   return [
@@ -98,12 +104,12 @@ export function pagePolicy(others: readonly string[] = []): string {
   ].join('; ');
 }
 
-/** The addresses come from other members. A text that is not an origin could change the policy. */
+/** The origins come from other members, so they are validated. Arbitrary text could inject rules into the policy. */
 function isOrigin(text: string): boolean {
   return /^https?:\/\/(?:[\w.-]+|\[[\da-f:.]+\]):\d{1,5}$/i.test(text);
 }
 
-/** Security headers of each web page, besides its `pagePolicy`. */
+/** The security headers that every page gets in addition to its `pagePolicy`. */
 export const pageHeaders = {
   'cross-origin-opener-policy': 'same-origin',
   'cross-origin-resource-policy': 'same-origin',
@@ -112,16 +118,13 @@ export const pageHeaders = {
 };
 
 export interface PageOptions {
-  /** The page at `/` (default: the console). */
+  /** The file to serve at `/` (default: `index.html`, which is the console). */
   readonly page?: string;
-  /** Further origins to which the page can send requests. */
+  /** Returns additional origins to which the page may send requests. */
   readonly others?: () => readonly string[];
 }
 
-/**
- * `/` and `/assets/…`: the files of a page. They contain no data, so they need no token. The page's requests to the API
- * do.
- */
+/** Serves the files of a page at `/` and `/assets/…`. They need no token, unlike the page's requests to the API. */
 export function pageRoutes(
   app: FastifyInstance,
   files: PageFiles,
@@ -145,7 +148,7 @@ export function pageRoutes(
   });
 }
 
-/** Whether a client accepts gzip. */
+/** Whether a client accepts gzip. `gzip;q=0` means that it does not. */
 export function takesGzip({ 'accept-encoding': accepted }: IncomingHttpHeaders): boolean {
   return /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(accepted ?? '');
 }

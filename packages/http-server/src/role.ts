@@ -1,3 +1,5 @@
+// The implementation of the role http, which index.ts imports when the role is opened. It combines the server
+// (server.ts), the access checks (guard.ts), and the routes of the host and of all other roles.
 import { parseAddress } from '@grp/core';
 import type { RoleContext, RunningRole } from '@grp/host';
 import { advertisedPort, announcePort, httpOffset, isLoopback, listedRoles } from '@grp/host/internal';
@@ -10,12 +12,13 @@ import { createServer, listen, type Listening } from './server.ts';
 
 /** The HTTP API of a node. */
 export interface HttpApi {
-  /** For plugins and hooks of other roles. They must be added before the API listens. */
+  /** The Fastify instance, to which other roles can add plugins and hooks until the API starts to listen. */
   readonly app: FastifyInstance;
-  /** Empty until `createHost` has resolved. */
+  /** The URL of the API. It is empty until the API listens, which happens before `createHost` resolves. */
   readonly url: string;
 }
 
+/** How long responses in flight may take to finish when the node stops. */
 const graceMs = 1_000;
 
 /** Serves the routes of the host and of all its roles. */
@@ -25,6 +28,7 @@ export function openHttpRole(context: RoleContext): RunningRole<HttpApi> {
   const listener = clients.listener('http');
   const guard = (app: FastifyInstance): void => guardApi(app, at.host, listener, logger);
   const server = createServer({ guard, config, clock, logger, report });
+  // When a token is removed or loses a right, cut off the open requests and streams that it no longer allows.
   listener.tokens.onWithdrawn(() => server.abort((request) => refusalOf(request, listener) !== undefined));
   const { app } = server;
   let listening: Listening = { port: 0, url: '' };
@@ -45,7 +49,8 @@ export function openHttpRole(context: RoleContext): RunningRole<HttpApi> {
       return { http: { ...listening, ...(isPlain && { exposes: 'The token' }) } };
     },
     start() {
-      // Other nodes expect the usual port, unless the tags name another one.
+      // Other nodes assume that the API is at `httpOffset` from the base port, so announce the port only if it differs.
+      // That can happen if the option `http` is set, or if the system chose the ports (base port 0).
       if (membership === undefined || (given.http === undefined && base.port !== 0)) return;
       const port = advertisedPort(options, 'http', listening.port);
       if (port !== parseAddress(membership.self.address).port + httpOffset) {

@@ -1,3 +1,10 @@
+// Sets up the Fastify server behind the HTTP API (role.ts) and behind the chat's web page (`@grp/web-server`).
+//
+// `createServer` builds the server without routes. It adds strict validation of JSON bodies, limits on size, time and
+// connections, and one format for all errors. The caller adds its routes and then calls `listen`.
+//
+// The server does not open a socket itself. The host's client listener accepts the connections and handles TLS, as it
+// does for other client protocols, and `listen` hands each connection to Fastify.
 import type { Socket } from 'node:net';
 import { AjvCompiler, type BuildCompilerFromPool } from '@fastify/ajv-compiler';
 import { defineErrors, formatAddress, GrpError, httpStatuses, type Clock, type HostPort, type Logger } from '@grp/core';
@@ -11,12 +18,12 @@ declare module 'fastify' {
   interface FastifyContextConfig {
     /** The description of the route, for `GET /v1`. */
     readonly summary?: string;
-    /** The body has no time limit. */
+    /** The route streams its request body, so the time limit for bodies does not apply. */
     readonly streams?: boolean;
   }
 }
 
-// Errors with a more exact HTTP status than that of their kind.
+// The error codes that have a more specific HTTP status than the default for their kind.
 const finerStatuses: Readonly<Record<string, number>> = {
   NODE_TOKEN_REFUSED: 401,
   NODE_METHOD_WRONG: 405,
@@ -31,7 +38,7 @@ const finerStatuses: Readonly<Record<string, number>> = {
   KV_WATCHERS_FULL: 429,
 };
 
-/** The HTTP status of an error: from the list above, otherwise from its kind. */
+/** Returns the HTTP status for an error. A failed precondition of a conditional request gets 412, whatever its code. */
 function httpStatusOf(error: GrpError): number {
   if (error.context['precondition'] === true) return 412;
   return finerStatuses[error.code] ?? httpStatuses[error.kind];
@@ -40,9 +47,9 @@ function httpStatusOf(error: GrpError): number {
 /** Responds to every error with `{"error":{code,message,hint}}` and its status. */
 function handleFailures(app: FastifyInstance, { logger, config, report }: ServerOptions): void {
   app.setErrorHandler((cause: FastifyError | GrpError, request, reply) => {
-    // The route of a role may throw anything.
+    // A role's route may throw anything, even null or undefined.
     const error = asGrpError(cause ?? new Error(String(cause)), config.bodyBytesMax, request.routeOptions.bodyLimit);
-    // If the client has disconnected, its request was cancelled.
+    // Log unexpected errors, unless the client has disconnected. In that case the request was merely cancelled.
     if (error.code === 'NODE_INTERNAL' && !reply.raw.destroyed) {
       const { method, url } = request;
       const detail = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
@@ -62,13 +69,13 @@ async function parseJson(_request: FastifyRequest, text: string): Promise<unknow
   }
 }
 
-/** For errors before the route is known, such as an invalid URL. */
+/** Responds to errors that occur before a route is found, such as a URL that cannot be decoded. */
 function frameworkFailure(cause: FastifyError, request: { readonly url?: string }, reply: unknown): void {
   const isFile = request.url?.startsWith('/v1/dfs/files/') === true;
   void send(reply as FastifyReply, isFile ? nameError('DFS_NAME_INVALID') : asGrpError(cause, 0));
 }
 
-// The same code as in the file store, which cannot see such a name, because no route gets the request.
+// A file name that cannot be decoded never reaches the file store's routes, so we send its error code from here.
 const nameError = defineErrors({
   DFS_NAME_INVALID: {
     kind: 'usage',
@@ -81,6 +88,10 @@ function send(reply: FastifyReply, error: GrpError): FastifyReply {
   return reply.code(httpStatusOf(error)).type('application/json; charset=utf-8').send({ error });
 }
 
+/**
+ * Translates an error of Fastify into a `GrpError`. An error that is not the client's fault becomes NODE_INTERNAL.
+ * @param routeBytesMax the body limit of this route, which may differ from the setting `bodyBytesMax`
+ */
 function asGrpError(cause: FastifyError | GrpError, bodyBytesMax: number, routeBytesMax = bodyBytesMax): GrpError {
   if (cause instanceof GrpError) return cause;
   const { code, statusCode, validation } = cause;
@@ -91,7 +102,7 @@ function asGrpError(cause: FastifyError | GrpError, bodyBytesMax: number, routeB
     return httpError(where, { context: { problem } });
   }
   if (statusCode === 413) {
-    // The setting does not change a limit that the route has itself.
+    // Raising the setting does not help if the route has its own limit, so give a different hint.
     const hint = routeBytesMax === bodyBytesMax ? undefined : 'Split the request.';
     return httpError('NODE_BODY_TOO_LARGE', { context: { max: routeBytesMax }, hint });
   }
@@ -109,7 +120,7 @@ function asGrpError(cause: FastifyError | GrpError, bodyBytesMax: number, routeB
   return httpError('NODE_INTERNAL', { cause });
 }
 
-/** For each role, a route that all nodes with this role have. */
+/** For each role, a route that every node with the role has. `absentRole` uses it to detect the role. */
 const routeOfRole: Readonly<Record<string, string>> = {
   swim: '/v1/swim/members',
   gms: '/v1/gms/view',
@@ -120,7 +131,7 @@ const routeOfRole: Readonly<Record<string, string>> = {
   kv: '/v1/kv/status',
 };
 
-/** If a node does not have a role, the error says this, instead of that the route is missing. */
+/** If the path belongs to a role that this node does not run, returns an error that says so. */
 function absentRole(app: FastifyInstance, path: string): GrpError | undefined {
   const role = /^\/v1\/([a-z]+)(?:\/|$)/.exec(path)?.[1] ?? '';
   const url = Object.hasOwn(routeOfRole, role) ? routeOfRole[role] : undefined;
@@ -128,6 +139,7 @@ function absentRole(app: FastifyInstance, path: string): GrpError | undefined {
   return httpError('NODE_ROLE_ABSENT', { context: { role } });
 }
 
+/** Chooses the error for a request that matches no route: a wrong method, an absent role, or an unknown path. */
 function notFound(app: FastifyInstance, request: FastifyRequest, reply: FastifyReply): GrpError {
   const { method } = request;
   const path = request.url.split('?', 1)[0]?.slice(0, 200) ?? '';
@@ -147,10 +159,13 @@ export interface Listening {
   readonly url: string;
 }
 
-/** A host that reaches a server on this one that listens on all addresses. */
-const everywhere: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' };
+/** A wildcard address is of no use in a URL, so the URL names the loopback address of the same family. */
+const loopbackOfWildcard: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' };
 
-/** Serves the connections of the node's listener. @throws GrpError NODE_PORT_IN_USE, NODE_ADDRESS_UNUSABLE */
+/**
+ * Opens the port through the host's client listener, and passes its connections to `app`.
+ * @throws GrpError NODE_PORT_IN_USE, NODE_ADDRESS_UNUSABLE
+ */
 export async function listen(app: FastifyInstance, at: HostPort, listener: ClientListener<Socket>): Promise<Listening> {
   const { server } = app;
   let open: ClientPort | undefined;
@@ -166,25 +181,27 @@ export async function listen(app: FastifyInstance, at: HostPort, listener: Clien
       throw listenError(cause, at);
     });
   const { port } = open;
-  // The server has no socket of its own. With these, it still times its requests, and plugins learn that it listens.
+  // The server has no socket of its own, so stub these methods to make it behave as if it listened. Node.js enforces
+  // request timeouts only after the event `listening`, and Fastify's plugins wait for `app.listen`, which now binds
+  // nothing.
   Object.assign(server, {
     listen: () => process.nextTick(() => server.emit('listening')),
     address: () => ({ address: at.host, family: at.host.includes(':') ? 'IPv6' : 'IPv4', port }),
   });
   await app.listen({ host: '127.0.0.1', port });
   const scheme = listener.isSecure ? 'https' : 'http';
-  return { port, url: `${scheme}://${formatAddress(everywhere[at.host] ?? at.host, port)}` };
+  return { port, url: `${scheme}://${formatAddress(loopbackOfWildcard[at.host] ?? at.host, port)}` };
 }
 
 interface ServerOptions {
   readonly config: HostConfig;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Gets the errors of routes that are no errors of grp. */
+  /** Receives the unexpected errors of routes, as opposed to the `GrpError`s that they throw on purpose. */
   readonly report?: Report;
   /** Adds the checks that all requests must pass. */
   readonly guard?: (app: FastifyInstance) => void;
-  /** So many proxies in front of the server send the client's address and the host name (default 0). */
+  /** How many proxies in front of the server are trusted to forward the client's address and host name (default 0). */
   readonly proxyHops?: number;
 }
 
@@ -193,11 +210,13 @@ export function createServer(options: ServerOptions) {
   const { config, clock, logger } = options;
   const app = build(options);
   app.removeContentTypeParser('text/plain');
-  // Fastify's parser changes `Error`, which fails under --frozen-intrinsics. There, no body can change a prototype.
+  // Fastify's JSON parser modifies `Error`, which fails under --frozen-intrinsics. Plain `JSON.parse` lacks Fastify's
+  // protection against prototype pollution, but the built-in prototypes are frozen in that mode anyway.
   if (Object.isFrozen(Error)) app.addContentTypeParser('application/json', { parseAs: 'string' }, parseJson);
   options.guard?.(app);
   handleFailures(app, options);
 
+  // Track the responses in flight, for `close` and `abort`.
   const open = new Set<FastifyReply>();
   let onIdle = (): void => {};
   app.addHook('onRequest', async (_request, reply) => {
@@ -215,7 +234,7 @@ export function createServer(options: ServerOptions) {
 
   const streams = new HttpStreams(clock, config);
   app.decorate('grpStreams', streams);
-  // The client of a stream usually keeps a second connection for its requests.
+  // Allow two connections for each stream, because its client usually keeps a second one for ordinary requests.
   app.server.maxConnections = config.connectionsMax + 2 * streams.max;
   app.server.headersTimeout = config.requestTimeoutMs;
   timeBodies(app, config.requestTimeoutMs);
@@ -224,7 +243,7 @@ export function createServer(options: ServerOptions) {
   return {
     app,
     streams,
-    /** Finishes the current responses within `graceMs`, then closes all connections. Further calls do nothing. */
+    /** Waits up to `graceMs` for the responses in flight, and then closes all connections. It is idempotent. */
     close(graceMs: number): Promise<void> {
       closing ??= (async () => {
         const idle = new Promise<void>((resolve) => (onIdle = resolve));
@@ -233,14 +252,17 @@ export function createServer(options: ServerOptions) {
       })();
       return closing;
     },
-    /** Ends the connections of the unfinished requests that match. */
+    /** Destroys the connection of each request in flight for which `matches` returns true. */
     abort(matches: (request: FastifyRequest) => boolean): void {
       for (const { request, raw } of open) if (matches(request)) raw.destroy();
     },
   };
 }
 
-/** A target may be an absolute URL (RFC 9112 §3.2.2). Routes and guards see only its path and query. */
+/**
+ * A request's target may be an absolute URL (RFC 9112 §3.2.2). Reduces it to the path and query, so that routes and
+ * guards see only one form.
+ */
 function originForm({ url = '/' }: { readonly url?: string | undefined }): string {
   return url.startsWith('/') ? url : url.replace(/^https?:\/\/[^/?]*\/?/i, '/');
 }
@@ -249,13 +271,13 @@ function build({ config, proxyHops = 0 }: ServerOptions): FastifyInstance {
   const common = {
     bodyLimit: config.bodyBytesMax,
     trustProxy: proxyHops > 0 && ((_address: string, hop: number) => hop < proxyHops),
-    // Uploads of files have no time limit. So the server limits only the time for headers, and `timeBodies` that for
-    // other bodies.
+    // File uploads may take arbitrarily long. So Node.js limits only the time for the headers, and `timeBodies` limits
+    // the time for all other bodies.
     requestTimeout: 0,
     forceCloseConnections: true,
     return503OnClosing: false,
     exposeHeadRoutes: true,
-    // Values in a body are not converted, and unknown ones are refused, not dropped.
+    // Do not coerce the types of values, and refuse unknown fields instead of silently dropping them.
     ajv: { customOptions: { coerceTypes: false, removeAdditional: false, useDefaults: true, allErrors: false } },
     schemaController: { compilersFactory: { buildValidator } },
     rewriteUrl: originForm,
@@ -267,7 +289,10 @@ function build({ config, proxyHops = 0 }: ServerOptions): FastifyInstance {
   return fastify({ ...common, http: { connectionsCheckingInterval } });
 }
 
-/** Disconnects clients that need longer for a body, except on routes with `config: { streams: true }`. */
+/**
+ * Disconnects a client that takes longer than `timeoutMs` to send a body, except on routes with
+ * `config: { streams: true }`.
+ */
 function timeBodies(app: FastifyInstance, timeoutMs: number): void {
   app.addHook('onRequest', async ({ raw, routeOptions }) => {
     const { streams } = routeOptions.config;

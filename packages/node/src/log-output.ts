@@ -1,7 +1,18 @@
 // Writes logs to a device that may hang: a pipe that nobody reads, a terminal after Ctrl-S, a file on a stalled disk.
 //
-// A thread does the writing, and the caller waits for it as long as the device is quick. So a line has usually arrived
-// when `write` returns, and a crash loses none. libuv's thread pool cannot do this, because a hung data disk fills it.
+// A synchronous write to such a device would freeze the node, and an asynchronous one would lose the last lines in a
+// crash. So a worker thread does the writing, and the caller blocks on it, but only as long as the device keeps up. A
+// line has then usually been written by the time `write` returns. We cannot use libuv's thread pool for this, because a
+// hung data disk can occupy all of its threads.
+//
+// A line passes through two classes:
+// - A `LogOutput` represents one file descriptor. It holds lines back while the thread's queue is full. If that lasts,
+//   it drops the oldest, and later writes a note that says how many are missing.
+// - A `Writer` owns a thread, which several outputs share. It posts tasks to the thread, and follows the thread's
+//   progress through "cells": integers in shared memory, on which it can block with `Atomics.wait`.
+//
+// A `Credit` limits the time that callers spend blocked. When the process exits, `finishAtExit` writes what is left,
+// and makes sure that a hung thread cannot keep the process alive.
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { inspect } from 'node:util';
@@ -10,24 +21,37 @@ import { problemOf, type Millis } from '@grp/core';
 import { exitWithoutThreads, ownThreadOptions } from '@grp/core/edge';
 import { nodeError } from '@grp/host/api';
 
-/** So many bytes wait in the thread. Behind them, only the newest lines are kept, because they say why a process ends. */
+/** The thread's queue is full at this size. Further lines wait in their `LogOutput`. */
 const queuedBytesMax = 1_024 * 1_024;
+/** How much a `LogOutput` holds back. It keeps the newest lines, because they explain why a process has ended. */
 const newestBytesMax = 256 * 1_024;
-/** Callers wait for at most this share of the time, and this long at once. */
+/** A `Credit` grows by this fraction of the elapsed time, up to `waitMsMax`. */
 const waitShare = 0.05;
 const waitMsMax: Millis = 250;
-/** Callers wait longer for a device that takes at least this much. */
+/** A device that writes at least this fast earns back all the time that callers spend waiting for its backlog. */
 const quickBytesPerMs = 1_000;
-/** The wait for the start of the thread or a new file. The exit waits as long for each next write. */
+/** How long to wait for the thread to start, to reopen a file, or to make any progress while the process exits. */
 const writerTimeoutMs: Millis = 2_000;
+/** How often an output that holds lines back checks whether the thread's queue has room again. */
 const retryMs: Millis = 100;
 
-/** The numbers that a thread shares with its caller. */
+/**
+ * The indexes of the cells that a `Writer` shares with its thread. `steps` measures progress: the thread increments it
+ * after each task and each partial write.
+ */
 const threadCell = { queuedBytes: 0, state: 1, steps: 2 } as const;
 const threadState = { starting: 0, running: 1, stopping: 2, stopped: 3 } as const;
-/** The same for each output. `untold` lines are dropped, and the log does not say so yet. */
+/**
+ * The indexes of the cells that each `LogOutput` shares with the thread. `dropped` is the total number of lost lines,
+ * and `untold` is the number that no note in the log has reported yet. The thread sets `isReopened` to 1 when it has
+ * reopened the file.
+ */
 const outputCell = { descriptor: 0, dropped: 1, untold: 2, isReopened: 3 } as const;
 
+/**
+ * The code of the thread, which handles one `Task` per message. If a write fails with EAGAIN, it retries every 10 ms.
+ * Any other error drops the line. If the dropped line was itself a note, its count goes back into `untold`.
+ */
 const threadSource = `
 const { closeSync, openSync, writeSync } = process.getBuiltinModule('node:fs');
 const { parentPort, workerData: own } = process.getBuiltinModule('node:worker_threads');
@@ -72,21 +96,22 @@ enter(${threadState.running});
 `;
 
 interface Task {
+  /** The cells of the output to write to (see `outputCell`). */
   readonly cells: Int32Array;
   readonly bytes: Uint8Array;
-  /** For a note about dropped lines: their number. */
+  /** Set if `bytes` is a note about dropped lines. It is the number of lines that the note reports. */
   readonly told?: number;
-  /** Opens this file instead of writing. */
+  /** If set, the thread switches the output to this file, and writes nothing. */
   readonly file?: string;
 }
 
-/** How long callers may wait, as of a time. */
+/** A token bucket for blocking: as of the time `at`, callers may wait for `ms` more milliseconds. */
 interface Credit {
   ms: Millis;
   at: Millis;
 }
 
-/** Adds the share of the time since the last wait, and subtracts what this wait takes. */
+/** Refills the credit for the time that has passed, runs `wait` with it as the timeout, and deducts the time used. */
 function spend<Result>(credit: Credit, wait: (ms: Millis) => Result): Result {
   const now = performance.now();
   credit.ms = Math.min(waitMsMax, credit.ms + (now - credit.at) * waitShare);
@@ -97,16 +122,18 @@ function spend<Result>(credit: Credit, wait: (ms: Millis) => Result): Result {
   return result;
 }
 
-/** The thread for some outputs. If Node.js allows or can start none, the caller writes. */
+/** A thread that writes for several outputs. If no thread can be started, the caller writes synchronously instead. */
 class Writer {
-  /** The outputs with lines that the thread has no room for. */
+  /** The outputs that are holding lines back because the thread's queue is full. */
   readonly waiting = new Set<LogOutput>();
   readonly #cells = new Int32Array(new SharedArrayBuffer(12));
   #worker: Worker | undefined;
-  #isAwaited = false;
-  /** The count of the thread's steps at which a wait was in vain. */
-  #hungAt: number | undefined;
+  #hasAwaitedStart = false;
+  /** The value of `steps` when a wait last timed out. While `steps` stays there, the device is treated as hung. */
+  #hungAtStep: number | undefined;
+  /** The credit for waiting until a single line is written (`waitBriefly`). */
   readonly #lineCredit: Credit = { ms: waitMsMax, at: 0 };
+  /** The credit for waiting until the queue shrinks (`#waitWhileQuick`). */
   readonly #backlogCredit: Credit = { ms: waitMsMax, at: 0 };
 
   constructor() {
@@ -120,7 +147,7 @@ class Writer {
       });
       this.#worker.on('error', () => (this.#worker = undefined)).unref();
     } catch {
-      // For example with `--permission`.
+      // Node.js may forbid threads, for example under `--permission`. `send` then writes synchronously.
     }
   }
 
@@ -140,11 +167,14 @@ class Writer {
     return Atomics.load(this.#cells, threadCell.queuedBytes);
   }
 
-  /** Waits for room if the device is quick, so a burst loses no line. The first call waits for the start of the thread. */
+  /**
+   * Whether another line can be sent. If the queue is full and the device is fast, this blocks until there is room, so
+   * that a burst loses no lines. The first call also waits for the thread to start.
+   */
   hasRoom(): boolean {
     if (this.#worker === undefined) return true;
-    if (!this.#isAwaited) Atomics.wait(this.#cells, threadCell.state, threadState.starting, writerTimeoutMs);
-    this.#isAwaited = true;
+    if (!this.#hasAwaitedStart) Atomics.wait(this.#cells, threadCell.state, threadState.starting, writerTimeoutMs);
+    this.#hasAwaitedStart = true;
     return this.hasThread && this.#waitWhileQuick(() => this.#queuedBytes < queuedBytesMax);
   }
 
@@ -154,23 +184,24 @@ class Writer {
   }
 
   /**
-   * Written bytes earn back the time of the wait. So a file, which takes many MB/s, keeps its credit through any burst,
-   * and a reader of 20 kB/s uses it up.
-   * @returns false: the credit is used up. If the device has taken nothing meanwhile, calls return at once until it does
+   * Blocks until `isDone` returns true, as long as the device is fast. Waiting uses up credit, and written bytes earn
+   * it back. So a file that takes many MB/s keeps its credit through any burst, while a pipe that is read at 20 kB/s
+   * soon exhausts it.
+   * @returns false if the credit ran out. Later calls then return without waiting, until the thread makes progress.
    */
   #waitWhileQuick(isDone: () => boolean): boolean {
     for (;;) {
       const [steps, queued] = [Atomics.load(this.#cells, threadCell.steps), this.#queuedBytes];
       if (isDone()) return true;
-      if (steps === this.#hungAt) return false;
+      if (steps === this.#hungAtStep) return false;
 
       const outcome = spend(this.#backlogCredit, (ms) => Atomics.wait(this.#cells, threadCell.steps, steps, ms));
-      if (outcome === 'timed-out') this.#hungAt = steps;
+      if (outcome === 'timed-out') this.#hungAtStep = steps;
       this.#backlogCredit.ms += (queued - this.#queuedBytes) / quickBytesPerMs;
     }
   }
 
-  /** False: the device has taken nothing for `writerTimeoutMs`. */
+  /** Blocks until the queue is empty. Returns false if the thread makes no progress for `writerTimeoutMs`. */
   #drain(): boolean {
     for (;;) {
       const steps = Atomics.load(this.#cells, threadCell.steps);
@@ -180,16 +211,17 @@ class Writer {
   }
 
   send(task: Task): void {
-    if (!this.hasThread) return writeHere(task);
+    if (!this.hasThread) return writeWithoutThread(task);
     Atomics.add(this.#cells, threadCell.queuedBytes, task.bytes.length);
     this.#worker?.postMessage(task, []);
   }
 
-  /** Waits for the thread, unless callers have used up their share of the time. */
+  /** Waits until the queue is empty, but no longer than `#lineCredit` allows. */
   waitBriefly(): void {
     spend(this.#lineCredit, (ms) => this.waitUntilIdle(ms));
   }
 
+  /** Blocks until the queue is empty. Returns false on a timeout. */
   waitUntilIdle(timeoutMs: Millis): boolean {
     const endsAt = performance.now() + timeoutMs;
     for (let queued = this.#queuedBytes; queued > 0; queued = this.#queuedBytes) {
@@ -201,18 +233,25 @@ class Writer {
     return true;
   }
 
-  /** Writes what is left, at the exit. False: the thread hangs in a call, so Node.js would wait for it forever. */
+  /**
+   * Writes the remaining lines when the process exits. Returns false if the thread is stuck in a system call, in which
+   * case Node.js would wait for it forever.
+   */
   finish(): boolean {
     for (const output of this.waiting) output.sendNewest();
     if (!this.hasThread || this.#drain()) return true;
 
+    // Tell the thread to give up. If it is only retrying after EAGAIN, it confirms. If it is stuck, it cannot.
     Atomics.store(this.#cells, threadCell.state, threadState.stopping);
     Atomics.wait(this.#cells, threadCell.state, threadState.stopping, waitMsMax);
     return this.#state === threadState.stopped || this.isIdle;
   }
 }
 
-function writeHere({ cells, bytes, told }: Task): void {
+/**
+ * The fallback for a `Writer` without a thread. It counts failures as the thread does, but blocks if the device hangs.
+ */
+function writeWithoutThread({ cells, bytes, told }: Task): void {
   try {
     for (let at = 0; at < bytes.length;) at += writeSync(Atomics.load(cells, outputCell.descriptor), bytes, at);
   } catch {
@@ -221,7 +260,10 @@ function writeHere({ cells, bytes, told }: Task): void {
   }
 }
 
-/** Threads and descriptors belong to the process. A hung file must not keep the last error from stderr, so there are two. */
+/**
+ * The writers are global, because descriptors belong to the whole process. Files have a separate thread from stdout and
+ * stderr, so that a hung file cannot keep the final error from reaching stderr.
+ */
 const writers = new Map<'standard' | 'files', Writer>();
 
 function writerFor(kind: 'standard' | 'files'): Writer {
@@ -231,6 +273,7 @@ function writerFor(kind: 'standard' | 'files'): Writer {
   return writer;
 }
 
+/** Installs an `exit` listener that writes the remaining lines, and forces the exit if a hung device would block it. */
 function finishAtExit(): void {
   let uncaught: unknown;
   process.on('uncaughtExceptionMonitor', (error) => {
@@ -239,9 +282,12 @@ function finishAtExit(): void {
   process.on('exit', function finish(code) {
     const isStuck = [...writers.values()].map((writer) => writer.finish()).includes(false);
     const isStandardFree = writers.get('standard')?.isIdle !== false;
-    // Node.js prints an uncaught error after this event, and would wait for stderr without a limit.
-    if (!isMainThread || !(isStuck || (uncaught !== undefined && !isStandardFree))) return;
+    // A normal exit can hang in two ways: Node.js waits for a stuck thread, and after this event it prints an uncaught
+    // error, for which it waits on stderr without a time limit.
+    const wouldHang = isStuck || (uncaught !== undefined && !isStandardFree);
+    if (!isMainThread || !wouldHang) return;
 
+    // After a forced exit, Node.js will not print the uncaught error, so print it here if stderr works.
     if (uncaught !== undefined && isStandardFree) {
       standardOutput(2).write(`${inspect(uncaught)}\n`);
       writerFor('standard').finish();
@@ -250,14 +296,15 @@ function finishAtExit(): void {
   });
 }
 
-/** The line that stands in the place of dropped ones. */
+/** Formats the line that is written in place of `count` dropped lines. */
 type DroppedNote = (count: number) => string;
 
-/** A descriptor whose `write` never fails, and does not wait for a device that hangs. */
+/** A file descriptor whose `write` does not throw on I/O errors, and does not wait for a hung device. */
 export class LogOutput {
   readonly #writer: Writer;
   readonly #cells = new Int32Array(new SharedArrayBuffer(16));
   readonly #note: DroppedNote;
+  /** The lines that have not been sent to the thread yet, oldest first. */
   readonly #newest: Uint8Array[] = [];
   #newestBytes = 0;
   #retry: NodeJS.Timeout | undefined;
@@ -268,13 +315,14 @@ export class LogOutput {
     this.#cells[outputCell.descriptor] = descriptor;
   }
 
-  /** The lines that had no room, or that the device has refused. */
+  /** How many lines were lost, because the buffers were full or the write failed. */
   get dropped(): number {
     return Atomics.load(this.#cells, outputCell.dropped);
   }
 
   write(line: string | Uint8Array): void {
-    // A copy of its own, because the thread would get the whole pool of a small Buffer.
+    // Give the line its own memory. A small Buffer is a slice of a shared pool, and posting it to the thread would copy
+    // the whole pool.
     const bytes = typeof line === 'string' ? new TextEncoder().encode(line) : new Uint8Array(line);
     if (bytes.length === 0) return;
     this.#newest.push(bytes);
@@ -285,12 +333,13 @@ export class LogOutput {
       Atomics.add(this.#cells, outputCell.untold, 1);
     }
 
+    // Wait for this line to be written only if the thread has kept up so far.
     const wasIdle = this.#writer.isIdle;
     this.#sendOrRetry();
     if (wasIdle) this.#writer.waitBriefly();
   }
 
-  /** For a line after which the process may be killed. */
+  /** Waits for the backlog, unless the device is slow. Call it after a line that may be the process's last. */
   flush(): void {
     this.#writer.flush();
   }
@@ -305,7 +354,7 @@ export class LogOutput {
     }, retryMs).unref();
   }
 
-  /** Passes the waiting lines on, even if the thread has no room. */
+  /** Sends the held-back lines even if the thread's queue is full, preceded by a note if any lines were dropped. */
   sendNewest(): void {
     const cells = this.#cells;
     const told = Atomics.exchange(cells, outputCell.untold, 0);
@@ -316,7 +365,8 @@ export class LogOutput {
   }
 
   /**
-   * Continues in the file of this name. If the device hangs, that happens when it responds again.
+   * Opens `file` and writes further lines to it, for log rotation. If the device hangs, this returns early, and the
+   * switch happens once the device responds again.
    * @throws GrpError NODE_LOG_UNWRITABLE
    */
   reopen(file: string | URL): void {
@@ -324,11 +374,12 @@ export class LogOutput {
     if (this.#writer.hasThread) {
       Atomics.store(cells, outputCell.isReopened, 0);
       const wasIdle = this.#writer.isIdle;
+      // The dummy byte makes the task count as queued, so that `waitUntilIdle` waits for it.
       this.#writer.send({ cells, bytes: new Uint8Array(1), file: file instanceof URL ? fileURLToPath(file) : file });
       if (!this.#writer.waitUntilIdle(wasIdle ? writerTimeoutMs : waitMsMax)) return;
       if (Atomics.load(cells, outputCell.isReopened) === 1) return;
     }
-    // After a failure in the thread, this gives the reason.
+    // There is no thread, or it has failed to open the file. In the second case, trying again here yields the error.
     closeSync(Atomics.exchange(cells, outputCell.descriptor, open(file)));
   }
 }
@@ -336,7 +387,7 @@ export class LogOutput {
 const plainNote: DroppedNote = (count) =>
   `grp: ${count} lines were dropped, because they could not be written in time.\n`;
 
-/** stdout or stderr. Lines keep their order across both. */
+/** Returns an output for stdout (1) or stderr (2). Both share one thread, so lines keep their order across them. */
 export function standardOutput(descriptor: 1 | 2, note: DroppedNote = plainNote): LogOutput {
   return new LogOutput(writerFor('standard'), descriptor, note);
 }
@@ -356,11 +407,12 @@ function open(file: string | URL): number {
 }
 
 /**
- * From now on, `process.stdout` or `process.stderr` is written like a log, also by `console` and for warnings. Returns how
- * to undo that.
+ * Routes all further writes to `process.stdout` or `process.stderr` through a `LogOutput`, including those of `console`
+ * and Node.js's warnings, so that they cannot hang the process. Returns a function that undoes this.
  */
 export function writeAsLog(stream: NodeJS.WriteStream & { readonly fd: 1 | 2 }): () => void {
-  // A program may have replaced the method. On Windows, the stream translates for the console.
+  // Leave the stream alone if the program has replaced `write`, and on Windows, where the stream has to translate the
+  // output for the console.
   if (Object.hasOwn(stream, 'write') || process.platform === 'win32') return () => {};
   let output: LogOutput | undefined;
   stream.write = (chunk: string | Uint8Array, ...rest: readonly unknown[]): boolean => {

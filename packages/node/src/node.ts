@@ -1,3 +1,8 @@
+// The entry points that create a complete node. A node is a host (`@grp/host`) with built-in roles that are chosen by
+// name, plus the HTTP API and the console.
+//
+// `createNode` translates its options into those of a host (roles.ts), and exposes the services of the roles as fields.
+// `openKv` does the same translation for the `openKv` of `@grp/kv-server`, and returns only the store.
 import { webConsole } from '@grp/console-server';
 import { checkOptions, is, type OptionChecks } from '@grp/core/edge';
 import type { Group } from '@grp/gms';
@@ -26,7 +31,7 @@ export interface Node extends Omit<Host, 'status' | 'service'> {
   readonly swim: Swim | undefined;
   /** The multicast group; undefined without the role gms. */
   readonly gms: Group | undefined;
-  /** The key-value store; undefined without the role kv. It responds after `ready()`, and ends with the node. */
+  /** The key-value store; undefined without the role kv. It responds after `ready()`, and closes with the node. */
   readonly kv: Kv | undefined;
   /** The URL of the HTTP API. It responds even before `start()`. */
   readonly http: string;
@@ -46,7 +51,7 @@ export async function createNode(options: NodeOptions): Promise<Node> {
   return nodeOf(await createHost(hostOptions(options)));
 }
 
-/** A host with the services of grp's roles as its fields. */
+/** Turns a host into a `Node`, by adding the services of the built-in roles as fields. */
 export function nodeOf(host: Host): Node {
   return {
     ...host,
@@ -58,11 +63,14 @@ export function nodeOf(host: Host): Node {
   };
 }
 
-/** The options that `openKv` passes to the server as they are. The role refuses a short name that contradicts its option. */
+/**
+ * The options that `openKv` passes to `@grp/kv-server` unchanged. They include the alias `kvClockRevisions`, so that
+ * the role can refuse it if it contradicts `clockRevisions`.
+ */
 type ServerOptions = Pick<StoreOptions, 'share' | 'limits' | 'clockRevisions' | 'timeoutMs' | 'thread' | 'onFault'> &
   Pick<NodeOptions, 'kvClockRevisions'>;
 
-/** The options of a server of the store. The others are those of `createNode`. */
+/** The options of `openKv`: those of `createNode` except `roles` and `config`, plus those of the store's server. */
 export interface OpenKvOptions
   extends
     Omit<NodeOptions, 'roles' | 'dataDir' | 'config'>,
@@ -70,7 +78,8 @@ export interface OpenKvOptions
 
 /**
  * Starts one of the servers of a replicated store in this process, with the HTTP API and the console. Resolves when the
- * store responds. `openKv` of `@grp/kv-server` does the same without these two, and is much smaller to install.
+ * store responds. If you need neither the API nor the console, use `openKv` of `@grp/kv-server`, which is much smaller
+ * to install.
  * @throws GrpError as `createNode`; KV_UNAVAILABLE if the other servers did not start in time
  * @example
  * const seeds = ['10.0.0.1:7946', '10.0.0.2:7946', '10.0.0.3:7946'];
@@ -93,6 +102,7 @@ export async function openKv(options: OpenKvOptions): Promise<Kv> {
     ...ofServer,
     config: { ...ofHost.config, ...ofRole.config },
     dataDir: given.dataDir,
+    // `openStore` adds the role kv itself.
     roles: roles.filter(({ definition }) => definition !== kv.definition),
   });
 }
@@ -103,15 +113,17 @@ function serverChecks(): OptionChecks<ServerOptions> {
   return { ...withoutConfig, share: is.flag, timeoutMs: isWaitMs, thread: is.anything, onFault: is.function };
 }
 
-/** Copies of the options that a table of checks names. */
+/** Returns copies of those options for which `checks` has an entry. */
 function pickChecked<Options extends object>(given: Options, checks: OptionChecks<Options>): Options {
   return picked(given, Object.keys(checks)) as Options;
 }
 
 /**
- * Runs the server of `openKv({ thread: url })` of this package. Call it in the file with that URL, as a bundle needs it.
- * @param extraRoles those that the program gives to `openKv`. Their options come from the program.
- * @throws GrpError KV_THREAD_MISUSED on any other thread
+ * Runs the server for this package's `openKv({ thread: url })`. Call it in the file that `url` points to. A bundled
+ * program needs such a file, because the thread cannot load grp's own entry point from a bundle.
+ * @param extraRoles the factories of the `extraRoles` that the program passes to `openKv`. Their options come from the
+ *   program.
+ * @throws GrpError KV_THREAD_MISUSED if it is called twice, or on a thread that `openKv` did not start
  */
 export function serveKvThread(...extraRoles: readonly Pick<RoleFactory, 'definition'>[]): void {
   serveStore(...extraRoles, httpApi, webConsole, webPage);

@@ -10,10 +10,10 @@ import type { TrackerRoleOptions } from '@grp/tracker-server';
 import type { WebPageOptions } from '@grp/web-server';
 import type { NodeConfig } from './config.ts';
 
-/** The names of grp's roles. `roles` contains those that this version can run. */
+/** The names of grp's built-in roles. `messenger` is reserved, and this version cannot run it. */
 export type RoleName = 'swim' | 'gms' | 'messenger' | 'tracker' | 'raft' | 'chat' | 'dfs' | 'kv';
 
-/** The options of each role of grp, as its function takes them. */
+/** The options of each built-in role, in the form that the role's factory takes. */
 export interface RoleOptions {
   readonly swim?: SwimRoleOptions | undefined;
   readonly gms?: GmsRoleOptions | undefined;
@@ -21,18 +21,19 @@ export interface RoleOptions {
   readonly chat?: ChatRoleOptions | undefined;
   readonly dfs?: DfsRoleOptions | undefined;
   readonly kv?: KvRoleOptions | undefined;
-  /** With an `address`, the node serves the web page. */
+  /** The options of the chat's web page. The node serves the page only if `address` is set. */
   readonly web?: Partial<WebPageOptions> | undefined;
 }
 
 /**
- * The options of a node: those of a host, and those of all roles of grp. Only `roles` is required. The options after
- * `console` are short names for some of `roleOptions`.
+ * The options of a node: those of a host, and those of all built-in roles. Only `roles` is required. Most options from
+ * `web` onwards are shorthands for entries in `roleOptions`. For example, `dfsReplicas` means
+ * `roleOptions.dfs.replicas`.
  */
 export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
-  /** The roles of grp that this node runs. */
+  /** The built-in roles that this node runs. */
   readonly roles: readonly RoleName[];
-  /** Roles of your own, from `defineRole` of `@grp/host`. With them, `roles` can be empty. */
+  /** Custom roles, made with `defineRole` of `@grp/host`. If there are any, `roles` can be empty. */
   readonly extraRoles?: readonly Role[] | undefined;
   /** The options and settings of grp's roles, by role. */
   readonly roleOptions?: RoleOptions | undefined;
@@ -46,11 +47,11 @@ export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
   readonly webFiles?: boolean | undefined;
   /** `host:port` for S3 clients of the role dfs (default: none). With `tlsCert`, they need TLS. */
   readonly s3?: string | undefined;
-  /** Names of the S3 server in the DNS. `photos.NAME` is then the host of the bucket `photos`. */
+  /** The DNS names of the S3 server. Clients can then address the bucket `photos` as `photos.NAME`. */
   readonly s3Domains?: readonly string[] | undefined;
-  /** Whether a proxy in front of that page uses TLS to browsers (default false). */
+  /** Whether the web page is behind a proxy that serves browsers over TLS (default false). */
   readonly webBehindProxy?: boolean | undefined;
-  /** Tags of this member of swim. */
+  /** The tags that this node publishes to the other members through swim. */
   readonly tags?: Tags | undefined;
   /**
    * Name of the multicast group of the role gms (default `default`). Nodes with different names form separate groups.
@@ -59,27 +60,29 @@ export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
   /** When the role gms delivers a message (default `agreed`). All members of a group must have the same value. */
   readonly delivery?: DeliveryLevel | undefined;
   /**
-   * Whether the multicast group needs a `majority` of its last view to continue (default). With `none`, it continues
-   * down to one member, but also on each side of a partition. All members of a group must have the same value.
+   * Whether the multicast group needs a `majority` of its last view to continue (default). With `none`, even a single
+   * member continues, but so does each side of a partition. All members of a group must have the same value.
    */
   readonly quorum?: QuorumRule | undefined;
   /**
-   * Names of the first voters of the metadata of the role dfs, the same on all its nodes. Their number stays. Default:
-   * the group is founded as for the other roles, and its votes follow the hosts.
+   * The names of the initial voters in the Raft group that holds the metadata of dfs. Give all dfs nodes the same list.
+   * The number of voters then stays fixed. Default: the group is founded like those of the other roles, and chooses its
+   * voters according to the available hosts.
    */
   readonly dfsVoters?: readonly string[] | undefined;
   /** @deprecated The role dfs always keeps its stored content after a restart. */
   readonly keepBlocks?: boolean | undefined;
   /**
-   * How the role dfs makes sure that names and versions are current when it reads them: by a `lease` of the leader, which needs
-   * clocks of about the same speed, or by asking a `majority` of the servers each time (default `lease`).
+   * How the role dfs makes sure that the names and versions it reads are current (default `lease`). `lease` relies on
+   * the leader's lease, which needs clocks that run at about the same speed. `majority` asks a majority of the servers
+   * for each read.
    */
   readonly dfsReads?: 'lease' | 'majority' | undefined;
-  /** Replication factor of files and objects that clients put through this node without one (default 3). */
+  /** Replication factor of files and objects put through this node, unless the client chooses one (default 3). */
   readonly dfsReplicas?: number | undefined;
   /**
    * Whether the store of the role kv takes its first revision from the clock. Its fencing tokens are then greater than
-   * those of an earlier store whose directories are lost. Give it to all servers (default false).
+   * those of an earlier store whose data directories were lost. Set it on all servers (default false).
    */
   readonly kvClockRevisions?: boolean | undefined;
   /** Settings of swim that differ from its preset. */

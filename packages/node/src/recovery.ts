@@ -1,4 +1,5 @@
-// The recovery of raft groups, for a data directory with any roles of grp.
+// The recovery functions of `@grp/host/recovery`, bound to the built-in roles. Those functions need the definitions of
+// the roles to find each Raft group's state machine and files.
 import { checkOptions, checkValue, is, required } from '@grp/core/edge';
 import {
   forkGroups as fork,
@@ -16,18 +17,18 @@ import {
 } from '@grp/host/recovery';
 import { builtIn } from './roles.ts';
 
-const all = Object.values(builtIn);
-const inFolder = { dataDir: required(is.name), group: is.string };
+const allRoles = Object.values(builtIn);
+const groupChecks = { dataDir: required(is.name), group: is.string };
 
 /**
- * Reads the raft log of a group without changing it, even while the node runs. Without `wanted`, it is the first group
- * of the node.
+ * Reads the Raft log of a group without changing it, even while the node runs.
+ * @param wanted the name of the group (default: the node's first group)
  * @throws GrpError RAFT_LOG_NONE, DISK_IO, STORAGE_NEWER
  */
 export async function readRaftLog(dataDir: string, wanted?: string): Promise<LoggedGroup> {
   checkValue('readRaftLog', 'dataDir', dataDir, is.name);
   if (wanted !== undefined) checkValue('readRaftLog', 'wanted', wanted, is.string);
-  return readLog(dataDir, wanted, all);
+  return readLog(dataDir, wanted, allRoles);
 }
 
 /**
@@ -41,40 +42,42 @@ export async function restoreGroup(options: RestoreOptions): Promise<RestoredGro
     name: required(is.string),
     onProgress: is.function,
   };
-  return restore(checkOptions('restoreGroup', options, checks), all);
+  return restore(checkOptions('restoreGroup', options, checks), allRoles);
 }
 
 /**
- * Turns one stopped server into a new Raft group, without the majority. Committed entries that it lacks are lost.
- * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED, RECOVERY_ROLE_UNKNOWN, NODE_DATA_DIR_LOCKED,
- * RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE
+ * Turns one stopped server into a new Raft group, for when the majority of the old group is lost. Committed entries
+ * that this server does not have are lost.
+ * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED,
+ *   RECOVERY_ROLE_UNKNOWN, NODE_DATA_DIR_LOCKED, RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE
  */
 export async function goOnFromSurvivor(options: GoOnOptions): Promise<ContinuedGroup> {
   return continueFromSurvivor(
-    checkOptions('goOnFromSurvivor', options, { ...inFolder, keyFile: is.name, confirm: required(is.function) }),
-    all,
+    checkOptions('goOnFromSurvivor', options, { ...groupChecks, keyFile: is.name, confirm: required(is.function) }),
+    allRoles,
   );
 }
 
 /**
- * Makes the Raft groups in a stopped node's copied data directory those of a new cluster, with the same data. It
- * forgets the addresses of the cluster from which it was copied, and can never connect to it.
+ * Turns the Raft groups in a copy of a stopped node's data directory into groups of a new cluster, with the same data.
+ * The copy forgets the addresses of the original cluster, and can never connect to it.
  * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
  */
 export function forkGroups(options: ForkOptions): Promise<ForkedGroups> {
-  return fork(options, all);
+  return fork(options, allRoles);
 }
 
 /**
- * Moves raft groups of a stopped node into a new directory below `set-aside`, so that the node joins as a new server.
- * @param options.group default: all groups
+ * Moves Raft groups of a stopped node into a new directory below `set-aside`, so that the node rejoins them as a new
+ * server. Returns the names of the groups, and that directory.
+ * @param options.group the group to move (default: all groups)
  * @throws GrpError RECOVERY_NO_SERVER, NODE_DATA_DIR_LOCKED
  */
 export async function setAside(options: {
   readonly dataDir: string;
   readonly group?: string | undefined;
-  /** Leaves the stored files in place, for a recovered group that still has their names (default false). */
+  /** Leaves the stored files in place, to rejoin a recovered group that still lists them (default false). */
   readonly keepFiles?: boolean | undefined;
 }): Promise<{ readonly groups: readonly string[]; readonly folder: string }> {
-  return setGroupsAside(checkOptions('setAside', options, { ...inFolder, keepFiles: is.flag }), all);
+  return setGroupsAside(checkOptions('setAside', options, { ...groupChecks, keepFiles: is.flag }), allRoles);
 }

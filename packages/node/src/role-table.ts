@@ -1,25 +1,27 @@
+// The public table `roles`, which summarises the ports and dependencies of the built-in roles for tools such as
+// `grp doctor`. It is derived from the roles' real definitions, and the node itself does not read it.
 import { defined } from '@grp/core';
 import type { Role, RoleContext } from '@grp/host';
 import { isReplicated, raftPort } from '@grp/host/internal';
 import type { RoleName } from './options.ts';
 import { builtIn } from './roles.ts';
 
-/** The port of a role of grp, and what it needs. For a role of your own, see `defineRole` of `@grp/host`. */
+/** The port and the dependencies of a built-in role. To write a custom role, see `defineRole` of `@grp/host`. */
 export interface RoleDefinition {
-  /** Added to the base port. */
+  /** The role's port is the node's base port plus this offset. */
   readonly offset: number;
   readonly protocols: readonly ('udp' | 'tcp')[];
-  /** Uses a connected socket for each peer, for much traffic between few peers. */
+  /** The role uses a connected socket for each peer, which suits heavy traffic between few peers. */
   readonly connects?: boolean;
   /** Limits for incoming streams, in total and from one IP address (default: those of the network). */
   readonly streams?: { readonly maxStreams: number; readonly maxStreamsPerPeer: number };
-  /** The role has raft logs. The node opens one raft port for all such roles. */
+  /** The role keeps a Raft log. The node opens one Raft port for all such roles. */
   readonly peers?: boolean;
   /** The role opens its port itself, so simulated faults do not affect it. */
   readonly opensPort?: boolean;
   /** Roles that this one needs. They are started, too. */
   readonly needs?: readonly RoleName[];
-  /** Absent: this version cannot run the role. Only a node calls it. */
+  /** Opens the role. Absent if this version cannot run the role. Applications should not call it. */
   // eslint-disable-next-line typescript/no-explicit-any
   readonly build?: (context: any) => any;
 }

@@ -1,3 +1,9 @@
+// Translates the options of `createNode` into those of `createHost`.
+//
+// `createNode` takes the names of roles and one flat set of options, while a host takes role objects that carry their
+// own options. `hostOptions` validates the input, works out which roles are needed, builds each with its share of the
+// options (`resolveOptions`), and adds the front ends: the HTTP API, the console and, if requested, the chat's web
+// page.
 import { chat } from '@grp/chat-server';
 import { webConsole } from '@grp/console-server';
 import { defined } from '@grp/core';
@@ -24,7 +30,7 @@ import { webPage, type WebPageOptions } from '@grp/web-server';
 import { nodeConfig, settingsOf } from './config.ts';
 import type { NodeOptions, RoleName } from './options.ts';
 
-/** The roles of grp, in the order in which they are opened. */
+/** The factories of the built-in roles, in the order in which the roles are opened. */
 export const builtIn: Readonly<Record<BuiltInName, (() => Role) & Pick<Role, 'definition'>>> = {
   swim,
   gms,
@@ -42,16 +48,20 @@ const available = Object.keys(builtIn) as BuiltInName[];
 type Options = Readonly<Record<string, unknown>>;
 type Factory = ((options: never) => Role) & Pick<Role, 'definition'>;
 
-/** The roles of grp that take options from `createNode`. */
+/** The built-in roles that take options from `createNode`. */
 const configurable: readonly Factory[] = [swim, gms, tracker, chat, dfs, kv, webPage];
 
-/** Their definitions, which name their options and settings. */
+/** The definitions of the configurable roles, which declare their options and settings. */
 export const roleDefinitions: readonly Role['definition'][] = configurable.map(({ definition }) => definition);
 
+/** Picks the checks with the given names, and makes them optional. */
 const optional = (checks: Readonly<Record<string, Check>>, names = Object.keys(checks)): Record<string, Check> =>
   Object.fromEntries(names.map((name) => [name, { ...(checks[name] ?? is.anything), isRequired: false }]));
 
-/** The checks of the options that `createNode` and `openKv` share. */
+/**
+ * The checks for the options that `createNode` and `openKv` share. Each alias that a role declares, such as
+ * `dfsReplicas`, becomes a top-level option.
+ */
 export const nodeChecks: Readonly<Record<string, Check>> = {
   ...commonChecks,
   ...Object.assign({}, ...roleDefinitions.map((one) => optional(checksOf(one), Object.keys(one.aliases ?? {})))),
@@ -63,16 +73,23 @@ export const nodeChecks: Readonly<Record<string, Check>> = {
   keepBlocks: is.anything,
 };
 
-/** The options of the host with these roles, the HTTP API and the console. @throws GrpError naming the option */
+/**
+ * Returns the options for a host with the requested roles, the HTTP API and the console.
+ * @throws GrpError that names the invalid option
+ */
 export function hostOptions(options: NodeOptions): HostOptions {
   const checks = { ...nodeChecks, roles: required(is.listOf(is.string)) };
   const given = checkOptions<NodeOptions>('createNode', options, checks as never, commonRules);
   const { extraRoles = [], clusterConfig, expect, config = {} } = given;
+  // This call only validates the settings. The host and the roles each resolve their own part later.
   nodeConfig.resolve(config);
-  const made = (name: BuiltInName): Role => (builtIn[name] as Factory)(resolveOptions(builtIn[name], given) as never);
-  const wanted = [...checkRoles(given.roles).map(made), ...extraRoles];
+  const makeRole = (name: BuiltInName): Role =>
+    (builtIn[name] as Factory)(resolveOptions(builtIn[name], given) as never);
+  const wanted = [...checkRoles(given.roles).map(makeRole), ...extraRoles];
+  // `arrangeRoles` adds the roles that the wanted ones need. Keep only the names, so that built-in roles that were
+  // added this way are also built with the user's options.
   const names = new Set(arrangeRoles(wanted).map(({ definition }) => definition.name));
-  // Servers without a cluster file find each other by swim when they create their group together.
+  // Without a cluster file, servers that create a Raft group together need swim to find each other.
   if (expect !== undefined && clusterConfig === undefined && wanted.some(isReplicated)) names.add('swim');
   if (resolveOptions(gms, given)['quorum'] !== undefined && !names.has('gms')) {
     throw invalidOption('quorum', 'only the role gms uses it');
@@ -80,8 +97,9 @@ export function hostOptions(options: NodeOptions): HostOptions {
   if (resolveOptions(dfs, given)['s3'] !== undefined && !names.has('dfs')) {
     throw invalidOption('s3', 'only a node with the role dfs has files');
   }
+  // The extra roles are already built, even if one has the name of a built-in role. They go before the front ends.
   for (const { definition } of extraRoles) names.delete(definition.name);
-  const roles = [...available.filter((name) => names.has(name)).map(made), ...frontEnds(given)];
+  const roles = [...available.filter((name) => names.has(name)).map(makeRole), ...frontEnds(given)];
   reportUnused(given, roles);
   return {
     ...picked(given, Object.keys(commonChecks)),
@@ -94,7 +112,10 @@ export function hostOptions(options: NodeOptions): HostOptions {
   };
 }
 
-/** The options of one role: those under its name, their short names, and its part of `nodeConfig`. */
+/**
+ * Collects the options of one role from three places: its entry in `roleOptions`, its top-level aliases, and (for gms
+ * and dfs) its part of `config`. A setting in `roleOptions` overrides the same setting in `config`.
+ */
 export function resolveOptions({ definition }: Pick<Role, 'definition'>, given: Omit<NodeOptions, 'roles'>): Options {
   const { name, aliases = {} } = definition;
   const options = defined((given.roleOptions as Readonly<Record<string, Options>> | undefined)?.[name] ?? {});
@@ -120,7 +141,10 @@ function frontEnds(given: NodeOptions): readonly Role[] {
   return web.address === undefined ? always : [...always, webPage({ page: page ?? '', ...web, address: web.address })];
 }
 
-/** Nodes with different roles can share their options, so this is no error. The console uses `replicas` on every node. */
+/**
+ * Warns about options for roles that this node does not run. They are not an error, because nodes with different roles
+ * may share one set of options. `replicas` is exempt, because the console uses it on every node.
+ */
 function reportUnused(given: NodeOptions, roles: readonly Role[]): void {
   for (const role of configurable) {
     if (roles.some(({ definition }) => definition === role.definition)) continue;
@@ -145,7 +169,10 @@ function reportUnused(given: NodeOptions, roles: readonly Role[]): void {
   }
 }
 
-/** Returns the names, each once and in the order of `builtIn`. @throws GrpError NODE_ROLE_UNKNOWN, NODE_ROLE_UNAVAILABLE */
+/**
+ * Validates the names of roles, and returns them without duplicates in the order of `builtIn`.
+ * @throws GrpError NODE_ROLE_UNKNOWN, NODE_ROLE_UNAVAILABLE
+ */
 export function checkRoles(names: readonly string[]): readonly BuiltInName[] {
   for (const role of names) {
     if (Object.hasOwn(builtIn, role)) continue;

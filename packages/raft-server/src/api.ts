@@ -1,4 +1,4 @@
-// The routes of the role. This loads nothing of the protocol.
+// The HTTP route of the role raft. This file does not import the Raft protocol, so clients can load it cheaply.
 import { anyText, asDocument, choice, post, text, type Input } from '@grp/host/api';
 
 const args = { type: choice('', ['put', 'get', 'delete', 'compare-and-set']), key: text('', 1_024) };
@@ -8,13 +8,13 @@ const flags = { value: valueText, expected: valueText };
 /** One operation on the map. */
 export type MapRequest = Input<typeof args, typeof flags>;
 
-/** The result of an operation. `holds` is false if compare-and-set has found another value. */
+/** The result of an operation. `holds` is false if a compare-and-set did not find the expected value. */
 export interface MapResult {
   readonly holds: boolean;
   readonly value: string | null;
 }
 
-/** `/v1/raft/map`: changes on the leader, and linearizable reads on any server. */
+/** `POST /v1/raft/map`. Changes must go to the leader. Reads work on any server, and are linearizable. */
 export const mapApi = {
   map: post('/v1/raft/map', {
     summary: 'Role `raft`: change the map at the leader, or read it at any server',

@@ -1,3 +1,5 @@
+// The implementation of the role raft, which index.ts imports when the role is opened. It runs a `MapStateMachine` in a
+// Raft group, and serves it over HTTP.
 import type { RoleContext, Router, RunningRole } from '@grp/host';
 import { httpError } from '@grp/host/api';
 import { servePerRequest, type OfflineState, type Recorder } from '@grp/host/internal';
@@ -6,12 +8,13 @@ import { decodeMapAnswer, encodeMapCommand, MapStateMachine, type MapCommand } f
 import { digestsOfMap, sizedMap } from '@grp/raft/protocol';
 import { mapApi, type MapRequest, type MapResult } from './api.ts';
 
-/** The group of the role raft. */
+/** The name of the role's Raft group. It must match `replicated.group` in index.ts. */
 const mapGroup = 'raft';
 
-/** A small linearizable map from keys to values, replicated by raft. */
+/** Opens the role: a small linearizable map from keys to values, replicated by Raft. */
 export function openMapRole(context: RoleContext): RunningRole<undefined> {
   const map = new MapStateMachine();
+  // The servers compare digests of their maps. With `isStrict`, one that differs from the majority is quarantined.
   const checked = { isStrict: true, digests: () => digestsOfMap(map.snapshot()) };
   const group = context.raft().open(mapGroup, map, { checked, sized: sizedMap(map) });
   return {
@@ -21,11 +24,12 @@ export function openMapRole(context: RoleContext): RunningRole<undefined> {
   };
 }
 
+/** Serves the map. With a `recorder`, each operation is also recorded, so that a checker can verify the history. */
 function mapRoutes(app: Router, group: HostedGroup, map: MapStateMachine, recorder?: Recorder): void {
   servePerRequest(app, mapApi, ({ id }) => (request: MapRequest) => {
     const run = (): Promise<MapResult> => execute(request, group, map);
     if (recorder === undefined) return run();
-    // Each request counts as a separate client, because it is unknown which requests come from the same one.
+    // Record each request as a separate client, because we cannot tell which requests come from the same client.
     const operation = { process: id, ...operationOf(request), key: request.key };
     return recorder.operation(operation, run, ({ holds, value }) => (request.type === 'get' ? value : holds));
   });
@@ -40,7 +44,10 @@ async function execute(request: MapRequest, group: HostedGroup, map: MapStateMac
   return { holds, value: value ?? null };
 }
 
-/** Names the operation as the checkers do: each key is a register that is read, written, or compared and set. */
+/**
+ * Describes a request in the checkers' terms: each key is a register that is read, written, or compared and set. A
+ * delete is a write of null.
+ */
 function operationOf({ type, value, expected }: MapRequest): { readonly f: string; readonly value: unknown } {
   if (type === 'get') return { f: 'read', value: null };
   if (type === 'compare-and-set') return { f: 'cas', value: [expected ?? null, value ?? null] };
@@ -53,7 +60,7 @@ function parseCommand({ type, key, value, expected }: MapRequest): MapCommand {
   return type === 'put' ? { type, key, value } : { type, key, expected, value };
 }
 
-/** The map without a running node. */
+/** Returns an empty map, into which the recovery commands load the state of a stopped node. */
 export function offlineMap(): OfflineState {
   return { stateMachine: new MapStateMachine() };
 }

@@ -1,3 +1,5 @@
+// `defineRole`, which validates the definition of a role and turns it into a factory. A role is one service that a node
+// can run, such as swim or kv. role.ts describes the types.
 import { isRecord, type GrpError } from '@grp/core';
 import { checkOptions, is, type OptionChecks } from '@grp/core/edge';
 import { nodeError } from '../errors.ts';
@@ -6,11 +8,12 @@ import { checkRoleOptions } from './role-options.ts';
 import type { RoleDefinition, RoleFactory } from './role.ts';
 
 const namePattern = /^[a-z][a-z0-9-]{1,31}$/;
-/** The status and the HTTP API use these names for the host itself. */
+/** A role cannot have one of these names, because the status and the HTTP API use them for the host itself. */
 const reserved: readonly string[] = ['node', 'disk', 'cluster', 'events'];
 
 /**
- * Defines a role. The result makes the values that `createHost` takes.
+ * Defines a role, which is a service that a host can run. Returns a factory: call it with the role's options, and put
+ * the result into the `roles` of `createHost`.
  * @throws GrpError NODE_ROLE_INVALID, ARGUMENT_INVALID
  * @example
  * const hello = defineRole({
@@ -51,7 +54,7 @@ const portChecks: OptionChecks<RolePort> = {
 
 const isTable = is.such('a result of defineConfig', (value) => isRecord(value) && isRecord(value['table']));
 
-/** `is.anything`: `problemIn` checks it. */
+/** The fields with `is.anything` are checked by `problemIn` instead. */
 const definitionChecks: OptionChecks<RoleDefinition> = {
   name: is.anything,
   summary: is.anything,
@@ -69,6 +72,7 @@ const definitionChecks: OptionChecks<RoleDefinition> = {
   check: is.function,
 };
 
+/** Returns what is wrong with the essential fields of a definition, or undefined if they are valid. */
 function problemIn({ name, summary, port, open }: Partial<RoleDefinition>): string | undefined {
   if (typeof name !== 'string' || !namePattern.test(name)) {
     return 'its name needs 2 to 32 lower-case letters, digits or "-", and must begin with a letter';
@@ -87,7 +91,7 @@ export function isRoleFactory(value: unknown): value is RoleFactory<Readonly<Rec
   return typeof value === 'function' && typeof (value as Partial<RoleFactory>).definition?.open === 'function';
 }
 
-/** The error for an option that cannot be used. */
+/** Creates the error NODE_OPTION_INVALID, for example to throw from the `check` of a role. */
 export function invalidOption(option: string, problem: string): GrpError {
   return nodeError('NODE_OPTION_INVALID', { context: { option, problem } });
 }

@@ -1,4 +1,9 @@
-// A role may be anybody's code. Its errors name it, and a finding that throws does not end the node.
+// Protects the host from mistakes in a role, which may be third-party code.
+//
+// The host passes each role that it opens through `guardRole`, which wraps the role's hooks (the functions of
+// `RunningRole`). The wrappers add the role's name to its errors, so that the user knows where to look. They also keep
+// a "query" such as `ready` or `status`, which the host polls, from bringing the node down: if it throws or returns
+// nonsense, the error is reported and a fallback value is used. The table `guards` says how each hook is treated.
 import { types } from 'node:util';
 import { causeText, GrpError, isRecord } from '@grp/core';
 import { callbackError, callNow, guarded, isThenable, type Report } from '@grp/core/edge';
@@ -6,7 +11,10 @@ import { nodeError } from '../errors.ts';
 import type { Unready } from '../health/codes.ts';
 import type { RunningRole } from './running-role.ts';
 
-/** Runs a function of a role. Errors of grp and of the system already say what is wrong; others get the role's name. */
+/**
+ * Runs a function of a role. If it throws or rejects, the error is wrapped in a NODE_FAILED that names the role. A
+ * `GrpError` or the error of a system call passes unchanged, because it already says what is wrong.
+ */
 export function blamed<Result>(role: string, run: () => Result): Result {
   const blame = (cause: unknown): never => {
     if (cause instanceof GrpError || (cause as NodeJS.ErrnoException | undefined)?.syscall !== undefined) throw cause;
@@ -21,9 +29,10 @@ export function blamed<Result>(role: string, run: () => Result): Result {
   }
 }
 
+/** How many messages `onceEach` remembers. When the limit is reached, it forgets them all and starts again. */
 const reportedMax = 256;
 
-/** Reports each message once, because findings and metrics are read again and again. */
+/** Wraps `report` to drop repeated messages. Queries and metrics are polled, so a broken one fails over and over. */
 export function onceEach(report: Report): Report {
   const reported = new Set<string>();
   return (error) => {
@@ -37,8 +46,11 @@ export function onceEach(report: Report): Report {
 type Hook = Exclude<keyof RunningRole, 'service' | 'port'>;
 type AnyHook = (...args: readonly unknown[]) => unknown;
 
-/** What the host uses of the result of a finding, and what it uses if the finding fails. */
-type Finding = readonly [read: (result: unknown) => unknown, instead: (cause: unknown) => unknown];
+/**
+ * `check` returns the value that the host uses for a query's result, or throws if the result is invalid. `fallback`
+ * supplies the value if the query or the check throws.
+ */
+type QueryGuard = readonly [check: (result: unknown) => unknown, fallback: (cause: unknown) => unknown];
 
 const summaryLengthMax = 200;
 const failure = (cause: unknown): Unready => ({ code: 'failed', reason: `its code has failed: ${causeText(cause)}` });
@@ -78,10 +90,15 @@ function checkCapacities(result: unknown): unknown {
 const asGiven = (result: unknown): unknown => result;
 
 /**
- * How each function of a role is guarded. `called`: the call that waits for it gets its error. `added`: the same, but
- * the host does not wait for a promise. `notified`: nobody waits for it. `ending`: the node continues to stop.
+ * How each hook is guarded:
+ * - `called`: the caller gets the result or the error, through `blamed`.
+ * - `added`: the hook adds something to the host, such as routes, and its result is discarded. The caller gets a
+ *   synchronous error. A promise is not awaited, and its rejection is only reported.
+ * - `notified`: nobody waits for the hook, and its errors are only reported.
+ * - `ending`: the hook is part of the shutdown. An error is reported and rethrown, and the shutdown continues.
+ * - A `QueryGuard`: the hook must return its result synchronously. An error is reported, and the fallback is used.
  */
-const guards: Readonly<Record<Hook, 'called' | 'added' | 'notified' | 'ending' | Finding>> = {
+const guards: Readonly<Record<Hook, 'called' | 'added' | 'notified' | 'ending' | QueryGuard>> = {
   listen: 'called',
   start: 'called',
   stop: 'ending',
@@ -111,9 +128,12 @@ const guards: Readonly<Record<Hook, 'called' | 'added' | 'notified' | 'ending' |
   forgetPeer: 'called',
 };
 
-/** The same role as a plain object, with these guards. @throws GrpError NODE_ROLE_INVALID */
+/**
+ * Returns a copy of the role in which every hook is wrapped as `guards` says.
+ * @throws GrpError NODE_ROLE_INVALID if a hook is not a function
+ */
 export function guardRole(name: string, given: RunningRole, report: Report): RunningRole {
-  const role = plain(given);
+  const role = toPlainObject(given);
   for (const [hook, guard] of Object.entries(guards)) {
     const run = role[hook];
     if (typeof run === 'function') role[hook] = guardHook(name, hook, run as AnyHook, guard, report);
@@ -130,7 +150,8 @@ function guardHook(role: string, hook: string, run: AnyHook, guard: (typeof guar
   if (guard === 'called') return (...args) => blamed(role, () => run(...args));
   if (guard === 'added') {
     return (...args) => {
-      // A router has a method `then`, too, and `routes` often returns one.
+      // `routes` often returns the router, which has a `then` method. Wrap the result in an array, so that `blamed`
+      // does not mistake it for a promise.
       const [result] = blamed(role, () => [run(...args)]);
       if (types.isPromise(result)) result.catch(reportError);
     };
@@ -145,20 +166,23 @@ function guardHook(role: string, hook: string, run: AnyHook, guard: (typeof guar
       }
     };
   }
-  const [read, instead] = guard;
+  const [check, fallback] = guard;
   return () => {
     try {
-      return read(callNow(what, run));
+      return check(callNow(what, run));
     } catch (cause) {
       if (cause instanceof GrpError && cause.code === 'CALLBACK_ASYNC') report(cause);
       else reportError(cause);
-      return instead(cause);
+      return fallback(cause);
     }
   };
 }
 
-/** A role can be an instance of a class, whose methods a copy would lose. */
-function plain(role: object): Record<string, unknown> {
+/**
+ * Copies a role's own and inherited members, and binds its methods to the original. A role can be an instance of a
+ * class, whose methods a spread would lose. Getters are read once, here.
+ */
+function toPlainObject(role: object): Record<string, unknown> {
   const members: Record<string, unknown> = {};
   for (let own: unknown = role; own !== null && own !== Object.prototype; own = Object.getPrototypeOf(own)) {
     for (const name of Object.getOwnPropertyNames(own)) {

@@ -1,3 +1,4 @@
+// Functions on the list of roles that a host was given: the order in which to open them, and the ports that they need.
 import type { GrpError } from '@grp/core';
 import { isRoleFactory } from './define-role.ts';
 import { nodeError } from '../errors.ts';
@@ -7,8 +8,9 @@ import { blamed } from './role-guard.ts';
 import type { Role } from './role.ts';
 
 /**
- * The roles in the order in which they are opened: the membership first, front ends last, and each after those that
- * it needs. Otherwise, the given order stays.
+ * Returns the roles in the order in which they are opened: the membership first, front ends last, and within these
+ * ranks each role after those that it `needs`. Otherwise the given order is kept. A needed role that was not given is
+ * added with its default options.
  * @throws GrpError NODE_ROLES_EMPTY, NODE_ROLE_INVALID
  */
 export function arrangeRoles(given: readonly Role[]): readonly Role[] {
@@ -45,12 +47,12 @@ function rankOf({ definition }: Role): number {
   return definition.isFrontEnd === true ? 2 : 1;
 }
 
-/** The roles, with `standard` if they do not have this role with other options. */
+/** Returns `roles` with `standard` in front, unless the list already has a role of that name. */
 export function withDefault(roles: readonly Role[], standard: Role): readonly Role[] {
   return roles.some(({ definition }) => definition.name === standard.definition.name) ? roles : [standard, ...roles];
 }
 
-/** The names of the roles without the front ends. */
+/** Returns the names of the roles that the node's status lists, which are all except the front ends. */
 export function listedRoles({ roles }: { readonly roles: readonly ListedRole[] }): readonly string[] {
   return roles.flatMap(({ definition }) => (definition.isFrontEnd === true ? [] : definition.name));
 }
@@ -60,18 +62,22 @@ export function isReplicated({ definition }: Pick<Role, 'definition'>): boolean 
   return definition.replicated !== undefined && definition.replicated !== false;
 }
 
-/** The ports that these roles need, by name and in the order of their offsets. @throws GrpError NODE_ROLE_INVALID */
+/**
+ * Returns the ports that these roles need, by role name and in the order of their offsets. All replicated roles share
+ * the entry `raft`.
+ * @throws GrpError NODE_ROLE_INVALID if two roles use the same offset, or a role uses that of raft or the HTTP API
+ */
 export function collectPorts(roles: readonly Role[]): ReadonlyMap<string, RolePort> {
   const ports = new Map<string, RolePort>(roles.some(isReplicated) ? [['raft', raftPort]] : []);
-  const users = new Map([
+  const offsetOwners = new Map([
     [raftPort.offset, 'raft'],
     [httpOffset, 'the HTTP API'],
   ]);
   for (const { name, port } of roles.map(({ definition }) => definition)) {
     if (port === undefined) continue;
-    const user = users.get(port.offset);
+    const user = offsetOwners.get(port.offset);
     if (user !== undefined) throw unusable(name, `the offset ${port.offset} of its port is that of ${user}`);
-    users.set(port.offset, name);
+    offsetOwners.set(port.offset, name);
     ports.set(name, port);
   }
   return new Map([...ports].toSorted(([, a], [, b]) => a.offset - b.offset));

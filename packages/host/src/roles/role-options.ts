@@ -1,42 +1,53 @@
-// What a definition says about options and settings, and the checks that follow from it. The function of a role, its
-// opener, `createNode` and the config file all use these.
+// How a role declares its options, and the validation that follows from the declaration. The role's factory, openers
+// such as `openKv`, `createNode` and the config file all validate through this file, so they accept the same values.
+//
+// A role has up to three kinds of options:
+// - `flags` are options that the command line offers too.
+// - `settings` are options whose value is a whole table of limits and timings, defined with `defineConfig`.
+// - `options` are all the others.
+//
+// Validation has two steps. `checkRoleOptions` runs synchronously when the factory is called. `checkSettings` checks
+// the contents of the tables later, because a table may have to be imported first.
 import { defineConfig, defined, GrpError, isRecord, type ConfigTable } from '@grp/core';
 import { checkOptions, edgeError, is, nearestName, warn, type Check } from '@grp/core/edge';
 import type { Field, Fields } from '../api/fields.ts';
 import { nodeError } from '../errors.ts';
 
-/** A result of `defineConfig`, or a function that imports one, so that the definition loads fast. */
+/** A result of `defineConfig`, or a function that imports one on demand, which keeps the definition quick to load. */
 export type SettingsSource = { readonly table: ConfigTable } | (() => Promise<{ readonly table: ConfigTable }>);
 
-/** The options of a role. In a config file, they are the section with its name. */
+/** Declares the options of a role. In a config file, they go into the section with the role's name. */
 export interface DeclaredOptions {
-  /** Lower-case letters, digits and `-`. By convention, its routes are below `/v1/NAME/`. */
+  /** The role's name: lower-case letters, digits and `-`. By convention, its routes are below `/v1/NAME/`. */
   readonly name: string;
-  /** The options that the command line offers, by name. A flag has the name of its option, or `typedAs`. */
+  /** The options that the command line offers. A flag is named after its option, unless the field has `typedAs`. */
   readonly flags?: Fields;
   /** The options whose values are tables of settings. The host checks their names and ranges. */
   readonly settings?: Readonly<Record<string, SettingsSource>>;
   /**
-   * All further options, each with its check, which also replaces that of a flag. If this is given, a wrong value is
-   * refused, and any other name gives a warning.
+   * All other options, each with its check. An entry with the name of a flag replaces that flag's check. If this field
+   * is present, even as `{}`, an invalid value is refused and an undeclared name causes a warning. If it is absent,
+   * invalid values and likely typos only cause a warning.
    */
   readonly options?: Readonly<Record<string, Check>>;
-  /** Further names of options, each with the option that it means. */
+  /** Alternative names for options. Each key is an alias, and its value is the option's main name. */
   readonly aliases?: Readonly<Record<string, string>>;
 }
 
 type Given = Readonly<Record<string, unknown>>;
 type Checks = Readonly<Record<string, Check>>;
 
-/** A table of settings, before its names are known. */
+/** Accepts any table of settings. `checkSettings` checks its contents later. */
 export const isSettings: Check = is.recordOf(is.anything);
 
-function mapped<From, To>(record: Readonly<Record<string, From>>, map: (value: From) => To): Record<string, To> {
+function mapValues<From, To>(record: Readonly<Record<string, From>>, map: (value: From) => To): Record<string, To> {
   return Object.fromEntries(Object.entries(record).map(([name, value]) => [name, map(value)]));
 }
 
+/** Derives the check for an option from the JSON Schema of its flag. */
 function checkOfField(field: Field<unknown> | undefined): Check {
-  if (field?.schema === undefined) return is.anything; // the command line reports this
+  // It is left to the command line to report a malformed flag.
+  if (field?.schema === undefined) return is.anything;
   const { type, enum: words, minimum: min, maximum: max } = field.schema;
   const { minLength = 0, maxLength = Infinity, minItems, maxItems } = field.schema as Readonly<Record<string, number>>;
   if (words !== undefined) return is.oneOf(...words);
@@ -51,17 +62,22 @@ function checkOfField(field: Field<unknown> | undefined): Check {
   );
 }
 
-/** A check for each option of a role, and for each of their further names. */
+/** Returns a check for each option of a role, and for each alias. */
 export function checksOf({ flags = {}, settings = {}, options, aliases = {} }: DeclaredOptions): Checks {
-  const own = { ...mapped(flags, checkOfField), ...mapped(settings, () => isSettings), ...options };
-  return { ...mapped(aliases, (option) => ({ ...(own[option] ?? is.anything), isRequired: false })), ...own };
+  const own = { ...mapValues(flags, checkOfField), ...mapValues(settings, () => isSettings), ...options };
+  return { ...mapValues(aliases, (option) => ({ ...(own[option] ?? is.anything), isRequired: false })), ...own };
 }
 
+/**
+ * Option names that look like the host's keys, tokens or TLS files. If a role does not declare such an option, it is
+ * refused. Ignoring it with a warning could leave the node unprotected.
+ */
 const secretOfHost = /^(?:keys?|keyring|key_?file|token|token_?file|tls.*)$/i;
 
 /**
  * Checks the options that a program gives to a role.
- * @returns them under their main names, with copies of lists and tables
+ * @returns the options, with aliases replaced by main names. If the role declares `options`, lists and tables are
+ *   copied.
  * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN, NODE_OPTION_INVALID
  */
 export function checkRoleOptions(definition: DeclaredOptions, given: Given | undefined): Given {
@@ -74,10 +90,14 @@ export function checkRoleOptions(definition: DeclaredOptions, given: Given | und
       throw edgeError('OPTION_UNKNOWN', { context: { call, name, advice: 'Give keys, tokens and TLS to the host.' } });
     }
   }
-  return mapped(checkOptions(call, options, checks), copied);
+  return mapValues(checkOptions(call, options, checks), copied);
 }
 
-/** A role without the list `options` may have more options than flags, and may accept more values than they do. */
+/**
+ * Checks the options of a role that does not declare `options`. Such a role may take more options than it has flags,
+ * and more values than its flags allow, so nothing is refused. An unknown name causes a warning only if it resembles a
+ * known one.
+ */
 function warnOfMistakes(call: string, given: Given, checks: Checks): Given {
   const known = Object.keys(checks);
   const others = Object.keys(given).filter((name) => nearestName(name, known) === undefined);
@@ -90,6 +110,7 @@ function warnOfMistakes(call: string, given: Given, checks: Checks): Given {
   return given;
 }
 
+/** Replaces aliases with main names. Throws if an option is given under both names with different values. */
 function withMainNames({ aliases = {} }: DeclaredOptions, given: Given): Given {
   let options = given;
   for (const [alias, main] of Object.entries(aliases)) {
@@ -104,13 +125,13 @@ function withMainNames({ aliases = {} }: DeclaredOptions, given: Given): Given {
   return options;
 }
 
-/** A copy of a list or of a plain object. Other values stay as they are. */
+/** Returns a shallow copy of an array or a plain object, and any other value unchanged. */
 export function copied(value: unknown): unknown {
   if (Array.isArray(value)) return [...(value as unknown[])];
   return isRecord(value) && Object.getPrototypeOf(value) === Object.prototype ? { ...value } : value;
 }
 
-/** The tables of settings of a role, by option. */
+/** Loads all of a role's tables of settings, and returns them by option name. */
 export async function loadTables({ settings = {} }: DeclaredOptions): Promise<ReadonlyMap<string, ConfigTable>> {
   return new Map(
     await Promise.all(Object.entries(settings).map(async ([name, one]) => [name, await loadTable(one)] as const)),
@@ -122,8 +143,8 @@ async function loadTable(source: SettingsSource): Promise<ConfigTable> {
 }
 
 /**
- * Checks the name and the range of each given setting. Rules about several settings can depend on a preset, so the
- * role checks them when it opens.
+ * Checks the name and the range of each given setting. Rules that relate several settings are not checked here. They
+ * can depend on a preset, so the role checks them when it opens.
  * @throws GrpError CONFIG_INVALID
  */
 export async function checkSettings(definition: DeclaredOptions, options: Given): Promise<void> {
@@ -134,6 +155,7 @@ export async function checkSettings(definition: DeclaredOptions, options: Given)
     try {
       defineConfig(table).resolve(given as {});
     } catch (cause) {
+      // If an unknown setting exists in another table of this role, the hint says where it belongs.
       const strays = Object.keys(given).filter((name) => !Object.hasOwn(table, name));
       const home = [...(await loadTables(definition))].find(([, other]) => strays.some((name) => name in other));
       const hint = home && `${strays.find((name) => name in home[1])} belongs under ${definition.name}.${home[0]}.`;
@@ -143,8 +165,9 @@ export async function checkSettings(definition: DeclaredOptions, options: Given)
 }
 
 /**
- * The options for the settings in a section of a config file. Those of the option `config` stand directly in the
- * section; each other table stands under its name.
+ * Converts the settings in a role's section of a config file into options of the role, and checks them. A nested table
+ * becomes the option of the same name, and plain values go into the option `config`. For example,
+ * `{ a: 1, limits: { b: 2 } }` becomes `{ config: { a: 1 }, limits: { b: 2 } }`.
  * @throws GrpError CONFIG_INVALID
  */
 export async function optionsOfSection(definition: DeclaredOptions, section: Given): Promise<Given> {

@@ -1,3 +1,11 @@
+// The types that connect a role to its host. The host is the part of a node that every service needs: sockets, the data
+// directory, readiness and shutdown. A role is one service that runs on it, such as swim, kv or the HTTP API. See
+// docs/roles.md.
+//
+// A role goes through these forms:
+// 1. Its author writes a `RoleDefinition`, and `defineRole` turns it into a `RoleFactory`.
+// 2. The program calls the factory with options, and passes the resulting `Role` to `createHost`.
+// 3. The host calls the definition's `open` with a `RoleContext`, and gets a `RunningRole` (running-role.ts).
 import type { Streams } from '@grp/core';
 import type { StateMachine } from '@grp/raft';
 import type { Network } from '@grp/transport-udp';
@@ -16,21 +24,36 @@ import type { DeclaredOptions } from './role-options.ts';
 import type { RunningRole } from './running-role.ts';
 import type { HostStatus } from '../health/status.ts';
 
-/** What a role is, before it has options. It must load fast: `open` can import the code that does the work. */
+/**
+ * Describes a role, independently of its options. Keep the file with the definition quick to load, and let `open`
+ * import the code that does the work.
+ */
 export interface RoleDefinition<Options = never, Service = unknown> extends DeclaredOptions {
-  /** One line for the help. */
+  /** A one-line description for the help text. */
   readonly summary: string;
-  /** `import.meta.url` of the file that exports the role. With it, the thread of `openKv({ thread: true })` can load it. */
+  /**
+   * The `import.meta.url` of the file that exports the role. The worker thread of `openKv({ thread: true })` imports
+   * the role from there.
+   */
   readonly module?: string;
-  /** A port of its own, for other nodes or for clients. */
+  /** The role's own port, for other nodes or for clients. */
   readonly port?: RolePort;
-  /** It keeps a replicated log, so the host opens the port of raft and needs a data directory. */
+  /**
+   * Set this if the role keeps a replicated log. The host then opens the Raft port and requires a data directory.
+   * `ReplicatedFacts` also tell the recovery commands how to handle the role's data.
+   */
   readonly replicated?: boolean | ReplicatedFacts;
-  /** These roles are opened before it. The host adds those that it was not given. */
+  /** The roles that must be opened before this one. The host adds any that it was not given. */
   readonly needs?: readonly (() => Role)[];
-  /** `membership`: its service is the `Membership` of the host. `api`: it serves the routes of all roles. */
+  /**
+   * `membership` means that the role's service is the host's `Membership`. `api` means that the role serves the HTTP
+   * routes of all roles.
+   */
   readonly provides?: 'membership' | 'api';
-  /** It only gives access to the other roles, so the status does not list it. */
+  /**
+   * A front end, such as the HTTP API, only gives access to other roles. It is opened after them, and the status does
+   * not list it.
+   */
   readonly isFrontEnd?: boolean;
   /** Checks the options before anything is opened. @throws GrpError NODE_OPTION_INVALID */
   check?(host: ResolvedOptions<Role>, options: Options): void;
@@ -38,26 +61,34 @@ export interface RoleDefinition<Options = never, Service = unknown> extends Decl
   open(context: RoleContext, options: Options): RunningRole<Service> | Promise<RunningRole<Service>>;
 }
 
-/** What is needed to recover the group of a role in the directory of a stopped node. */
+/** What the recovery commands need to know to work on a role's Raft group while the node is stopped. */
 export interface ReplicatedFacts {
+  /** The name of the role's Raft group. */
   readonly group: string;
-  /** A directory in the data directory whose content has a meaning only with the log of the group. */
+  /**
+   * A subdirectory of the data directory whose files make sense only together with the group's log, such as the file
+   * contents of dfs. When the log is set aside, this directory is set aside with it.
+   */
   readonly contentFolder?: string;
-  /** The role's own names at the top of that directory (default: all). If it is a link or a mount, others stay in place. */
+  /**
+   * Matches the top-level names in `contentFolder` that belong to the role (default: all). If the directory is a link
+   * or a mount point, it may hold files of other programs, and entries that do not match stay in place.
+   */
   readonly contentNames?: RegExp;
+  /** Creates the role's state machine for use without a running node. */
   offline(): Promise<OfflineState>;
 }
 
-/** The state machine of a group without a running node. */
+/** The state machine of a group whose node is not running, with the hooks that a recovery calls. */
 export interface OfflineState {
   readonly stateMachine: StateMachine;
   /** Called before an entry that raises the format level is applied, as on a running node. */
   readonly raiseLevel?: (level: number) => void;
-  /** Changes the restored state before it begins a new group. */
+  /** Modifies the restored state before a new group starts from it. */
   readonly rewrite?: () => void;
-  /** Commands that end the log of the old group. */
+  /** Returns commands to append to the old group's log when one server is about to continue alone. */
   readonly lastCommands?: () => readonly Uint8Array[];
-  /** The names of the stored files of which this locked data directory has no replica. */
+  /** Lists the stored files that have no replica in this data directory. The caller holds the directory's lock. */
   readonly lackedFiles?: (dataDir: string) => Promise<readonly string[]>;
 }
 
@@ -67,7 +98,7 @@ export interface Role<Service = unknown> {
   readonly options: unknown;
 }
 
-/** Makes a role from its options. It also names the role in `service`. */
+/** Creates a `Role` from its options. Pass the factory itself to `service` to look up the role's service. */
 export interface RoleFactory<Options = never, Service = unknown> {
   (...options: {} extends Options ? [options?: Options] : [options: Options]): Role<Service>;
   readonly definition: RoleDefinition<Options, Service>;
@@ -76,21 +107,27 @@ export interface RoleFactory<Options = never, Service = unknown> {
 /** What a role gets from its host. */
 export interface RoleContext extends HostContext {
   readonly options: ResolvedOptions<Role>;
-  /** The sockets of its port. Without one that the host has opened, those of raft. */
+  /** Returns the sockets of the role's port, or those of the Raft port if the host has opened none for this role. */
   readonly network: () => Network;
-  /** The service of a role that was opened before this one; undefined: the host does not have it. */
+  /** Returns the service of a role that was opened before this one, or undefined if there is no such role. */
   readonly service: ServiceOf;
-  /** Replicates a state on all nodes with this role. The host starts and stops its group. Call it once, in `open`. */
+  /**
+   * Replicates a state on all nodes with this role. The host starts and stops the Raft group. Call this only once, in
+   * `open`.
+   */
   readonly replicate: <State, Command, Answer>(
     machine: ReplicatedMachine<State, Command, Answer>,
   ) => Replicated<State, Command, Answer>;
-  /** The raft groups of this node, for a role that has a state machine of bytes and runs its group itself. */
+  /**
+   * Returns this node's Raft groups. It is a lower-level alternative to `replicate`, for a role whose state machine
+   * works on bytes and which runs its group itself.
+   */
   readonly raft: () => RaftHost;
-  /** The whole node, for front ends. It is complete when all roles are open. */
+  /** Access to the whole node, for front ends. It is complete only once all roles are open. */
   readonly host: HostControl;
 }
 
-/** Finds the service of a role, which is named by its factory or its value. */
+/** Looks up the service of a role, given its factory or a `Role` that the factory has made. */
 export type ServiceOf = <Service>(role: Pick<Role<Service>, 'definition'>) => Service | undefined;
 
 /** What front ends, such as the HTTP API, can read and do. */
@@ -98,17 +135,21 @@ export interface HostControl {
   readonly roles: ReadonlyMap<string, RunningRole>;
   readonly registry: Registry;
   readonly events: EventHub;
+  /** The node's record of recent events, log lines and figures. */
   readonly history: History;
+  /** The network faults that the node simulates. */
   readonly faults: FaultSet;
   /** The streams on which other nodes ask for the status of this one. */
   readonly statusStreams: readonly Streams[];
   status(): HostStatus;
+  /** Returns the Raft groups that run on this node. */
   groups(): readonly HostedGroup[];
+  /** Returns the operations that take a node out of the cluster: checking a stop, retiring and forgetting. */
   departure(): Promise<Departure>;
-  /** Adds the routes of raft and of all roles. */
+  /** Adds the routes of Raft and of all roles to `router`. */
   routes(router: Router): void;
-  /** As `closed` of the host. */
+  /** Resolves when the node has stopped, with the error that ended it, if there was one. */
   readonly closed: Promise<Error | undefined>;
-  /** Begins to stop the node. */
+  /** Begins to stop the node, and returns without waiting. */
   stop(how: { readonly leave: boolean; readonly timeoutMs?: number }): void;
 }

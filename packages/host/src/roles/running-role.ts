@@ -1,3 +1,10 @@
+// `RunningRole` is what a role's `open` returns: the hooks through which the host starts, monitors and stops the role.
+// The host wraps each hook before it uses it (role-guard.ts), and calls most of them from lifecycle/open-host.ts.
+//
+// The last group of hooks supports three ways in which an operator takes a node out (see raft/departure.ts):
+// - A stop check asks whether the cluster can do without the node, or without its disk.
+// - To "retire" a running node is to move its Raft votes and its files to other nodes.
+// - To "forget" a dead node is to remove it from all member lists and groups.
 import type { Address } from '@grp/core';
 import type { GroupReports } from '@grp/core/judgement';
 import type { Capacity } from '../health/capacity.ts';
@@ -8,116 +15,144 @@ import type { HttpRequest, Router } from '../http/router.ts';
 import type { Registry } from '@grp/core/metrics';
 import type { RoleStop } from '../network/ports.ts';
 
-/** A live member, as stored for the next start. */
+/** Another node that a role knows. A role may also store its peers, to find them again after a restart. */
 export interface Peer {
   readonly name: string;
   readonly address: Address;
 }
 
-/** A reason why a node may not go. */
+/** A reason why it is not safe to stop a node or to discard its disk. */
 export interface Obstacle {
   readonly reason: string;
-  /** About how long it lasts. Absent: it does not pass without help. */
+  /** Roughly how long the obstacle will last. Absent if it will not go away without the operator's help. */
   readonly waitMs?: number;
-  /** The role cannot tell whether the node may go (default false). */
+  /** True if the role cannot tell whether the action is safe (default false). */
   readonly isUnknown?: boolean;
 }
 
-/** What a node that retires still has to move. It is done when both numbers are 0. */
+/** What a retiring node still has to move. The role is done when both numbers are 0. */
 export interface RetireProgress {
   readonly filesLeft: number;
   readonly bytesLeft: number;
-  /** Why it cannot finish without help. */
+  /** Why the move cannot finish without the operator's help. */
   readonly obstacle?: string;
 }
 
-/** What has become of the attempt to forget a dead node. */
+/** The outcome of an attempt to forget a dead node. */
 export interface Forgetting {
-  /** Something was removed. */
+  /** Whether anything was removed. */
   readonly isRemoved: boolean;
-  /** Why something may be left. */
+  /** Why traces of the node may remain. */
   readonly obstacle?: string;
 }
 
-/** A further port of a role. */
+/** An additional port that a role has opened in `listen`. */
 interface Endpoint {
   readonly port: number;
-  /** The status shows it under the name of the endpoint. */
+  /** The node's status shows this URL under the endpoint's name. */
   readonly url?: string;
-  /** What other hosts can read, because the port has no TLS. The host logs it as a warning. */
+  /**
+   * What crosses the network unencrypted because the port has no TLS, such as `The token`. The host logs a warning that
+   * begins with these words.
+   */
   readonly exposes?: string;
 }
 
-/** Further ports of a role, by name. */
+/** The additional ports of a role, by name. */
 export type Endpoints = Readonly<Record<string, Endpoint>>;
 
-/** An open role. It has only the members that it needs. The host calls them for all roles in turn. */
+/** A role that has been opened. All members are optional, so a role implements only the hooks that it needs. */
 export interface RunningRole<Service = unknown> {
-  /** What the program and other roles get from `service`. */
+  /** The object that the program and other roles get when they call `service` with this role. */
   readonly service?: Service;
-  /** The port that it has opened, with `isOpenedByRole`. */
+  /** The port that the role has opened itself, if its definition has `port.isOpenedByRole`. */
   readonly port?: number;
 
-  // Its lifecycle, in this order. `stop` and `close` go through the roles backwards, and have a time limit.
-  /** Opens ports for clients, when all roles are open. */
+  // The life cycle. The host calls `listen`, `start`, `stop` and `close` in this order, for one role after another.
+  // `stop` and `close` go through the roles in reverse order, and have a time limit.
+  /** Opens ports for clients. It is called once all roles are open. */
   listen?(): Promise<Endpoints>;
   start?(): Promise<void> | void;
   stop?(how: RoleStop): Promise<void>;
-  /** Releases what is still needed while other roles stop. */
+  /** Releases the resources that had to stay available while the other roles were stopping. */
   close?(): Promise<void> | void;
-  /** Uses new TLS files for new connections. Ports from `context.clients` do this themselves. */
+  /** Switches new connections to new TLS files. Ports opened through `context.clients` do not need this hook. */
   reload?(tls: TlsFiles): void;
 
-  // Its findings. Call `noteReady` of the context when they change; otherwise, the host checks once a second.
-  /** Whether it can work, for `/readyz` (default: `notReady` has no reason). */
+  // Health. The host polls these hooks once a second. Call `context.noteReady` to make it see a change immediately.
+  /** Whether the role can do its work, for `/readyz` (default: true if `notReady` returns no reason). */
   ready?(): boolean;
-  /** Why it cannot work. */
+  /** Returns why the role cannot do its work, or undefined if it can. */
   notReady?(): Unready | undefined;
-  /** A problem with which it still works. */
+  /** Returns a problem that does not keep the role from working, if there is one. */
   warning?(): Impaired | undefined;
-  /** What can fill up in it. The host has metrics for each, and warns before the end. */
+  /** Returns the role's limited resources. The host exports metrics for each, and warns before one runs out. */
   capacities?(): readonly Capacity[];
-  /** Whether it has started and waits only for other nodes. `host.ready()` waits for this (default: `ready`). */
+  /**
+   * Whether the role has finished its own start-up, even if it still waits for other nodes. `host.ready()` waits for
+   * this (default: the same as `ready`).
+   */
   started?(): boolean;
 
-  // What operators see.
+  // Routes, metrics and status.
   routes?(router: Router): void;
-  /** Routes for people who are logged in at a front end. */
+  /** Adds routes for people who are logged in at a front end. `userOf` returns the user who sent a request. */
   userRoutes?(router: Router, userOf: (request: HttpRequest) => string): void;
-  /** Ends the credentials that it has given to closed accounts of the chat. Resolves with their ids. */
+  /** Revokes the credentials that the role has issued to chat accounts that are now closed, and returns their ids. */
   endKeys?(isClosed: (account: string) => boolean): Promise<readonly string[]>;
   metrics?(registry: Registry): void;
-  /** A few words for its row in the console, such as `12 queues`. */
+  /** Returns a few words for the role's row in the console, such as `12 queues`. */
   summary?(): string;
-  /** Further fields of the node's status. */
+  /** Returns fields to add to the node's status. */
   status?(): object;
 
-  // Its part in joining and leaving the cluster.
-  /** Whether another node has responded. Absent: the role does not ask the seeds. */
+  // Joining and leaving the cluster.
+  /** Whether another node has responded to this role. Omit it if the role does not contact the seeds. */
   joined?(): boolean;
-  /** The node has found its cluster in another way than through a seed. */
+  /** Tells the role that the node has found its cluster without the help of a seed. */
   noteJoined?(): void;
-  /** It may not create its group, and has found none. Then the node has not joined, even if a seed has responded. */
+  /**
+   * Whether the role has found no group to join and is not allowed to create one. While this is true, the node is not
+   * treated as joined, even if a seed has responded.
+   */
   lacksGroup?(): boolean;
-  /** Other nodes that it knows without the membership, at their ports of this role. */
+  /** Returns the nodes that the role knows independently of the membership, with the addresses of this role. */
   peers?(): readonly Peer[];
-  /** Why this role on the node `name` may not be stopped now, or lose its disk; empty: it may. Works on every node. */
+  /**
+   * Returns this role's reasons against stopping the node `name` now, or against discarding its disk. An empty list
+   * means that it is safe. Any node can be asked, not only the node `name`.
+   */
   obstacles?(name: string, intent: 'stop' | 'discard-disk'): Promise<readonly Obstacle[]>;
-  /** The facts of all nodes about their raft groups. The console has this, so that a node can judge roles that it lacks. */
+  /**
+   * Collects what all nodes report about their Raft groups. The console role implements this, so that a stop check also
+   * covers groups that do not run on this node.
+   */
   groupReports?(): Promise<readonly GroupReports[]>;
-  /** What another node says about its data directory; undefined: it does not respond. The console has this. */
+  /**
+   * Asks another node what its data directory contains. Resolves with undefined if that node does not respond. The
+   * console role implements this.
+   */
   diskOf?(name: string): Promise<DiskContents | undefined>;
-  /** Begins or continues to move the data of this node away, or ends that. It is called each second. */
+  /**
+   * Begins or continues to move this node's data to other nodes, or cancels the move if `isCancelled` is set. The host
+   * calls it once a second while the node is retiring.
+   */
   retire?(name: string, how: { readonly isCancelled: boolean }): Promise<RetireProgress>;
-  /** Removes a dead node from the replicated state. It is called on one node, when the role's group no longer has it. */
+  /**
+   * Removes a dead node from the role's replicated state. The host calls it on one node only, after it has removed the
+   * dead node from the role's Raft group.
+   */
   forget?(name: string): Promise<Forgetting>;
-  /** Whether it has signs of life of this node. Such a node cannot be forgotten. */
+  /** Whether the role sees signs of life from the node `name`. If it does, that node cannot be forgotten. */
   hearsPeer?(name: string): boolean;
-  /** Removes a dead node from its `peers`. It may lower a quorum only if the operator has declared the node dead. */
+  /**
+   * Removes a dead node from the role's `peers`. This may lower a quorum only if `isDeclaredDead` is set, which means
+   * that the operator vouches that the node is dead.
+   */
   forgetPeer?(name: string, how: { readonly isDeclaredDead: boolean }): Promise<Forgetting>;
 }
 
-/** Whether an open role can work. */
+/** Whether a role can do its work, according to `ready`, or to `notReady` if it has no `ready`. */
 export function isRoleReady(role: Pick<RunningRole, 'ready' | 'notReady'>): boolean {
   return role.ready?.() ?? role.notReady?.() === undefined;
 }

@@ -6,13 +6,13 @@ import { kvHelp } from '@grp/kv-server/api';
 import { swimHelp } from '@grp/swim-server/api';
 import { webHelp } from '@grp/web-server/api';
 
-/** The flags of one role of grp. */
+/** The command-line flags of one built-in role. */
 export interface RoleFlags {
   readonly name: string;
   readonly summary: string;
-  /** By the option of the role. The flag has its name, or `typedAs`. */
+  /** The flags, by the name of the role's option. A flag is named after its option, unless it has `typedAs`. */
   readonly flags: Fields;
 }
 
-/** The part of their definitions that the command line needs before it loads the roles. */
+/** The flags of the built-in roles, which the command line needs before it loads the roles themselves. */
 export const roleFlags: readonly RoleFlags[] = [swimHelp, gmsHelp, chatHelp, dfsHelp, kvHelp, webHelp];

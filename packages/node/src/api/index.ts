@@ -1,4 +1,5 @@
-// The table of the HTTP API. It loads nothing of the node, so that the command line and the console can read it.
+// The route tables and document types of the whole HTTP API. This entry does not load the node's implementation, so
+// that the command line and the console can import it.
 export type { ChatInvitation, ChatMessage, ChatRoom, ChatRoomDetails } from '@grp/chat';
 export { chatApi } from '@grp/chat-server/api';
 export {
