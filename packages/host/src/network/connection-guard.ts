@@ -1,5 +1,5 @@
 // Prevents incoming connections from using up the file descriptors of the process, which the node also needs for its
-// log files and its outgoing connections.
+// Raft logs and its outgoing connections.
 //
 // The guard counts the open connections on each port of the node, and closes a new connection immediately if that port,
 // or the process as a whole, is at its limit. For example, with 1,024 descriptors, 512 are reserved. All ports together

@@ -84,9 +84,9 @@ type Context = Pick<HostContext, 'options' | 'clock' | 'logger'>;
  * Finds the outer ports of this node by connecting to its advertised host. The node announces the results as its
  * ordinary addresses, so nodes and clients of every release use them.
  *
- * A role switches to the same port only after a connection to some moved port has come back, which proves that our test
- * connections pass through the NAT. They may bypass it: an iptables rule in PREROUTING leaves 8951 closed and 7951 open
- * for the host itself, although the opposite is true for every other host.
+ * A role switches to its "same" port only after a connection to some "moved" port has come back, which proves that our
+ * test connections pass through the NAT. They may bypass it: an iptables rule in PREROUTING leaves 8951 closed and 7951
+ * open for the host itself, although the opposite is true for every other host.
  */
 export class OwnForwarding {
   readonly #context: Context;
@@ -176,7 +176,7 @@ export class OwnForwarding {
 interface Offer {
   /** The address with the moved port. */
   readonly address: string;
-  /** The same port, on the host of `address`. */
+  /** The "same" port, on the host of `address`. */
   readonly otherPort: number;
   /** The server's Raft address. If that is open, the server is running. */
   readonly peer: string;
@@ -185,8 +185,8 @@ interface Offer {
 /**
  * Finds the outer address of one port of another server, by testing the two candidates in its `Offer`.
  *
- * An open same port proves little, because it may lead to another node behind that NAT. So it is used only if the moved
- * port has never been open, and is closed although the server is running.
+ * Even if the "same" port is open, it may lead to another node behind that NAT. So it is used only if the "moved" port
+ * has never been open, and is still closed while the server is running.
  */
 export class PeerForwarding {
   readonly offer: Offer;

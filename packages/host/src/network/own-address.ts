@@ -167,8 +167,7 @@ export async function openAddressKeeper(
  * @throws GrpError NODE_BIND_NEEDED
  */
 export async function checkBind({ given, seeds, cluster }: ResolvedOptions, peers: NamedPeers): Promise<void> {
-  // The cluster file provides an address only for the servers that it lists. For any other server, this check accepts
-  // `advertise` instead.
+  // A node that is missing from its cluster file gets no address from it, so it is checked unless it has `advertise`.
   const hasAddress =
     cluster.some(({ id }) => id === given.name) || (cluster.length > 0 && given.advertise !== undefined);
   if (given.bind !== undefined || hasAddress || peers.numeric.some(isOwnHost)) return;

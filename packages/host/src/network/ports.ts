@@ -1,5 +1,5 @@
 // Describes the ports of a node's roles, and works out the ports at which other nodes reach them. Each role listens at
-// a fixed offset from the node's base port. The file also declares `HostParts` and `RoleStop`.
+// a fixed offset from the node's base port.
 import { tryParseAddress, type Aead, type Clock, type HostPort, type Logger, type Random } from '@grp/core';
 import type { FaultOptions, Faults, Network, NetworkOptions, SeedsResult } from '@grp/transport-udp';
 

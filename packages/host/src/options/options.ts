@@ -49,7 +49,7 @@ export interface CommonOptions extends OpenOptions {
   readonly bind?: string | undefined;
   /**
    * The address at which other nodes reach this one, if it differs from `bind`. If it has a port, the advertised ports
-   * of the roles are that port plus their offsets.
+   * of the roles are that port plus their offsets. A port that is configured separately is advertised unchanged.
    */
   readonly advertise?: string | undefined;
   /**
@@ -229,7 +229,7 @@ export interface HostContext {
   /** Records messages and events, if the node was started with `record`. */
   readonly recorder: Recorder | undefined;
   readonly clients: Clients;
-  /** Returns the token that the node itself sends: the first one with the widest right. A reload can change it. */
+  /** Returns the token that the node itself sends: the first one with the strongest right. A reload can change it. */
   readonly token: () => string | undefined;
   /** Sends an event to the event stream. */
   readonly publish: (event: NodeEventBody) => void;

@@ -1,7 +1,7 @@
 // Makes the servers of a Raft group agree on the limits of its state machine, such as the maximum number of files.
 //
 // A limit decides whether a command succeeds, so replicas with different limits would diverge. The limits are therefore
-// stored in the log (see limited-state.ts), and the limits in a server's options are only a wish:
+// stored in the log (see limited-state.ts), and a server's options only say which limits it wants:
 // 1. A leader whose wanted limits differ from those in the log raises the log's format level, because older releases
 //    cannot read an entry with limits. It then proposes such an entry.
 // 2. A server that wants particular limits is not ready until it has "settled": either the state has these limits, or
@@ -98,8 +98,8 @@ export class AgreedLimits {
   }
 
   /**
-   * Keeps the server unready until it has settled, so that its first clients do not run into other limits than the
-   * given ones. If the limits in the log change later, that only causes a warning.
+   * Keeps the server unready until it has settled, so that its first clients are not served under limits that differ
+   * from the given ones. If the limits in the log change later, that only causes a warning.
    */
   notReady(): Unready | undefined {
     return this.#isSettled ? undefined : { code: 'starting', reason: 'it waits for its limits to be in the log' };

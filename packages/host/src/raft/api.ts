@@ -152,7 +152,7 @@ export const raftApi = {
   }),
 };
 
-/** Formats the status of a server for a terminal. Older nodes do not send the fields of the last lines. */
+/** Formats the status of a server for a terminal. The last lines are optional, and older nodes omit their fields. */
 export function raftStatusText(status: RaftStatusDocument): string {
   const { id: name, role, term, leader, commitIndex, appliedIndex, lastIndex, voters, learners, notReady } = status;
   return [

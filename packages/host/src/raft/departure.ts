@@ -42,8 +42,8 @@ interface Verdicts {
 }
 
 /**
- * Returns the field `setAside` of a response: the directories on the node's disk that hold data moved out of the way by
- * `grp node set-aside`. The field is absent if the node reports none.
+ * Returns the field `setAside` of a response: the directories on the node's disk that hold data moved out of the way,
+ * for example by `grp node set-aside` or by a recovery. The field is absent if the node reports none.
  */
 function setAsideField(disk: DiskContents | undefined): { readonly setAside?: readonly string[] } {
   const setAside = disk?.setAside ?? [];
@@ -79,7 +79,7 @@ export class Departure {
     const obstacles = [...groupObstacles(parts, survey, name, disk), ...(await roleObstacles(parts, survey, name))];
     const ids = survey.own.flatMap((group) => serversOf(group, name));
     const servers = parts.groups().flatMap((group) => group.servers().filter(({ id }) => ids.includes(id)));
-    // The address of that node's HTTP API, or null if this host cannot reach it.
+    // The address of that node's HTTP API, or null if we know of none that this host can reach.
     const http = servers.find((server) => server.http !== null)?.http ?? null;
     const [stop, discardDisk] = [stopVerdict(obstacles, 'stop'), stopVerdict(obstacles, 'discard-disk')];
     const verdicts: Verdicts = { stop, discardDisk, checked: groupsOf(survey).map((group) => group.name) };
@@ -117,8 +117,8 @@ export class Departure {
   }
 
   /**
-   * Removes a node that is no longer running from all groups of the cluster, and from the member lists. The response
-   * says which groups have `removed` the node, and in which it may be `left`.
+   * Removes a node that is no longer running from all groups of the cluster, and from the member lists. In the
+   * response, `removed` lists the groups that have dropped the node, and `left` lists those that may still have it.
    *
    * With `isDeclaredDead`, the operator vouches that the node is dead. A multicast group that has lost its majority may
    * then continue without it.

@@ -1,6 +1,6 @@
 // Keeps the "first limits" of a Raft group: the limits that apply until the log has an entry with limits (see
-// agreed-limits.ts). Release 0.1.0 took a role's limits from each server's options, so its logs do not record them. Yet
-// every server must apply those old entries with the same limits, or the replicas diverge.
+// agreed-limits.ts). Release 0.1.0 took the limits of kv from each server's options, so its logs do not record them.
+// Yet every server must apply those old entries with the same limits, or the replicas diverge.
 //
 // Each server therefore stores the first limits in `first-limits.json` next to its log, and reports them to the other
 // servers. A new server adopts the reported limits before it receives any entry.
@@ -43,7 +43,7 @@ export class FirstLimits {
   }
 
   /**
-   * Loads the first limits from their file, or creates it. In that case, an existing log is assumed to have been
+   * Loads the first limits from their file. If the file is missing, creates it: an existing log is assumed to have been
    * written with the `given` limits, while a new log starts with the defaults.
    */
   async load(given: Limits | undefined): Promise<void> {
@@ -105,8 +105,8 @@ export class FirstLimits {
   }
 
   /**
-   * Takes a snapshot. This is called when the first entry with limits is applied, so that a later recovery does not
-   * have to replay the entries before it, which depend on the first limits.
+   * Takes a snapshot, so that a later recovery does not have to replay the entries that depend on the first limits.
+   * This is called when the first entry with limits is applied, unless the first limits were the defaults.
    */
   snapshot(): void {
     const group = this.#parts.group();

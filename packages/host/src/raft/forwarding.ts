@@ -17,8 +17,8 @@ interface ForwardingParts {
 }
 
 /**
- * After this time, an attempt is given up as soon as the leader has changed (see `underOneLeader`). The role then
- * retries the command itself.
+ * An attempt continues beyond this time only while the leader stays the same (see `underOneLeader`). If it is given up,
+ * the role retries the command itself.
  */
 const attemptMs = 2_000;
 

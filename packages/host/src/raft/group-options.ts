@@ -93,7 +93,7 @@ export function serverOptions(
     state: parts,
     sized: parts.sized,
     isUnused: parts.isUnused,
-    // Without a logger, nobody would see a warning in the log.
+    // Without a logger, nobody reads the log, so the server emits process warnings instead.
     isUnread: given.logger === undefined,
     raft: {
       priority: given.priority ?? 0,
