@@ -2,8 +2,12 @@
 // @generated from file grp/kv/v1/etcd.proto (package grp.kv.v1, syntax proto3)
 /* eslint-disable */
 
-// What etcd's v3 gRPC API has besides the requests of `kv.proto`. Names and numbers of the fields are those of that API;
-// enumerations are plain numbers. The server puts the header, field 1, in front of each response by itself.
+// The messages of etcd's v3 gRPC API that are not in `kv.proto`: watches, membership, maintenance, authentication,
+// locks and elections. Fields have the same names and numbers as in etcd. Enumerations are declared as integers, which
+// have the same encoding.
+//
+// Field 1 of each response is the header. It is reserved here, because the server encodes the header separately and
+// sends it in front of the rest.
 
 import type { GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
@@ -69,21 +73,21 @@ export type WatchCreateRequest = Message<"grp.kv.v1.WatchCreateRequest"> & {
   rangeEnd: Uint8Array;
 
   /**
-   * 0: the next one.
+   * The first revision to report. If it is 0, the watch starts after the current revision.
    *
    * @generated from field: int64 start_revision = 3;
    */
   startRevision: bigint;
 
   /**
-   * Tell the revision now and then while nothing changes.
+   * Asks the server to report the current revision periodically while no watched key changes.
    *
    * @generated from field: bool progress_notify = 4;
    */
   progressNotify: boolean;
 
   /**
-   * 0: no puts, 1: no deletions.
+   * The types of events to leave out: 0 for puts, 1 for deletions.
    *
    * @generated from field: repeated int32 filters = 5;
    */
@@ -95,14 +99,14 @@ export type WatchCreateRequest = Message<"grp.kv.v1.WatchCreateRequest"> & {
   prevKv: boolean;
 
   /**
-   * 0: the server chooses one. It is unique on the stream.
+   * Identifies the watch within its stream. If it is 0, the server chooses an id.
    *
    * @generated from field: int64 watch_id = 7;
    */
   watchId: bigint;
 
   /**
-   * Large responses may come in parts.
+   * Allows the server to split the events of one revision over several responses.
    *
    * @generated from field: bool fragment = 8;
    */
@@ -151,7 +155,7 @@ export const WatchProgressRequestSchema: GenMessage<WatchProgressRequest> = /*@_
  */
 export type WatchResponse = Message<"grp.kv.v1.WatchResponse"> & {
   /**
-   * -1: all watches of the stream, or none.
+   * This is -1 in a progress report for all watches of the stream, and when the creation of a watch is refused.
    *
    * @generated from field: int64 watch_id = 2;
    */
@@ -168,7 +172,7 @@ export type WatchResponse = Message<"grp.kv.v1.WatchResponse"> & {
   canceled: boolean;
 
   /**
-   * The oldest revision that can be watched, when the watch wanted an older one.
+   * The oldest revision that can still be watched. It is set if the watch was canceled because it needed an older one.
    *
    * @generated from field: int64 compact_revision = 5;
    */
@@ -180,7 +184,7 @@ export type WatchResponse = Message<"grp.kv.v1.WatchResponse"> & {
   cancelReason: string;
 
   /**
-   * More parts of this response follow.
+   * Whether the events of this revision continue in the next response.
    *
    * @generated from field: bool fragment = 7;
    */
@@ -297,7 +301,7 @@ export type StatusResponse = Message<"grp.kv.v1.StatusResponse"> & {
   version: string;
 
   /**
-   * Bytes of all keys and values with their history.
+   * The size in bytes of all keys and values, including their history.
    *
    * @generated from field: int64 dbSize = 3;
    */
@@ -329,7 +333,7 @@ export type StatusResponse = Message<"grp.kv.v1.StatusResponse"> & {
   errors: string[];
 
   /**
-   * Bytes of the keys that exist.
+   * The size in bytes of the current keys and values, without their history.
    *
    * @generated from field: int64 dbSizeInUse = 9;
    */
@@ -375,7 +379,7 @@ export type AlarmMember = Message<"grp.kv.v1.AlarmMember"> & {
   memberID: bigint;
 
   /**
-   * 1: the store is full.
+   * The type of alarm. 1 (NOSPACE in etcd) means that the store is full.
    *
    * @generated from field: int32 alarm = 2;
    */
@@ -394,7 +398,7 @@ export const AlarmMemberSchema: GenMessage<AlarmMember> = /*@__PURE__*/
  */
 export type HashKVRequest = Message<"grp.kv.v1.HashKVRequest"> & {
   /**
-   * 0: the newest.
+   * The revision to hash, or 0 for the current revision.
    *
    * @generated from field: int64 revision = 1;
    */
@@ -545,7 +549,7 @@ export type LockRequest = Message<"grp.kv.v1.LockRequest"> & {
   name: Uint8Array;
 
   /**
-   * The lock is held as long as this lease lives. 0: for a minute.
+   * The lock is released when this lease ends. If it is 0, the server creates a lease of 60 seconds.
    *
    * @generated from field: int64 lease = 2;
    */

@@ -2,8 +2,11 @@
 // @generated from file grp/kv/v1/kv.proto (package grp.kv.v1, syntax proto3)
 /* eslint-disable */
 
-// Requests and responses of the key-value store. Messages and fields have the names and the numbers that etcd's v3 API gives
-// them, so that the same bytes can serve both. Enumerations are plain numbers, which are the same on the wire. In the log no response has a header: the server that responds adds it.
+// The requests and responses of the key-value store. Messages and fields have the same names and numbers as in etcd's
+// v3 API, so a request from an etcd client can be written to the log without re-encoding it. Enumerations are declared
+// as integers, which have the same encoding.
+//
+// The state machine produces responses without a header. The server that answers the client adds it.
 
 import type { GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
@@ -71,7 +74,7 @@ export type KeyValue = Message<"grp.kv.v1.KeyValue"> & {
   modRevision: bigint;
 
   /**
-   * Number of puts since the key was created. 0: the key was deleted.
+   * The number of puts since the key was created, or 0 if this version is a deletion.
    *
    * @generated from field: int64 version = 4;
    */
@@ -83,7 +86,7 @@ export type KeyValue = Message<"grp.kv.v1.KeyValue"> & {
   value: Uint8Array;
 
   /**
-   * 0: none.
+   * The id of the lease that the key is attached to, or 0 if it has no lease.
    *
    * @generated from field: int64 lease = 6;
    */
@@ -102,7 +105,7 @@ export const KeyValueSchema: GenMessage<KeyValue> = /*@__PURE__*/
  */
 export type Event = Message<"grp.kv.v1.Event"> & {
   /**
-   * 0: put, 1: deleted.
+   * 0 for a put, 1 for a deletion.
    *
    * @generated from field: int32 type = 1;
    */
@@ -136,21 +139,22 @@ export type RangeRequest = Message<"grp.kv.v1.RangeRequest"> & {
   key: Uint8Array;
 
   /**
-   * Empty: only `key`. One zero byte: all keys from `key` on. Else: keys from `key` up to and without `range_end`.
+   * The exclusive end of the range that starts at `key`. If it is empty, only `key` is read. If it is a single zero
+   * byte, the range has no end.
    *
    * @generated from field: bytes range_end = 2;
    */
   rangeEnd: Uint8Array;
 
   /**
-   * 0: no limit.
+   * The maximum number of keys to return, or 0 for no limit.
    *
    * @generated from field: int64 limit = 3;
    */
   limit: bigint;
 
   /**
-   * 0: the newest.
+   * The revision to read at, or 0 for the current revision.
    *
    * @generated from field: int64 revision = 4;
    */
@@ -171,7 +175,7 @@ export type RangeRequest = Message<"grp.kv.v1.RangeRequest"> & {
   sortTarget: number;
 
   /**
-   * Read the replica of the server that is asked, which may be behind.
+   * Reads the receiving server's replica without consulting the leader, so the result may be stale.
    *
    * @generated from field: bool serializable = 7;
    */
@@ -230,14 +234,14 @@ export type RangeResponse = Message<"grp.kv.v1.RangeResponse"> & {
   kvs: KeyValue[];
 
   /**
-   * There are more keys than `limit`.
+   * Whether `limit` has cut off further keys.
    *
    * @generated from field: bool more = 3;
    */
   more: boolean;
 
   /**
-   * All keys in the range, whatever the limit.
+   * The number of keys in the range, regardless of the limit and the revision filters.
    *
    * @generated from field: int64 count = 4;
    */
@@ -276,14 +280,14 @@ export type PutRequest = Message<"grp.kv.v1.PutRequest"> & {
   prevKv: boolean;
 
   /**
-   * Keep the value that the key has.
+   * Keeps the key's current value. The key must exist.
    *
    * @generated from field: bool ignore_value = 5;
    */
   ignoreValue: boolean;
 
   /**
-   * Keep the lease that the key has.
+   * Keeps the key's current lease. The key must exist.
    *
    * @generated from field: bool ignore_lease = 6;
    */
@@ -533,7 +537,7 @@ export const CompareSchema: GenMessage<Compare> = /*@__PURE__*/
  */
 export type TxnRequest = Message<"grp.kv.v1.TxnRequest"> & {
   /**
-   * All must hold.
+   * If all comparisons are true, the `success` operations run. Otherwise the `failure` operations run.
    *
    * @generated from field: repeated grp.kv.v1.Compare compare = 1;
    */
@@ -624,14 +628,14 @@ export const CompactionResponseSchema: GenMessage<CompactionResponse> = /*@__PUR
  */
 export type LeaseGrantRequest = Message<"grp.kv.v1.LeaseGrantRequest"> & {
   /**
-   * Seconds.
+   * The time to live in seconds.
    *
    * @generated from field: int64 TTL = 1;
    */
   TTL: bigint;
 
   /**
-   * 0: the server chooses one.
+   * The id for the new lease. If it is 0, the server chooses an id.
    *
    * @generated from field: int64 ID = 2;
    */
@@ -724,7 +728,7 @@ export type LeaseKeepAliveResponse = Message<"grp.kv.v1.LeaseKeepAliveResponse">
   ID: bigint;
 
   /**
-   * 0: there is no such lease any more.
+   * The time to live in seconds, or 0 if the lease does not exist.
    *
    * @generated from field: int64 TTL = 3;
    */
@@ -770,7 +774,7 @@ export type LeaseTimeToLiveResponse = Message<"grp.kv.v1.LeaseTimeToLiveResponse
   ID: bigint;
 
   /**
-   * Seconds that are left; -1: there is no such lease.
+   * The remaining time in seconds, or -1 if the lease does not exist.
    *
    * @generated from field: int64 TTL = 3;
    */

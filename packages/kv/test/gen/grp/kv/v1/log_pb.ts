@@ -2,7 +2,11 @@
 // @generated from file grp/kv/v1/log.proto (package grp.kv.v1, syntax proto3)
 /* eslint-disable */
 
-// What stands in the replicated log and in snapshots. Field numbers are never used again for something else.
+// The commands in the replicated log, their responses, and the records of a snapshot. Never reuse a field number,
+// because logs and snapshots on disk outlive a release.
+//
+// Some fields need a "format level". This is a version number that a Raft group raises only when all its servers can
+// read the newer format.
 
 import type { GenFile, GenMessage } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc } from "@bufbuild/protobuf/codegenv2";
@@ -21,7 +25,8 @@ export const file_grp_kv_v1_log: GenFile = /*@__PURE__*/
  */
 export type Command = Message<"grp.kv.v1.Command"> & {
   /**
-   * 16 random bytes. A command with the id of one that was applied before changes nothing and gives the same response.
+   * 16 random bytes that make retries idempotent. If the store remembers an earlier command with this id, it changes
+   * nothing and returns the original response.
    *
    * @generated from field: bytes request_id = 1;
    */
@@ -86,8 +91,9 @@ export type Command = Message<"grp.kv.v1.Command"> & {
     case: "batch";
   } | {
     /**
-     * The leader's clock in microseconds. It becomes the revision of a store that has counted from 1. Needs format level 3, and
-     * stands alone: without a request id, and not in a batch.
+     * Advances the store's revision to this value, normally the leader's clock in microseconds. It is ignored if the
+     * revision already comes from a clock. It needs format level 3. The command must have no request id, and must not
+     * be part of a batch.
      *
      * @generated from field: uint64 clock_revision = 11;
      */
@@ -95,7 +101,7 @@ export type Command = Message<"grp.kv.v1.Command"> & {
     case: "clockRevision";
   } | {
     /**
-     * Needs format level 6, and stands alone.
+     * Needs format level 6. The command must have no request id, and must not be part of a batch.
      *
      * @generated from field: grp.kv.v1.LeaseRelease lease_release = 12;
      */
@@ -104,7 +110,9 @@ export type Command = Message<"grp.kv.v1.Command"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * The size of a transaction's response counts only what its reads can return, and not their whole ranges. Needs format level 6.
+   * Changes how a transaction is checked against the limit on response size. With this flag, a read is charged only for
+   * what it can return, given its limit and filters. Without it, a read is charged for its whole range. Needs format
+   * level 6.
    *
    * @generated from field: bool counts_returned = 13;
    */
@@ -119,7 +127,8 @@ export const CommandSchema: GenMessage<Command> = /*@__PURE__*/
   messageDesc(file_grp_kv_v1_log, 0);
 
 /**
- * Ends those of these leases that have no keys and were never renewed, if their ids shifted right by 37 bits are 0xE7B5.
+ * Removes leases that were left behind by puts with a time to live. A listed lease is removed only if it has no keys,
+ * was never renewed, and its id shows that a put created it (`ID >> 37` equals 0xE7B5).
  *
  * @generated from message grp.kv.v1.LeaseRelease
  */
@@ -138,8 +147,8 @@ export const LeaseReleaseSchema: GenMessage<LeaseRelease> = /*@__PURE__*/
   messageDesc(file_grp_kv_v1_log, 1);
 
 /**
- * Commands that came to a server at about the same time. Each is carried out by itself, in this order, and makes a revision of its
- * own. They have no request ids: the batch has one.
+ * Commands that share one log entry. They are executed in order and independently: each has its own response, and its
+ * own revision if it changes a key. The request id of the enclosing command covers them all.
  *
  * @generated from message grp.kv.v1.Batch
  */
@@ -158,7 +167,8 @@ export const BatchSchema: GenMessage<Batch> = /*@__PURE__*/
   messageDesc(file_grp_kv_v1_log, 2);
 
 /**
- * The leader has not heard of the lease for its time to live. If somebody has renewed it meanwhile, nothing happens.
+ * Ends a lease that has not been renewed within its time to live. `renewals` is the renewal count that the leader saw
+ * when it proposed the expiry. If a renewal reaches the log first, the count no longer matches and the lease survives.
  *
  * @generated from message grp.kv.v1.LeaseExpiry
  */
@@ -286,7 +296,7 @@ export type Refusal = Message<"grp.kv.v1.Refusal"> & {
   code: string;
 
   /**
-   * What fills the text of the error.
+   * The values for the placeholders in the error message.
    *
    * @generated from field: map<string, string> context = 2;
    */
@@ -321,7 +331,8 @@ export type SnapshotRecord = Message<"grp.kv.v1.SnapshotRecord"> & {
     case: "lease";
   } | {
     /**
-     * In the order of their changes: for each key the newest version up to the compacted revision, and all later ones.
+     * One version of a key. The snapshot first has the last version of each key from before the compacted revision, and
+     * then all later changes in order.
      *
      * @generated from field: grp.kv.v1.KeyValue version = 3;
      */
@@ -398,6 +409,8 @@ export const SnapshotLeaseSchema: GenMessage<SnapshotLease> = /*@__PURE__*/
   messageDesc(file_grp_kv_v1_log, 9);
 
 /**
+ * The remembered response to a recent request, for answering retries.
+ *
  * @generated from message grp.kv.v1.SnapshotRequest
  */
 export type SnapshotRequest = Message<"grp.kv.v1.SnapshotRequest"> & {
