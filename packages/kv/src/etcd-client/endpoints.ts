@@ -140,8 +140,9 @@ export class Endpoints {
     this.#options = options;
     this.#failovers = new FailoverLog(logger, clock, 'kv');
     this.#stalls = new Stalls(clock, logger, 'kv.stalled');
-    if (!Array.isArray(endpoints) || endpoints.length === 0)
+    if (!Array.isArray(endpoints) || endpoints.length === 0) {
       throw invalidOption('endpoints', 'it must be a list of addresses');
+    }
     if ((user === undefined) !== (password === undefined)) {
       throw invalidOption('user', 'give a user and a password, or neither');
     }
@@ -501,8 +502,9 @@ function createClientFactory(
   if ((cert === undefined) !== (key === undefined)) throw invalidOption('tls', 'give cert and key, or neither');
   const pem = (name: string, content: string | Uint8Array | undefined): Buffer | null => {
     const bytes = content === undefined ? null : Buffer.from(content);
-    if (bytes?.includes('-----BEGIN') === false)
+    if (bytes?.includes('-----BEGIN') === false) {
       throw invalidOption('tls', `${name} must be the content of a PEM file`);
+    }
     return bytes;
   };
   const secured = credentials.createSsl(pem('ca', ca), pem('key', key), pem('cert', cert), {

@@ -103,6 +103,7 @@ export function allVoters({ voters, outgoing }: Configuration): ServerId[] {
   return outgoing.length === 0 ? [...voters] : [...new Set([...voters, ...outgoing])];
 }
 
+/** Returns every server once: the voters, the outgoing voters of a joint configuration, and the learners. */
 export function allServers(configuration: Omit<Configuration, 'addresses'>): ServerId[] {
   return [...new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners])];
 }
