@@ -1,3 +1,8 @@
+// The public types of the messenger: the `Messenger` interface, its events, and the state and metrics that it reports.
+//
+// A messenger is a member of any number of groups (also called channels), in which it is known by its "nick". A server
+// called the "tracker" keeps each group's member list and publishes numbered versions of it, called "views". Messages
+// travel directly between the members where possible. messenger.ts implements the interface.
 import type { Closable, Listenable, Millis, NodeId } from '@grp/core';
 import type { OrderingStatistics } from '@grp/ordering';
 import type { GroupInfo, GroupOrder, LeaveReason, RequestOptions, TrackerClient, TrackerMember } from '@grp/tracker';
@@ -9,26 +14,30 @@ export interface ChatMessage<Message = string> {
   readonly from: string;
   readonly fromId: NodeId;
   readonly text: string;
-  /** With a codec: the decoded value. Undefined if the text is no such value, for example because a person typed it. */
+  /**
+   * The decoded value, if the messenger has a codec. Undefined if the codec cannot decode the text, for example because
+   * a person typed it.
+   */
   readonly value?: Message | undefined;
   /**
-   * In total order, the number of the message in the group, which is the same at every member. In FIFO order, its
-   * number among the messages of the sender.
+   * In total order, the message's position in the group, which is the same at every member. In FIFO order, its position
+   * among the messages of its sender.
    */
   readonly sequence: number;
   readonly order: GroupOrder;
+  /** The number of the view in which the message was delivered. */
   readonly view: number;
   /**
-   * When it was sent, according to its sender: ms since 1970 by the tracker's clock. 0 if the sender gave an invalid
-   * time.
+   * When the message was sent, according to its sender, in milliseconds since 1970 by the tracker's clock. 0 if the
+   * sender gave an invalid time.
    */
   readonly wallMs: number;
   readonly isOwn: boolean;
-  /** True for a message from before this member joined. Another member has sent it. */
+  /** True for a message from the history: it was sent while this member was absent, and another member replayed it. */
   readonly isReplay: boolean;
 }
 
-/** Why a member is gone. */
+/** A member that has left a group, and why. */
 export interface Departure {
   readonly nick: string;
   readonly reason: LeaveReason;
@@ -37,15 +46,18 @@ export interface Departure {
 }
 
 /**
- * `blocked`: the tracker is lost, and the members that respond are no majority. In total order, no messages are
- * delivered then.
+ * - `joining`: this member is waiting for its first view.
+ * - `active`: messages are delivered normally.
+ * - `flushing`: the members are finishing the messages of the old view before they install a new one.
+ * - `blocked`: the tracker is unreachable, and the members that still respond are not a majority. In total order, no
+ *   messages are delivered in this state.
  */
 export type GroupStatus = 'joining' | 'active' | 'flushing' | 'blocked';
 
 /** The events of a messenger. */
 export type MessengerEvent<Message = string> =
   | ChatMessage<Message>
-  /** A new view. Later messages are delivered in it. */
+  /** This member has installed a new view. The messages that follow are delivered in it. */
   | {
       readonly type: 'view';
       readonly group: string;
@@ -54,30 +66,40 @@ export type MessengerEvent<Message = string> =
       readonly joined: readonly string[];
       readonly left: readonly Departure[];
     }
-  /** A member has joined or left. The event `view` follows when the members have installed the new view. */
+  /**
+   * A member has joined or left. A `view` event follows once the new view is installed. `isBack` is true if the tracker
+   * has put a returning member back into the group, without a new `join`.
+   */
   | { readonly type: 'joined'; readonly group: string; readonly nick: string; readonly isBack: boolean }
   | ({ readonly type: 'left'; readonly group: string } & Departure)
   | { readonly type: 'topic'; readonly group: string; readonly text: string; readonly by: string }
   | { readonly type: 'policy'; readonly group: string; readonly info: GroupInfo }
   | { readonly type: 'member'; readonly group: string; readonly member: TrackerMember }
   | { readonly type: 'invite'; readonly group: string; readonly by: string }
+  /** This member is no longer in the group, for example because a moderator has kicked it. */
   | { readonly type: 'removed'; readonly group: string; readonly reason: LeaveReason; readonly text: string }
   | { readonly type: 'status'; readonly group: string; readonly status: GroupStatus }
   /** The path to a member has changed. */
   | { readonly type: 'path'; readonly group: string; readonly nick: string; readonly path: PeerPath }
+  /** The tracker's message of the day. */
   | { readonly type: 'motd'; readonly text: string }
   | { readonly type: 'tracker'; readonly state: 'lost' | 'back'; readonly reason: string }
   /**
-   * `MESSENGER_UNKNOWN_FATE`: own messages may be lost, and are not sent again. `MESSENGER_GAP`: this member may have
-   * missed messages, because it was out of the group, or the group was split. `MESSENGER_NO_HISTORY`: the earlier messages
-   * have not arrived. `MESSENGER_NO_KEY`: `join` has got a key, but the group is open to all.
+   * A problem that the user should know about. The most important codes are:
+   * - `MESSENGER_UNKNOWN_FATE`: some messages that this member sent may be lost. They are not sent again.
+   * - `MESSENGER_GAP`: this member may have missed messages, because it was out of the group or the group was split.
+   * - `MESSENGER_NO_HISTORY`: no member sent the history in time, so the earlier messages are missing.
+   * - `MESSENGER_NO_KEY`: `join` was given a key, but the group is open to everybody.
    */
   | {
       readonly type: 'trouble';
       readonly group: string;
       readonly code: string;
       readonly text: string;
-      /** With `MESSENGER_UNKNOWN_FATE`: the texts of these messages, oldest first. With a codec, as it encoded them. */
+      /**
+       * For `MESSENGER_UNKNOWN_FATE`, the texts of the affected messages, oldest first. With a codec, they are in
+       * encoded form.
+       */
       readonly messages?: readonly string[];
     };
 
@@ -89,15 +111,19 @@ export interface PeerInfo {
   readonly nick: string;
   readonly id: NodeId;
   readonly path: PeerPath;
-  /** The address from which its datagrams come. Without a path, the address that it has given. */
+  /** The address of the direct path to the member. Without a direct path, the address that it has registered. */
   readonly address: string;
+  /** The smoothed round-trip time. Undefined until the member has answered a ping. */
   readonly rttMs: Millis | undefined;
-  /** How long ago the last frame from it arrived. */
+  /** How long ago this member last heard from it. Undefined if it never has. */
   readonly silentMs: Millis | undefined;
   readonly role: TrackerMember['role'];
   readonly away: string | undefined;
   readonly isIgnored: boolean;
-  /** Frames that wait or were dropped, because it sends faster than this member accepts. */
+  /**
+   * Shows whether the member sends faster than this one accepts: the bytes that are queued now, and how many frames
+   * have been delayed or dropped so far.
+   */
   readonly flood: { readonly heldBytes: number; readonly delayed: number; readonly dropped: number };
 }
 
@@ -105,15 +131,15 @@ export interface PeerInfo {
 export interface GroupState {
   readonly group: string;
   readonly order: GroupOrder;
-  /** True: the group was created with the order `isis`. Its `order` is `total`. */
+  /** True if the group was created with the order `isis`. Its `order` is then `total`. */
   readonly isis?: boolean;
   readonly status: GroupStatus;
   readonly topic: string;
   readonly view: number;
   readonly members: readonly string[];
-  /** Delivered since `markRead`. */
+  /** How many new messages from other members have been delivered since the last call of `markRead`. */
   readonly unread: number;
-  /** How many other members have a path, and how many there are. */
+  /** This member has a path to `reached` of the group's `others` other members. */
   readonly reached: number;
   readonly others: number;
 }
@@ -122,19 +148,19 @@ export interface GroupState {
 export interface GroupMetricsReport {
   readonly group: string;
   readonly order: GroupOrder;
-  /** The total order is that of ISIS. */
+  /** True if the group was created with the order `isis`. */
   readonly isis?: boolean;
   readonly sent: number;
-  /** Messages from other members. */
+  /** The number of messages received from other members. */
   readonly received: number;
-  /** `sent` and `received` together. */
+  /** The sum of `sent` and `received`. */
   readonly exchanged: number;
   readonly bytesSent: number;
   readonly bytesReceived: number;
   readonly durationMs: Millis;
   /** Exchanged messages per second since this member joined. */
   readonly throughputPerSecond: number;
-  /** For messages of others: from `send` at the sender to the delivery here. */
+  /** The time from another member's call of `send` to the delivery here. `count` is the number of samples. */
   readonly latencyMs: { readonly p50?: number; readonly p95?: number; readonly p99?: number; readonly count: number };
 }
 
@@ -143,19 +169,20 @@ export interface MessengerMetrics {
   readonly nick: string;
   readonly durationMs: Millis;
   readonly groups: readonly GroupMetricsReport[];
-  /** Refused frames and messages, by reason. */
+  /** How many incoming frames and messages were rejected, by reason. */
   readonly refused: Readonly<Record<string, number>>;
 }
 
 /** Options of `join`. */
 export interface JoinOptions extends RequestOptions {
-  /** The key of a group that has one. A new group gets it. */
+  /** The group's key (a password), if it has one. If this call creates the group, it sets the key. */
   readonly key?: string | undefined;
   /** Creates the group if it does not exist (default true). */
   readonly create?: boolean | undefined;
   /**
-   * The order of a new group (default `fifo`). An existing group keeps its order. `isis` is total order on which all
-   * members agree, without a sequencer.
+   * The order of a new group (default `fifo`). An existing group keeps its order. With `total`, the oldest member acts
+   * as a sequencer and orders all messages. `isis` is also a total order, but the members agree on it without a
+   * sequencer.
    */
   readonly order?: GroupOrder | 'isis' | undefined;
 }
@@ -165,8 +192,9 @@ export interface StopOptions {
   /** The reason that the other members see. */
   readonly reason?: string | undefined;
   /**
-   * How long to wait until all members have the own messages (default 50 ms). After that, members that have them pass
-   * them on, and the event `trouble` names them.
+   * How long to wait for all members to acknowledge the messages that this member has sent (default 50 ms). Messages
+   * that are still unacknowledged then are reported in a `trouble` event, although members that have received them pass
+   * them on.
    */
   readonly drainMs?: Millis | undefined;
 }
@@ -174,13 +202,22 @@ export interface StopOptions {
 /** One member of several groups. Messages are text, or values when the messenger has a codec. */
 export interface Messenger<Message = string> extends Listenable<MessengerEvent<Message>>, Closable {
   readonly nick: string;
-  /** For requests to the tracker: topic, away, policy, kick and lists. */
+  /** The tracker client. Use it to set a topic, an away message or a policy, to kick members, and to get lists. */
   readonly tracker: TrackerClient;
-  /** Connects to the tracker. @throws GrpError TRACKER_LOST, TRACKER_NICK_TAKEN, … */
+  /**
+   * Connects to the tracker. Call this before `join`.
+   * @throws GrpError TRACKER_LOST, TRACKER_NICK_TAKEN, …
+   */
   start(options?: RequestOptions): Promise<void>;
-  /** @throws GrpError MESSENGER_JOINED, TRACKER_* */
+  /**
+   * Joins a group, and by default creates it if it does not exist. Resolves once the tracker has admitted this member.
+   * @throws GrpError MESSENGER_JOINED, TRACKER_*
+   */
   join(group: string, options?: JoinOptions): Promise<GroupState>;
-  /** @throws GrpError MESSENGER_NOT_JOINED, TRACKER_* */
+  /**
+   * Leaves a group, after a short wait for this member's messages to be acknowledged. The other members see `reason`.
+   * @throws GrpError MESSENGER_NOT_JOINED, TRACKER_*
+   */
   leave(group: string, reason?: string, options?: RequestOptions): Promise<void>;
   /**
    * Sends a message to all members of the group, including this one.
@@ -189,12 +226,15 @@ export interface Messenger<Message = string> extends Listenable<MessengerEvent<M
    */
   send(group: string, message: Message): void;
   groups(): readonly GroupState[];
-  /** @throws GrpError MESSENGER_NOT_JOINED */
+  /**
+   * Returns a snapshot of one group, with its peers, history and statistics.
+   * @throws GrpError MESSENGER_NOT_JOINED
+   */
   group(group: string): GroupView<Message>;
   /** Hides the messages of a nick, or shows them again. */
   ignore(nick: string, isIgnored: boolean): void;
   metrics(): MessengerMetrics;
-  /** Reports its metrics to the tracker, leaves all groups, and closes the messenger. Idempotent. */
+  /** Reports the metrics to the tracker, leaves all groups, and closes the messenger. Idempotent. */
   close(options?: StopOptions): Promise<void>;
   /** @deprecated Use `close`. */
   stop(options?: StopOptions): Promise<void>;
@@ -205,9 +245,10 @@ export interface GroupView<Message = string> {
   readonly state: GroupState;
   readonly peers: readonly PeerInfo[];
   readonly ordering: OrderingStatistics;
-  /** The number of own messages that not all members have acknowledged yet. */
+  /** How many of this member's messages have not yet been acknowledged by all members. */
   readonly unsettled: number;
   readonly metrics: GroupMetricsReport;
   readonly history: readonly ChatMessage<Message>[];
+  /** Resets the group's count of unread messages to 0. */
   markRead(): void;
 }

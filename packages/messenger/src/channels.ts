@@ -1,3 +1,19 @@
+// Authenticates the members at the other end of each link, and routes their frames to the right group.
+//
+// A "channel" in this file is a link session with one address, either direct or relayed by the tracker. (It is not a
+// chat channel, which the code calls a group.) All groups share a channel, but each group has its own handshake on it:
+//
+//   ann                                        bob
+//    | -- hello (ticket, nonce a, asking) -->  |   Bob checks Ann's ticket.
+//    | <-- hello (ticket, nonce b) ----------  |   Ann checks Bob's ticket.
+//    | <-- proof (signature over a) ---------  |   Ann now accepts Bob's frames.
+//    | -- proof (signature over b) --------->  |   Bob now accepts Ann's frames.
+//
+// A "ticket" is the tracker's signed statement that a member with a certain public key belongs to the group. Anybody
+// can copy a ticket, so its sender must also prove that it has the key, by signing the other side's random nonce. Until
+// then, all other frames from that peer are dropped, and the group is not given the channel to send on.
+//
+// group.ts decides whom to greet and when. See also "How members meet" in PROTOCOL.md.
 import type { Address, Clock, Millis, NodeId, Random } from '@grp/core';
 import type { LinkProgress, Links } from '@grp/link';
 import type { Signer, Ticket, TicketProblem, TrackerCrypto } from '@grp/tracker';
@@ -19,55 +35,59 @@ import type { Refusals } from './errors.ts';
 
 export type ChannelKind = 'direct' | 'relay';
 
-/** A path to one address, while the session of the link lasts. */
+/** A path to one address. It lasts as long as the link's session, and a new session gets a new object. */
 export interface Channel {
   readonly kind: ChannelKind;
   readonly address: Address;
 }
 
-/** A group, as far as authentication needs it. */
+/** What `Channels` needs from a group: its tickets, and callbacks for the events of its authenticated peers. */
 export interface Door {
   readonly self: NodeId;
-  /** The ticket of this member. */
+  /** This member's ticket for the group. */
   readonly ticket: string | undefined;
+  /** Verifies a peer's ticket. */
   check(ticket: string): Ticket | { readonly problem: TicketProblem };
-  /** Both sides have authenticated each other. The channel leads to this member. */
+  /** Member `id` has proved its identity on `channel`. This can be called more than once for the same channel. */
   onReady(id: NodeId, channel: Channel): void;
   onFrame(id: NodeId, frame: Frame, over: ChannelKind): void;
-  /** The link has room again. */
+  /** The link's send queue for this member has room again. */
   onWritable(id: NodeId): void;
   /** The channel has ended. */
   onLost(id: NodeId, channel: Channel): void;
 }
 
-/** One peer in one group, on one channel. */
+/** The state of the handshake for one group on one channel. */
 interface Acquaintance {
-  /** Its ticket was valid. This side must sign the number. */
+  /** The contents of the peer's latest hello with a valid ticket. */
   theirs:
     | {
         readonly ticket: Ticket;
         readonly nonce: Uint8Array;
+        /** The address from which the peer sees this member's datagrams, if it has reported one. */
         readonly seen: string | undefined;
-        /** The signature of the number. */
+        /** This member's signature over `nonce`. It is kept so that a repeated hello needs no new signature. */
         readonly proof: Uint8Array;
       }
     | undefined;
-  /** It has signed the number from this side. */
+  /** True once the peer has sent a valid signature over this side's nonce. */
   isProven: boolean;
-  /** The member that this side has looked for here. */
+  /** The member that `greet` expected to find at this address. */
   sought?: NodeId;
-  /** The last hello of this side. It is under way until the peer has acknowledged it. */
+  /** The last hello that `greet` sent. It is under way (in flight) until the peer's link has acknowledged it. */
   hello?: { readonly sentAt: Millis; readonly isUnderWay: () => boolean };
 }
 
 interface OpenChannel extends Channel {
   readonly links: Links;
+  /** The nonce that the peer must sign. It is the same for all groups on this channel. */
   readonly nonce: Uint8Array;
   readonly groups: Map<string, Acquaintance>;
 }
 
 export interface ChannelsOptions {
   readonly links: Readonly<Record<ChannelKind, Links>>;
+  /** Looks up a group by its folded (normalized) name. Returns undefined if this member is not in it. */
   readonly door: (group: string) => Door | undefined;
   /** An authenticated member has reported the address from which it sees this member's datagrams. */
   readonly onSeen: (address: Address) => void;
@@ -81,11 +101,7 @@ export interface ChannelsOptions {
 
 const noProgress: LinkProgress = { queuedBytes: 0, acknowledgedBytes: 0, receivedBytes: 0, isReceiving: false };
 
-/**
- * Authenticates the peer at the other end of a link. Each side sends its ticket from the tracker and a random number. The other
- * side signs that number with the key in its ticket. Before that, all other frames of the peer are dropped, and it receives
- * none.
- */
+/** All channels of one messenger. */
 export class Channels {
   readonly #options: ChannelsOptions;
   readonly #open = { direct: new Map<Address, OpenChannel>(), relay: new Map<Address, OpenChannel>() };
@@ -107,23 +123,24 @@ export class Channels {
   }
 
   /**
-   * Starts the authentication with an address, unless a hello is still under way. The link repeats a lost one. A further
-   * hello would wait behind it, and cost a busy peer another signature check.
+   * Starts the handshake with member `id` at `address`. Does nothing while an earlier hello is in flight, because the
+   * link retransmits that one. A second hello would only queue behind it, and cost a busy peer another signature check.
    */
   greet(kind: ChannelKind, address: Address, { group, id }: { group: string; id: NodeId }): void {
     const ticket = this.#options.door(group)?.ticket;
     if (ticket === undefined) return;
-    const channel = this.#channel(kind, address);
+    const channel = this.#getOrOpenChannel(kind, address);
     const known = acquaintance(channel, group);
     known.sought = id;
     if (known.hello?.isUnderWay() === true) return;
-    this.#hello(channel, group, { ticket, isAsking: true });
+    this.#sendHello(channel, group, { ticket, isAsking: true });
     known.hello = { sentAt: this.#options.clock.now(), isUnderWay: this.track(channel) };
   }
 
   /**
-   * Ends a channel whose hello has been under way for so long, as a ping does with an authenticated one. Example: a NAT
-   * changes this member's port during the handshake. The peer then responds to the old port until a new session begins.
+   * Drops a channel whose hello has been in flight for `silentMs`, so that the next hello starts a new link session.
+   * This is needed if, for example, a NAT changes this member's port during the handshake: the peer keeps responding to
+   * the old port until a new session begins. Authenticated channels are left alone, because pings monitor them.
    */
   dropIfSilent(kind: ChannelKind, address: Address, silentMs: Millis): void {
     const channel = this.#open[kind].get(address);
@@ -136,19 +153,17 @@ export class Channels {
     }
   }
 
-  /**
-   * False: there is no room, or the peer is not authenticated yet. `onWritable` or `onReady` says when to try again.
-   */
+  /** Returns false if the link's send queue is full. `Door.onWritable` signals when to try again. */
   send(channel: Channel, frame: Uint8Array): boolean {
     return this.#options.links[channel.kind].send(channel.address, frame);
   }
 
-  /** The function returns true while a frame that was sent so far is under way. */
+  /** Returns a function that tells whether any of the frames sent on this channel so far is still in flight. */
   track({ kind, address }: Channel): () => boolean {
     return this.#options.links[kind].track?.(address) ?? (() => false);
   }
 
-  /** How far the frames of all groups have come on a channel. */
+  /** Returns the link's byte counters for a channel. They include the frames of all groups. */
   progress(channel: Channel | undefined): LinkProgress {
     if (channel === undefined) return noProgress;
     return this.#options.links[channel.kind].progress?.(channel.address) ?? noProgress;
@@ -160,11 +175,15 @@ export class Channels {
     this.#lose(channel.kind, channel.address);
   }
 
-  /** The group has ended, or members have left it. They must not use their channels any more. */
+  /**
+   * Discards a group's handshakes with the members that `isGone` selects (by default, all of them), so that their
+   * frames are no longer accepted. Closes each channel that no other group uses.
+   */
   forget(group: string, isGone: (member: Pick<Ticket, 'id' | 'view'>) => boolean = () => true): void {
     for (const channel of [...this.#open.direct.values(), ...this.#open.relay.values()]) {
       const known = channel.groups.get(group);
-      // A member that has never responded must be forgotten, too, or the link would call it for ever.
+      // A member that has never responded has no ticket here. It must be forgotten too, or the link would retransmit
+      // the hello forever.
       const member = known?.theirs?.ticket ?? (known?.sought === undefined ? undefined : { id: known.sought, view: 0 });
       if (member === undefined || !isGone(member)) continue;
       channel.groups.delete(group);
@@ -197,20 +216,22 @@ export class Channels {
     if (this.#hellos.take(clock.now(), this.#helloRate) > 0) return refusals.count('hello-rate');
     const ticket = door.check(hello.ticket);
     if ('problem' in ticket) return refusals.count(`ticket-${ticket.problem}`);
-    // For a relayed frame, the tracker names the sender. A member never authenticates with itself.
-    const isOther = kind === 'relay' && ticket.id !== (from as string);
-    if (ticket.id === door.self || isOther) return refusals.count('ticket-other-member');
-    const channel = this.#channel(kind, from);
+    // On the relay, `from` is the sender's id as the tracker knows it, so the ticket must have the same id. This
+    // member's own ticket is rejected on every path.
+    const isWrongSender = kind === 'relay' && ticket.id !== (from as string);
+    if (ticket.id === door.self || isWrongSender) return refusals.count('ticket-other-member');
+    const channel = this.#getOrOpenChannel(kind, from);
     const known = acquaintance(channel, frame.group);
     const before = known.theirs?.ticket.id === ticket.id ? known.theirs : undefined;
+    // If a different member now uses this address, it does not inherit the proof of its predecessor.
     if (before === undefined) known.isProven = false;
-    // If both sides say hello, each of them gets the same number twice.
+    // If both sides start the handshake concurrently, each receives the same nonce twice. Sign it only once.
     const isRepeated = before !== undefined && equalBytes(before.nonce, hello.nonce);
     const said = { group: frame.group, prover: door.self, verifier: ticket.id, nonce: hello.nonce };
     const proof = isRepeated ? before.proof : signer.sign(proofBytes(said));
     known.theirs = { ticket, nonce: hello.nonce, seen: hello.seen ?? known.theirs?.seen, proof };
     if (hello.isAsking && door.ticket !== undefined) {
-      this.#hello(channel, frame.group, { ticket: door.ticket, isAsking: false, seen: from });
+      this.#sendHello(channel, frame.group, { ticket: door.ticket, isAsking: false, seen: from });
     }
     links[kind].send(from, joined([frameHead('proof', frame.group), proof]));
   }
@@ -220,7 +241,8 @@ export class Channels {
     const { theirs } = known;
     if (theirs === undefined) return;
     if (known.isProven) {
-      door.onReady(theirs.ticket.id, channel); // its first frame may have arrived before the view with this member
+      // Report the channel again. The group has ignored the first report if its view did not yet contain this member.
+      door.onReady(theirs.ticket.id, channel);
       return;
     }
     if (this.#hellos.take(clock.now(), this.#helloRate) > 0) return refusals.count('hello-rate');
@@ -232,12 +254,12 @@ export class Channels {
     door.onReady(theirs.ticket.id, channel);
   }
 
-  #hello(channel: OpenChannel, group: string, said: Omit<Hello, 'nonce'>): void {
+  #sendHello(channel: OpenChannel, group: string, said: Omit<Hello, 'nonce'>): void {
     const body = encodeHello({ ...said, nonce: channel.nonce });
     channel.links.send(channel.address, joined([frameHead('hello', group), body]));
   }
 
-  #channel(kind: ChannelKind, address: Address): OpenChannel {
+  #getOrOpenChannel(kind: ChannelKind, address: Address): OpenChannel {
     const known = this.#open[kind].get(address);
     if (known !== undefined) return known;
     const { links, random } = this.#options;
@@ -251,15 +273,15 @@ export class Channels {
     const channel = this.#open[kind].get(address);
     if (channel === undefined) return;
     this.#open[kind].delete(address);
-    this.#each(channel, (door, id) => door.onLost(id, channel));
+    this.#forEachProvenPeer(channel, (door, id) => door.onLost(id, channel));
   }
 
   #writable(kind: ChannelKind, address: Address): void {
     const channel = this.#open[kind].get(address);
-    if (channel !== undefined) this.#each(channel, (door, id) => door.onWritable(id));
+    if (channel !== undefined) this.#forEachProvenPeer(channel, (door, id) => door.onWritable(id));
   }
 
-  #each(channel: OpenChannel, action: (door: Door, id: NodeId) => void): void {
+  #forEachProvenPeer(channel: OpenChannel, action: (door: Door, id: NodeId) => void): void {
     for (const [group, { theirs, isProven }] of channel.groups) {
       const door = this.#options.door(group);
       if (door !== undefined && isProven && theirs !== undefined) action(door, theirs.ticket.id);
@@ -267,6 +289,7 @@ export class Channels {
   }
 }
 
+/** Returns the handshake state for a group on this channel, and creates it if there is none. */
 function acquaintance(channel: OpenChannel, group: string): Acquaintance {
   const known = channel.groups.get(group) ?? { theirs: undefined, isProven: false };
   channel.groups.set(group, known);

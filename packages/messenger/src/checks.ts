@@ -1,4 +1,4 @@
-// Checks of what a program passes to a messenger.
+// Run-time checks for the arguments that an application passes to a messenger.
 import { is, openChecks, required, secret, waitChecks, type OptionChecks } from '@grp/core/edge';
 import type { JoinOptions, MessengerEvent, StopOptions } from './api.ts';
 
@@ -20,7 +20,10 @@ export const commonChecks = {
   codec: is.objectWith('encode', 'decode'),
 };
 
-/** The client of the tracker checks the values. `access` and `limit` are those of its command `join`. */
+/**
+ * Accepts any value for the options that are passed on to the tracker client, which validates them itself. `access` and
+ * `limit` are not part of `JoinOptions`, but the tracker's `join` command accepts them.
+ */
 export const joinChecks: OptionChecks<JoinOptions & { readonly access?: unknown; readonly limit?: unknown }> = {
   ...waitChecks,
   key: secret(is.anything),

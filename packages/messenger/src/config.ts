@@ -1,36 +1,44 @@
 import { defineConfig, setting, type ConfigOf } from '@grp/core';
 
-/** Times and limits of a messenger. */
+/** The timeouts and limits of a messenger. */
 export const messengerConfig = defineConfig(
   {
-    /** Longest message. */
+    /** The maximum size of a message. */
     textBytesMax: setting(4_096, 'bytes of UTF-8', [16, 65_536]),
-    /** Last messages that each member keeps. A new member receives them. */
+    /** How many recent messages each member keeps as the history of a group. A new member receives them. */
     historyMax: setting(50, 'messages', [0, 1_000]),
-    /** How long new messages wait for a history of which nothing arrives. */
+    /** How long a new member waits for the history to start arriving. It holds back new messages while it waits. */
     historyWaitMs: setting(2_000, 'ms', [10, 60_000]),
-    /** Most new messages that wait for the history. If there are more, the history is skipped. */
+    /** The maximum number of new messages that are held back for the history. Beyond this, the history is skipped. */
     heldDeliveriesMax: setting(10_000, 'messages', [1, 1_000_000]),
-    /** Time before a hello is repeated. It doubles up to eight times this value. */
+    /**
+     * The delay before an unanswered hello, which starts the handshake with another member, is sent again. It doubles
+     * with each attempt, up to eight times this value.
+     */
     helloMs: setting(250, 'ms', [10, 60_000]),
-    /** How long two members try to reach each other directly. Then the tracker relays their messages. */
+    /** How long two members try to reach each other directly before they let the tracker relay their messages. */
     relayAfterMs: setting(1_500, 'ms', [0, 600_000]),
-    /** Time between pings to each member. Longer in groups of more than 17. */
+    /** The interval between pings to each member. In groups of more than 17, it grows with the size of the group. */
     pingMs: setting(1_000, 'ms', [10, 60_000]),
     /**
-     * How long a path may go without a response before it is dropped. Without the tracker, the member is also
-     * suspected.
+     * How long the path to a member may stay silent before it is dropped. While the tracker is unreachable, the silent
+     * member is also suspected of having failed.
      */
     silentMs: setting(3_000, 'ms', [50, 600_000]),
-    /** Bytes accepted from one member per second: enough for 2,000 short messages. */
+    /** The sustained rate that is accepted from one member. The default is enough for 2,000 short messages a second. */
     receiveBytesPerSecond: setting(131_072, 'bytes per second from one member', [256, 1_073_741_824]),
-    /** Bytes accepted from one member in a burst: enough for 10,000 lines pasted at once. */
+    /** The largest burst that is accepted from one member. The default is enough to paste 10,000 lines. */
     receiveBytesBurst: setting(1_048_576, 'bytes', [4_096, 1_073_741_824]),
-    /** Memory for messages beyond receiveBytesPerSecond. More are dropped, and the sender repeats them. */
+    /**
+     * How much of a member's traffic is queued when it exceeds receiveBytesPerSecond. Further messages are dropped, and
+     * their sender retransmits them. The queue of outgoing messages has the same limit.
+     */
     heldBytesMax: setting(1_048_576, 'bytes from one member', [4_096, 1_073_741_824]),
-    /** Hellos and proofs accepted per second. Each needs a signature check of about 0.1 ms. */
+    /**
+     * The rate limit for incoming handshake frames (hellos and proofs). Each costs a signature check of about 0.1 ms.
+     */
     hellosPerSecond: setting(200, 'hellos and proofs per second', [1, 100_000]),
-    /** Former members whose nicks are remembered, because their last messages may still arrive. */
+    /** How many former members' nicks are remembered, because their last messages may still arrive. */
     namesMax: setting(4_096, 'members that have left', [16, 1_000_000]),
   },
   [
@@ -39,5 +47,5 @@ export const messengerConfig = defineConfig(
   ],
 );
 
-/** The numbers of `messengerConfig`, all of them filled in. */
+/** The settings of `messengerConfig`, with a value for each of them. */
 export type MessengerConfig = ConfigOf<typeof messengerConfig.table>;

@@ -38,7 +38,10 @@ export const messengerError = defineErrors({
 
 const reasonsMax = 64;
 
-/** Counts rejected frames and messages, by reason. */
+/**
+ * Counts rejected frames and messages by reason, for `MessengerMetrics.refused`. Once it has `reasonsMax` different
+ * reasons, it ignores new ones.
+ */
 export class Refusals {
   readonly #counts = new Map<string, number>();
 

@@ -1,14 +1,22 @@
+// Encodes and decodes what members send to each other. PROTOCOL.md specifies the formats.
+//
+// Each message on a link is one "frame": a byte for its kind, a byte for the length of the group's name, the name, and
+// a body. The bodies of `ordering` and `agreement` frames are encoded by `@grp/ordering` and `@grp/tracker`, and the
+// others here. This file also encodes the `Payload`, which is a chat message as it is handed to `@grp/ordering`.
+//
+// All input comes from the network, so the decoders return undefined for invalid bytes instead of throwing, and they
+// sanitize the texts of messages for printing on a terminal.
 import { sanitizeText, type NodeId } from '@grp/core';
 import { ByteReader, ByteWriter, fromUtf8, joined, utf8 } from '@grp/core/wire';
 import type { GroupOrder } from '@grp/tracker';
 import { checkName } from '@grp/tracker/protocol';
 import type { ChatMessage } from './api.ts';
 
-/** The first byte of every frame. The number of a removed kind is never used again. */
+/** The first byte of every frame. If a kind is removed, its number must not be reused. */
 export const frameKinds = {
-  /** The ticket of the sender, and a random number that the receiver must sign. */
+  /** Starts the handshake (channels.ts) with the sender's ticket and a random nonce that the receiver must sign. */
   hello: 1,
-  /** The signature of the number in a hello. After it, frames on this link are from an authenticated member. */
+  /** The signature over the nonce of a hello. It authenticates the sender's later frames on this link. */
   proof: 2,
   ordering: 3,
   agreement: 4,
@@ -24,24 +32,22 @@ const kindOf = new Map<number, FrameKind>(
   (Object.keys(frameKinds) as FrameKind[]).map((kind) => [frameKinds[kind], kind]),
 );
 
-/** Bytes of a frame without its head. */
 export const nonceBytes = 16;
 const groupBytesMax = 255;
 
 export interface Frame {
   readonly kind: FrameKind;
-  /** Folded name. */
+  /** The group's name, normalized by `foldName`. */
   readonly group: string;
   readonly body: Uint8Array;
 }
 
-/** The start of every frame of one kind in one group. */
+/** Returns the header, which is the same for all frames of one kind in one group. */
 export function frameHead(kind: FrameKind, group: string): Uint8Array {
   const name = utf8(group).subarray(0, groupBytesMax);
   return joined([Uint8Array.of(frameKinds[kind], name.length), name]);
 }
 
-/** Undefined: not a valid frame. */
 export function decodeFrame(bytes: Uint8Array, names: GroupNames = new GroupNames()): Frame | undefined {
   const kind = kindOf.get(bytes[0] ?? 0);
   const length = bytes[1] ?? 0;
@@ -50,7 +56,7 @@ export function decodeFrame(bytes: Uint8Array, names: GroupNames = new GroupName
   return group === undefined ? undefined : { kind, group, body: bytes.subarray(2 + length) };
 }
 
-/** Decodes names of groups. Most frames have the same name as the one before, which is not decoded again. */
+/** Decodes group names. It caches the last name, because most frames are for the same group as the previous frame. */
 export class GroupNames {
   #bytes = new Uint8Array(0);
   #name: string | undefined;
@@ -76,9 +82,12 @@ const helloVersion = 1;
 export interface Hello {
   readonly ticket: string;
   readonly nonce: Uint8Array;
-  /** The receiver must respond with a hello. */
+  /** True if the receiver must respond with its own hello. */
   readonly isAsking: boolean;
-  /** If this hello is a response: the address from which the other hello came. */
+  /**
+   * Only in a response: the source address of the hello that it answers. A member behind a NAT learns its public
+   * address from this.
+   */
   readonly seen?: string | undefined;
 }
 
@@ -99,12 +108,16 @@ export function decodeHello(body: Uint8Array): Hello | undefined {
   const nonce = reader.raw(nonceBytes).slice();
   const ticket = reader.text16();
   if (version < helloVersion || reader.isBroken) return undefined;
-  // A hello that is no response ends here. Newer versions may add fields at the end.
+  // Only a response has `seen`. In other hellos, this read fails and returns an empty string, which is why `isBroken`
+  // is checked before it. Further bytes are ignored, so that newer versions can append fields.
   const seen = reader.text16();
   return { ticket, nonce, isAsking, seen: seen === '' ? undefined : seen };
 }
 
-/** What a member signs: its own id, the id of the verifier, the group, and the random number. */
+/**
+ * Returns the bytes that `prover` signs to authenticate itself to `verifier`. They name the group and both members, so
+ * the signature cannot be reused in another group or towards another member.
+ */
 export function proofBytes(given: {
   readonly group: string;
   readonly prover: string;
@@ -122,12 +135,12 @@ export function proofBytes(given: {
 }
 
 export interface Ping {
-  /** By the clock of the member that asks, in ms. */
+  /** When the ping was sent, in milliseconds by the monotonic clock of its sender. The pong echoes this value. */
   readonly askedAt: number;
 }
 
 export interface Pong extends Ping {
-  /** By the clock of the member that responds, in ms. */
+  /** When the pong was sent, in milliseconds by the monotonic clock of its sender. */
   readonly answeredAt: number;
 }
 
@@ -177,9 +190,10 @@ interface Content {
   readonly original?: string;
 }
 
-/** A message as a member keeps it. Programs get it without `original`. */
+/** A message as it is stored in the history. `original` is removed before the application sees it. */
 export type KeptMessage = ChatMessage & Content;
 
+/** Sanitizes a text, and also keeps the original if it differs and is no longer than `lengthMax`. */
 function contentOf(original: string, lengthMax: number): Content {
   const text = safeText(original, lengthMax).trimEnd();
   return text === original || original.length > lengthMax ? { text } : { text, original };
@@ -197,12 +211,12 @@ export interface HistoryOptions {
   readonly group: string;
   readonly order: GroupOrder;
   readonly self: NodeId;
-  /** The most messages that were requested. A response with more is invalid. */
+  /** The number of messages that were requested. A response with more is invalid. */
   readonly countMax: number;
   readonly textBytesMax: number;
 }
 
-/** Undefined: not a valid history. All texts are made safe to print. */
+/** Decodes the response to a `history-ask`, and marks its messages as replays. */
 export function decodeHistory(
   body: Uint8Array,
   { group, order, self, countMax, textBytesMax }: HistoryOptions,
@@ -219,7 +233,8 @@ export function decodeHistory(
     const at = readCount(reader);
     const wallMs = safeWallMs(reader.f64());
     const content = contentOf(reader.text16(), textBytesMax);
-    // The tracker would not accept such a name, so the response is forged.
+    // `checkName` returns a string for an invalid nick. The tracker would not have accepted that nick, so the response
+    // must be forged.
     if (reader.isBroken || typeof name === 'string' || fromId.length > 64) return undefined;
     const isOwn = fromId === self;
     const position = { sequence, order, view: at, wallMs, isOwn, isReplay: true };
@@ -228,21 +243,26 @@ export function decodeHistory(
   return reader.whole({ view, messages });
 }
 
-/** A whole number that is stored as a floating-point number. */
+/** Reads a non-negative integer that is stored as a float64. Any other value marks the reader as broken. */
 function readCount(reader: ByteReader): number {
   const value = reader.f64();
   return Number.isSafeInteger(value) && value >= 0 ? value : reader.fail(0);
 }
 
 const textVersion = 1;
-/** Version, and two numbers of eight bytes. */
+/** The size of a payload's header: one byte for the version, and eight each for `sentAt` and `wallMs`. */
 const headBytes = 17;
 
 /** The content of a message in a group. */
 export interface Payload extends Content {
-  /** By the sender's monotonic clock, in ms, to measure the latency. It may be any number. */
+  /**
+   * When the message was sent, in milliseconds by the sender's monotonic clock. It is used to measure latency, and is
+   * not validated, so it may be any number.
+   */
   readonly sentAt: number;
-  /** Ms since 1970, by the tracker's clock. 0 if the sender gave an invalid time. */
+  /**
+   * When the message was sent, in milliseconds since 1970 by the tracker's clock. 0 if the sender's value is invalid.
+   */
   readonly wallMs: number;
 }
 
@@ -257,7 +277,6 @@ export function encodePayload({ text, sentAt, wallMs }: Payload): Uint8Array {
   return bytes;
 }
 
-/** Undefined: not a valid message. The text is made safe to print. */
 export function decodePayload(bytes: Uint8Array, textBytesMax: number): Payload | undefined {
   if (bytes.length < headBytes || bytes[0] !== textVersion) return undefined;
   const text = fromUtf8(bytes.subarray(headBytes));
@@ -267,14 +286,14 @@ export function decodePayload(bytes: Uint8Array, textBytesMax: number): Payload 
 }
 
 /**
- * Removes control characters for terminals, and replaces line breaks with spaces. Cuts the text to `lengthMax` UTF-16
- * units.
+ * Removes terminal control characters, replaces line breaks with spaces, and truncates the text to `lengthMax` UTF-16
+ * code units.
  */
 export function safeText(text: string, lengthMax: number): string {
   return sanitizeText(text, { lengthMax });
 }
 
-/** Returns 0 for an invalid time. */
+/** Returns 0 for a time that a `Date` cannot represent. */
 function safeWallMs(wallMs: number): number {
   return Math.abs(wallMs) <= 8.64e15 ? wallMs : 0;
 }

@@ -1,3 +1,15 @@
+// Runs this member's participation in one group: it sends and delivers messages, follows the group's views (numbered
+// member lists), and reports state and metrics. messenger.ts calls these functions, and group.ts defines their state.
+//
+// A message goes from `sendText` through the rate limit (`outgoing`) to `@grp/ordering`, which multicasts it over the
+// paths that group.ts maintains. At each member, including the sender, the ordering then calls `onDelivery`, and
+// history.ts emits the message to the application.
+//
+// A view takes effect in two steps:
+// 1. `setView` receives it from the tracker client, updates the peers, and passes it to the ordering. While the tracker
+//    is unreachable, the members agree on views among themselves (`AgreementMachine`), and those take the same route.
+// 2. The ordering finishes the messages of the old view (the "flush") and installs the new one. `onInstalled` then
+//    emits the `view` event, and fetches the history if this member is new or the group was split.
 import { defined, drive, type NodeId, causeText } from '@grp/core';
 import { utf8 } from '@grp/core/wire';
 import { createOrdering, type Delivery, type InstalledView, type UnsettledMessage } from '@grp/ordering/portable';
@@ -41,15 +53,17 @@ import {
 } from './group.ts';
 import { askForHistory, endAsking, lastOf, onHistory, onHistoryAsk, respondToAsks, showInTurn } from './history.ts';
 
-// What this member does in a group: sends and delivers messages, and follows the views.
-
 type ViewEvent = Extract<TrackerEvent, { type: 'view' }>;
 
-/** The share of the others' rate that a member uses, because messages that are sent again count as well. */
+/** The fraction of the receivers' rate limit that a sender uses. The rest is left for retransmissions. */
 const rateShare = 7 / 8;
-/** The most bytes that a message needs in addition to its payload. */
+/** An upper bound for the bytes that a message needs in addition to its payload. */
 const overheadBytes = 32;
 
+/**
+ * Creates the state for a joined group, and starts its ordering and agreement. The group then waits for `setView`.
+ * `past` carries the history and the metrics over from a state that this one replaces.
+ */
 export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, past?: Past): GroupState {
   const { clock, config, logger, random, signer, crypto, tracker, defer } = shared;
   const { group: name, order } = joined.info;
@@ -97,7 +111,7 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
   return group;
 }
 
-/** Returns the own messages that may be lost, for `reportUnknownFate`. */
+/** Stops all activity in a group. Returns this member's messages that may be lost, for `reportUnknownFate`. */
 export function closeGroup(group: GroupState): readonly Uint8Array[] {
   group.asks = [];
   endAsking(group, []);
@@ -109,7 +123,7 @@ export function closeGroup(group: GroupState): readonly Uint8Array[] {
   return [...takeUnreported(group, group.ordering.unsettled()), ...unsent];
 }
 
-/** How members authenticate each other in this group, and what they send then. */
+/** Returns the callbacks through which `Channels` checks this group's tickets and passes on its frames. */
 function doorOf(group: GroupState): Door {
   const { self, shared, group: name } = group;
   return {
@@ -127,7 +141,9 @@ function doorOf(group: GroupState): Door {
       const verdict = verifyTicket(ticket, options);
       if (tracker.state === 'ready' || !('problem' in verdict) || verdict.problem !== 'expired') return verdict;
 
-      // Nobody can renew a ticket now. An expired one counts for members of this view, but not for those of a later one.
+      // Tickets cannot be renewed while the tracker is unreachable, so accept an expired one, but only from a member of
+      // the current view. `wallMs: 0` disables the expiry check, and the infinite view number disables the exception
+      // that `verifyTicket` makes for tickets from later views.
       return verifyTicket(ticket, { ...options, wallMs: 0, view: { ...view, number: Infinity } });
     },
     onReady: (id, channel) => onReady(group, id, channel),
@@ -166,7 +182,7 @@ function onAgreement(group: GroupState, effect: AgreementEffect): void {
   }
 }
 
-export function trackerChanged(group: GroupState, isThere: boolean): void {
+export function trackerChanged(group: GroupState, { isThere }: { isThere: boolean }): void {
   group.agreement.push({ type: 'tracker', isThere });
   checkPaths(group);
 }
@@ -181,6 +197,7 @@ function reportProblem({ shared, group }: GroupState, code: string, text: string
   shared.emit({ type: 'trouble', group, code, text });
 }
 
+/** Tells the application that these messages, which this member sent, may not have been delivered. */
 export function reportUnknownFate({ shared, group }: GroupState, payloads: readonly Uint8Array[]): void {
   if (payloads.length === 0) return;
   const messages = payloads.map((payload) => {
@@ -191,6 +208,7 @@ export function reportUnknownFate({ shared, group }: GroupState, payloads: reado
   shared.emit({ type: 'trouble', group, code: 'MESSENGER_UNKNOWN_FATE', text, messages });
 }
 
+/** Returns the payloads that have not yet been reported as possibly lost, and marks them as reported. */
 function takeUnreported(group: GroupState, messages: readonly UnsettledMessage[]): readonly Uint8Array[] {
   const unreported = messages.filter(({ sequence }) => sequence > group.lastReported);
   group.lastReported = unreported.at(-1)?.sequence ?? group.lastReported;
@@ -198,9 +216,12 @@ function takeUnreported(group: GroupState, messages: readonly UnsettledMessage[]
 }
 
 /**
- * The ordering learns from the other members that the group has continued without this one. If they have left, only the
- * tracker's views show it. Example: Ann is cut off and writes a line. Bob writes one, too, and quits. Ann returns to a
- * view of her own, in which no acknowledgement is missing.
+ * Detects a gap that the ordering cannot see. Normally, the ordering learns from the other members that the group has
+ * continued without this member. If those members have left in the meantime, only the tracker's views reveal it.
+ *
+ * For example, Ann is cut off and sends a message. Bob sends one too, and quits. Ann returns to a view with only
+ * herself, in which no acknowledgement is missing. She must still be told that she may have missed messages, and that
+ * hers may be lost.
  */
 function noteAbsence(group: GroupState, { isFresh, joined, left }: ViewEvent): void {
   if (group.installed === 0) return;
@@ -211,10 +232,11 @@ function noteAbsence(group: GroupState, { isFresh, joined, left }: ViewEvent): v
   reportUnknownFate(group, takeUnreported(group, group.ordering.unsettled()));
 }
 
+/** Emits the `left` and `joined` events for a new view, and records the changes for the later `view` event. */
 function announceChanges(group: GroupState, { left, joined }: ViewEvent, members: readonly TrackerMember[]): void {
   const { shared, self } = group;
   const ownNick = members.find(({ id }) => id === self)?.nick;
-  // Departures first, because a nick can go and come in one view, with a new session.
+  // Report departures first, because a nick can leave and rejoin with a new session in the same view.
   for (const { member, reason, text } of left) {
     if (member.nick === ownNick) continue; // this member's earlier session
     const departure = { nick: member.nick, reason, text };
@@ -228,7 +250,10 @@ function announceChanges(group: GroupState, { left, joined }: ViewEvent, members
   }
 }
 
-/** Sets a view from the tracker, or one that the members have agreed on. */
+/**
+ * Applies the tracker client's current view of the group, which comes from the tracker or from an agreement among the
+ * members. `event` describes the change, if the call is due to one.
+ */
 export function setView(group: GroupState, event?: ViewEvent): void {
   const { shared, self, folded, agreement } = group;
   const joined = joinedOf(group);
@@ -241,11 +266,13 @@ export function setView(group: GroupState, event?: ViewEvent): void {
     noteAbsence(group, event);
   }
   setPeers(group, members);
-  // Members of later views may already be known.
+  // Revoke the authentication of members that have left. Keep it for a member whose ticket is from a later view,
+  // because it has joined and this member has not heard of that yet.
   shared.channels.forget(folded, ({ id, view }) => view <= number && !group.peers.has(id));
   agreement.push({ type: 'view', view: { number, members } });
   holdMinority(group);
-  if (number === 0 || members.every(({ id }) => id !== self)) return; // the next view has this member
+  // If this member is not in the view yet, the ordering waits for a later view that contains it.
+  if (number === 0 || members.every(({ id }) => id !== self)) return;
   try {
     group.ordering.setView({ number, members: members.map(({ id }) => ({ id, address: addressOf(id) })) });
   } catch (cause) {
@@ -254,13 +281,14 @@ export function setView(group: GroupState, event?: ViewEvent): void {
   }
 }
 
-/** Addresses and roles may have changed. */
+/** Applies changes to the members' addresses and roles that happen without a new view. */
 export function membersChanged(group: GroupState): void {
   const members = joinedOf(group)?.view.members ?? [];
   learnMembers(group, members);
   setPeers(group, members);
 }
 
+/** Records the members' nicks and roles, and evicts the oldest entries of former members beyond `namesMax`. */
 function learnMembers({ nicks, speakers, shared, peers, self }: GroupState, members: readonly TrackerMember[]): void {
   for (const { id, nick, role } of members) {
     nicks.set(id, nick);
@@ -276,8 +304,9 @@ function learnMembers({ nicks, speakers, shared, peers, self }: GroupState, memb
 }
 
 /**
- * In a moderated group, only members with a role may speak. One that has left keeps its last role: some members get its
- * last line before they learn of that, and the others in the change of the view.
+ * In a moderated group, only members with a role above `member` may speak. A member that has left keeps its last role.
+ * Some members deliver its final message before they learn that it has left, and others during the view change, and all
+ * of them should make the same decision.
  */
 function maySpeak(group: GroupState, id: NodeId): boolean {
   const joined = joinedOf(group);
@@ -286,6 +315,7 @@ function maySpeak(group: GroupState, id: NodeId): boolean {
   return member === undefined ? group.speakers.has(id) : member.role !== 'member';
 }
 
+/** Implements `Messenger.send`. The message is queued if this member is over its rate limit. */
 export function sendText(group: GroupState, text: string): void {
   const { shared, outgoing, past, group: name } = group;
   const { clock, tracker, config } = shared;
@@ -302,13 +332,13 @@ export function sendText(group: GroupState, text: string): void {
   past.bytesSent += payload.length;
 }
 
-/** Resolves when all members have all own messages, or cannot get them any more. */
+/** Resolves when all members have received all of this member's messages, or when that is no longer possible. */
 export async function settled({ outgoing, ordering }: GroupState): Promise<void> {
   await outgoing.emptied();
   await ordering.settled().catch(() => {});
 }
 
-/** A longer latency is ignored, because the clock was changed or the sender is wrong. */
+/** A larger latency is not recorded, because it means that a clock has jumped or that the sender's time is wrong. */
 const latencyMsMax = 3_600_000;
 
 function onDelivery(group: GroupState, { view, sender, sequence, position, payload }: Delivery): void {
@@ -319,12 +349,13 @@ function onDelivery(group: GroupState, { view, sender, sequence, position, paylo
   if (!isOwn) {
     past.received++;
     past.bytesReceived += payload.length;
-    const offsetMs = group.peers.get(sender)?.offsetMs ?? Number.NaN; // unknown yet
+    // Until a ping has measured the clock offset, the latency is NaN and fails the range check below.
+    const offsetMs = group.peers.get(sender)?.offsetMs ?? Number.NaN;
     const latencyMs = shared.clock.now() - said.sentAt - offsetMs;
-    // Negative only because clocks are not exact.
+    // The offset is only an estimate, so the latency can be slightly negative.
     if (Math.abs(latencyMs) <= latencyMsMax) past.latency.record(Math.max(0, latencyMs));
   }
-  // Drops messages of members that may not speak.
+  // Messages do not pass through the tracker's moderation, so each receiver must enforce it.
   if (!maySpeak(group, sender)) {
     if (isOwn) reportUnknownFate(group, [payload]);
     return shared.refusals.count('muted');
@@ -345,6 +376,10 @@ function onDelivery(group: GroupState, { view, sender, sequence, position, paylo
   });
 }
 
+/**
+ * Handles a view that the ordering has installed. `isFresh` means that this member enters it as a new member, and
+ * `isMerged` that it is on the side of a split that continues, and lacks the other side's messages.
+ */
 function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: InstalledView): void {
   const { shared, nicks, came: joined, went: left, self } = group;
   const { number } = view;
@@ -362,7 +397,7 @@ function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: Ins
 
   group.installed = number;
 
-  // After a split, only the other side has the missing messages.
+  // After a split, ask only members of the other side for the history, because this side lacks the same messages.
   const ownSide = isMerged ? (group.past.last?.members ?? []) : [self];
   const ids = view.members.map(({ id }) => id);
   const others = ids.filter((id) => !ownSide.includes(id));
@@ -421,7 +456,7 @@ function peerInfo({ clock, isIgnored, trackerAddress }: Shared, peer: Peer): Pee
   };
 }
 
-/** The measurements for people. */
+/** Returns the group's metrics for the application. */
 export function metricsOf({ past, shared, group, order, isIsis }: GroupState): GroupMetricsReport {
   const { sent, received, bytesSent, bytesReceived, latency } = past;
   const durationMs = shared.clock.now() - past.startedAt;
@@ -442,7 +477,7 @@ export function metricsOf({ past, shared, group, order, isIsis }: GroupState): G
   };
 }
 
-/** The measurements for the tracker. */
+/** Returns the group's metrics in the format of the tracker's `report` command. */
 export function reportOf({ past, shared, group }: GroupState): GroupReport {
   const { sent, received, bytesSent, bytesReceived, startedAt, latency } = past;
   const durationMs = Math.round(shared.clock.now() - startedAt);

@@ -1,3 +1,20 @@
+// The state that a member keeps for one group, and the management of its paths to the other members ("peers"). The
+// functions here, in group-session.ts and in history.ts take this `GroupState` as their first argument.
+//
+// A "path" is an authenticated channel (channels.ts) to a peer. It is either direct or relayed by the tracker, and the
+// direct one is preferred. A timer runs `checkPaths`, which moves each peer through these stages:
+//
+// 1. Not sought. In a group of more than 17, a member at first seeks only the oldest members, because handshakes
+//    between all pairs are expensive (docs/adr/0019). It seeks the others on demand, or gradually in the background.
+// 2. Sought. The member greets the peer, which means that it sends hellos, with exponential backoff. After
+//    `relayAfterMs` without a direct path, it also greets the peer through the tracker.
+// 3. Connected. The two members ping each other in turns, which also measures the offset between their clocks. A path
+//    that stays silent for `silentMs` is dropped, and the peer is sought again.
+//
+// A sought peer that has been silent for `silentMs` is a "suspect". While the tracker is unreachable, a majority of the
+// members can agree on a view (a numbered member list) without the suspects.
+//
+// This file also has `pacedQueue`, which limits the rate of incoming and outgoing messages.
 import type { Address, Cancel, Clock, Driver, Logger, Millis, NodeId, OpenOptions, Random } from '@grp/core';
 import { joined, TokenBucket, type BucketRate } from '@grp/core/wire';
 import type { LinkProgress } from '@grp/link';
@@ -20,8 +37,6 @@ import {
   type KeptMessage,
 } from './frames.ts';
 
-// What a member knows about one of its groups. The rules are functions in the other files: each takes this state first.
-
 /** What all groups of one messenger share. */
 export interface Shared {
   readonly tracker: TrackerClient;
@@ -36,38 +51,48 @@ export interface Shared {
   readonly onError: OpenOptions['onError'];
   readonly config: MessengerConfig;
   readonly defer: ((callback: () => void) => void) | undefined;
-  /** Sends at once what would be sent at the end of this turn. */
+  /** Immediately sends the datagrams that the direct link would otherwise send at the end of this event loop turn. */
   readonly flush: () => void;
-  /** Tells the links the size of the largest group, so that one ack confirms several of its messages. */
+  /**
+   * Tells the direct link the size of the largest group. In a large group, the link delays its acks so that each of
+   * them covers several messages.
+   */
   readonly paceAcks: () => void;
   readonly emit: (event: MessengerEvent) => void;
   readonly isIgnored: (nick: string) => boolean;
 }
 
-/** This member in one group, under one id. */
+/**
+ * This member's state in one group. It is replaced if the member gets a new id from the tracker, or if the group is
+ * recreated with different settings. `openGroup` sets the fields that are marked with `!`.
+ */
 export class GroupState {
   readonly shared: Shared;
   readonly self: NodeId;
-  /** The name as people write it, and the folded one for comparisons. */
+  /** The group's name as people write it. `folded` is its normalized form, which is used in comparisons and frames. */
   readonly group: string;
   readonly folded: string;
   readonly order: GroupOrder;
-  /** What stays when this member gets a new id. */
   readonly past: Past;
+  /** The callbacks through which `Channels` checks this group's tickets and passes on its frames. */
   door!: Door;
   ordering!: Ordering;
-  /** Own messages, as fast as the other members take them. A flood waits here and does not delay the others' messages. */
+  /**
+   * Paces this member's messages to the rate that the others accept. A flood thus waits at its sender, where it does
+   * not delay the messages of other members.
+   */
   outgoing!: PacedQueue;
-  /** Agrees on views with the other members while the tracker is lost. */
+  /** Agrees on views with the other members while the tracker is unreachable. */
   agreement!: Driver<AgreementInput>;
   readonly links: OrderingLinks;
   status: GroupStatus = 'joining';
+  /** True while `agreement` cannot change the view, because the members that respond are not a majority. */
   isBlocked = false;
-  /** The nick for each id, also of members that have left, because their last messages may still arrive. */
+  /** The nick for each id. This includes members that have left, because their last messages may still arrive. */
   readonly nicks = new Map<NodeId, string>();
-  /** Those of them whose last known role lets them speak in a moderated group. */
+  /** The ids in `nicks` whose last known role lets them speak in a moderated group. */
   readonly speakers = new Set<NodeId>();
-  /** Members that joined or left since the last installed view. */
+  /** The members that have joined and left since the last installed view. The next `view` event reports them. */
   came: string[] = [];
   went: Departure[] = [];
 
@@ -75,27 +100,29 @@ export class GroupState {
   /** Members that have been silent for too long. */
   suspects: readonly NodeId[] = [];
   cancelCheck: Cancel | undefined;
-  /** When it checks all paths next. */
+  /** When the next run of `checkPaths` is due. */
   checkAt: Millis = Infinity;
-  /** When it was last too busy to look in time. */
+  /** When `checkPaths` last ran late, which suggests that this process is overloaded. See `isBusy`. */
   busyAt: Millis = -Infinity;
-  /** When another member last joined, and the rank of this one. */
+  /** When a peer was last added. */
   joinedAt: Millis = 0;
+  /** This member's index in the view, which lists the oldest member first. */
   rank = 0;
   isClosed = false;
+  /** Caches the encoded header for each kind of frame. */
   readonly frameHeads = new Map<FrameKind, Uint8Array>();
-  /** The last body that was sent, and its frame. */
+  /** The last body that was sent, and its frame. A body that goes to all members is thus framed only once. */
   framed: { readonly body: Uint8Array; readonly frame: Uint8Array } | undefined;
 
-  /** The total order is that of ISIS. */
+  /** True if the members agree on the total order with the ISIS algorithm, instead of using a sequencer. */
   isIsis = false;
-  /** The last installed view. */
+  /** The number of the last view that `ordering` has installed, or 0 before the first. */
   installed = 0;
-  /** Since then, the tracker has made views that this member has not seen. */
+  /** True if this member may have missed views of the tracker since it installed its last one. See `noteAbsence`. */
   hasMissedViews = false;
-  /** The sequence of the last own message that was reported as possibly lost. */
+  /** The sequence number of this member's last message that was reported as possibly lost. */
   lastReported = 0;
-  /** Members that want the history before a view that is not installed here. */
+  /** Other members' requests for the history that cannot be answered yet. See `respondToAsks`. */
   asks: { readonly from: NodeId; readonly view: number; readonly count: number }[] = [];
   /** Set while this member waits for the history. New messages wait in `held`. */
   asking: Asking | undefined;
@@ -112,13 +139,14 @@ export class GroupState {
   }
 }
 
-/** The history and the measurements of one member in one group. */
+/** The part of a group's state that survives when its `GroupState` is replaced: mainly the history and the metrics. */
 export class Past {
   /** The last messages, in the group's order. */
   readonly history: KeptMessage[] = [];
+  /** For each sender, a summary of its messages that have been dropped from `history`. */
   readonly forgotten = new Map<NodeId, Forgotten>();
   unread = 0;
-  /** This member may have missed messages, and reports that with its next view. */
+  /** True if this member may have missed messages. It reports MESSENGER_GAP when it installs the next view. */
   hasGap = false;
   /** The last installed view, and the id of this member in it. */
   last: { readonly id: NodeId; readonly view: number; readonly members: readonly NodeId[] } | undefined;
@@ -134,32 +162,37 @@ export class Past {
   }
 }
 
-/** The messages of one sender that have left the history: the last one, and the latest time of any. */
+/**
+ * Summarizes the messages of one sender that have been dropped from the history, so that a replay of them can be
+ * recognized. `last` is the last of these messages, and `latestMs` is their highest timestamp.
+ */
 export interface Forgotten {
   readonly last: KeptMessage;
   readonly latestMs: Millis;
 }
 
-/** The request for the history of the group. */
+/** This member's pending request for the messages before `view`. See history.ts. */
 export interface Asking {
   readonly view: number;
   /** The members to ask, one after the other. */
   readonly donors: readonly NodeId[];
-  /** Those that were asked, with the bytes that had arrived from each: at that time, and at the last check. */
+  /** The donors that were asked, with the bytes received from each at the time of the request and at the last check. */
   readonly asked: Map<NodeId, { readonly firstBytes: number; lastBytes: number }>;
-  /** When to ask the next one, and when to give up. */
+  /** When to ask the next donor. */
   nextAt: Millis;
+  /** When to give up. */
   until: Millis;
   /** A response has begun to arrive. */
   hasBegun: boolean;
   cancel: Cancel;
 }
 
-/** A ping that has no response yet. */
+/** A ping that has not been answered yet. */
 interface OpenPing {
   readonly askedAt: Millis;
+  /** Whether the link has yet to get an acknowledgement for the ping. */
   readonly isUnderWay: () => boolean;
-  /** Of its channel, at the last check. */
+  /** The byte counters of the ping's channel at the last check. */
   progress: LinkProgress;
 }
 
@@ -168,32 +201,35 @@ export interface Peer {
   readonly id: NodeId;
   member: TrackerMember;
   /**
-   * Its messages, at a limited rate. While they wait here, their sender gets no acknowledgement and slows down. What does
-   * not fit is dropped, and the sender sends it again. So a flood costs only its sender.
+   * Limits the rate of the peer's messages. A queued message is not acknowledged, which applies backpressure to the
+   * peer. If the queue is full, the message is dropped and the peer retransmits it. A flood thus delays only its
+   * sender.
    */
   readonly inbound: PacedQueue;
-  /** Messages that had to wait or were dropped since the start. */
+  /** How many of the peer's frames `inbound` has delayed or dropped so far. */
   readonly flood: { delayed: number; dropped: number };
   readonly channels: { direct?: Channel | undefined; relay?: Channel | undefined };
+  /** The backoff for hellos on each kind of path: the number of attempts so far, and the earliest time of the next. */
   readonly greeting: Record<ChannelKind, { count: number; at: Millis }>;
-  /** Since when this member looks for a path, or when the direct channel was lost. */
+  /** When the search for a path began, or when the direct path was last lost. `relayAfterMs` is measured from here. */
   alone: Millis;
-  /** When this member began to look for a path; Infinity: it does not look yet. */
+  /** When this member began to seek the peer, or Infinity if it has not begun yet. */
   since: Millis;
+  /** When this member last heard from the peer, over any path. */
   heardAt: Millis | undefined;
-  /** The same for each path. Frames through the tracker do not show that the direct path still works. */
+  /** When each path last showed signs of life. A relayed frame does not prove that the direct path still works. */
   readonly heardOver: Record<ChannelKind, Millis>;
   /** When to ping it next. */
   pingAt: Millis;
   ping: OpenPing | undefined;
   path: PeerPath;
-  /** The last pings: the round trip, and the difference between the clocks of the two members. */
+  /** The round-trip time and the clock offset that each of the last `samplesMax` pings measured. */
   samples: readonly { readonly rttMs: Millis; readonly offsetMs: Millis }[];
-  /** Smoothed round trip. */
+  /** The smoothed round-trip time. */
   rttMs: Millis | undefined;
   /**
-   * Added to the other member's monotonic clock, it gives the time of this one, as in NTP (RFC 5905 §8). The error is at
-   * most half of the round trip, so the fastest of the last sixteen pings is used.
+   * Add this to a time of the peer's monotonic clock to get the time of this member's clock. It is estimated as in NTP
+   * (RFC 5905 §8). The error is at most half the round-trip time, so the fastest of the `samples` is used.
    */
   offsetMs: Millis | undefined;
 }
@@ -201,8 +237,10 @@ export interface Peer {
 type Listener = (peer: Address) => void;
 
 /**
- * The network for `@grp/ordering`. The address of a member is its id, so it stays the same if the member moves or is
- * reached through the tracker.
+ * Presents the paths of a group to `@grp/ordering` as its network. A member's address there is its id, which stays the
+ * same if the member moves or is reached through the tracker.
+ *
+ * `openGroup` sets `send`. `receive`, `writable` and `reset` hold the ordering's listeners, which the group calls.
  */
 class OrderingLinks implements Links {
   readonly self: Address;
@@ -252,7 +290,7 @@ class OrderingLinks implements Links {
   }
 }
 
-/** The channel that carries the frames to a member. */
+/** Returns the channel on which to send to a peer: the direct one if there is one, and otherwise the relayed one. */
 function channelOf(peer: Peer | undefined): Channel | undefined {
   return peer?.channels.direct ?? peer?.channels.relay;
 }
@@ -262,15 +300,16 @@ export function addressOf(id: NodeId): Address {
   return id as string as Address;
 }
 
-/** The wait before the queue tries again when there was no room. */
+/** How long a paced queue waits before it offers a refused message again. */
 const retryMs = 20;
 
 export type PacedQueue = ReturnType<typeof pacedQueue>;
 
 /**
- * Passes messages on at a limited rate. The others wait here, in order.
- * @param overheadBytes the costs of each message in addition to its bytes
- * @param take passes on a message when it is its turn; false: there is no room now, so the queue tries again
+ * Creates a FIFO queue that is rate-limited by a token bucket, with one token for each byte. The caller first tries
+ * `isDue`, and handles the message itself if that returns true. Otherwise it queues the message with `hold`.
+ * @param overheadBytes what each message costs in addition to its length
+ * @param take receives each queued message in its turn, and returns false to have it offered again later
  */
 export function pacedQueue(
   { clock, config }: Shared,
@@ -282,7 +321,7 @@ export function pacedQueue(
   const onEmpty: (() => void)[] = [];
   let waiting: Uint8Array[] = [];
   let waitingBytes = 0;
-  /** The tokens for the first waiting message are already taken. */
+  /** True if the tokens for the first waiting message are already taken, so that a retry does not pay twice. */
   let isPaid = false;
   let cancel: Cancel | undefined;
 
@@ -291,7 +330,7 @@ export function pacedQueue(
     for (const resolve of onEmpty.splice(0)) resolve();
   };
 
-  function arm(): void {
+  function scheduleDrain(): void {
     const [next] = waiting;
     if (next === undefined || cancel !== undefined) return;
     const now = clock.now();
@@ -313,7 +352,7 @@ export function pacedQueue(
     }
     waiting.splice(0, count);
     if (waiting.length === 0) notifyEmpty();
-    arm();
+    scheduleDrain();
   }
 
   return {
@@ -324,17 +363,17 @@ export function pacedQueue(
     get count(): number {
       return waiting.length;
     },
-    /** True: the message need not wait, and its tokens are taken. */
+    /** Returns true if the message may bypass the queue. In that case, this call has also taken its tokens. */
     isDue: (bytes: Uint8Array): boolean => waiting.length === 0 && pay(bytes),
-    /** Adds a message to the queue. False: the queue is full. */
+    /** Adds a message to the queue. Returns false if the queue is full. */
     hold(bytes: Uint8Array): boolean {
       if (waitingBytes + bytes.length > config.heldBytesMax) return false;
       waiting.push(bytes);
       waitingBytes += bytes.length;
-      arm();
+      scheduleDrain();
       return true;
     },
-    /** Resolves when no message waits. */
+    /** Resolves when the queue is empty. */
     async emptied(): Promise<void> {
       if (waiting.length > 0) await new Promise<void>((resolve) => onEmpty.push(resolve));
     },
@@ -350,19 +389,21 @@ export function pacedQueue(
   };
 }
 
-// The paths to the other members: finds and watches them, and replaces those that fall silent.
-
-/** With more peers than this, each one is pinged less often, so that the traffic stays the same. */
+/** With more peers than this, each is pinged less often, so that a member's total ping traffic stays constant. */
 const pacePeers = 16;
 
+/** Returns the factor by which `pingMs` and `silentMs` are stretched: 1 for up to 16 peers, and 4 for 64 peers. */
 function paceOf({ peers }: GroupState): number {
   return Math.max(1, peers.size / pacePeers);
 }
 
-/** They lead changes of the group and pass on its history, so the others look for a path to them at once. */
+/**
+ * How many of the oldest members ("elders") every member seeks immediately, even in a large group. The elders lead view
+ * changes and supply the history.
+ */
 const eldersMax = 3;
 
-/** Sets the other members of the current view, with their current addresses. */
+/** Updates `peers` to match the members of the current view and their addresses, and starts to seek new peers. */
 export function setPeers(group: GroupState, members: readonly TrackerMember[]): void {
   const { self, peers } = group;
   const now = group.shared.clock.now();
@@ -376,25 +417,28 @@ export function setPeers(group: GroupState, members: readonly TrackerMember[]): 
     } else {
       const isMoved = known.member.address !== member.address || known.member.reflexive !== member.reflexive;
       known.member = member;
+      // Reset the backoff, so that the new address is tried immediately.
       if (isMoved) known.greeting.direct = { count: 0, at: 0 };
     }
   }
+  // Remove the peers that have left. `count` includes this member, so with fewer than `count` peers there are none.
   const here = new Set(peers.size < count ? [] : members.map(({ id }) => id));
   for (const [id, { inbound }] of peers) {
-    if (peers.size < count) break; // nobody else has left
+    if (peers.size < count) break;
     if (here.has(id)) continue;
     inbound.close();
     peers.delete(id);
   }
   group.shared.paceAcks();
   const elders = members.slice(0, eldersMax).map(({ id }) => id);
-  const areAllNear = count <= pacePeers + 1 || elders.includes(self);
+  // In a small group, every member seeks all others. In a large group, only the elders do.
+  const shouldSeekAll = count <= pacePeers + 1 || elders.includes(self);
   group.rank = members.findIndex(({ id }) => id === self);
-  for (const id of areAllNear ? peers.keys() : elders) seek(peers.get(id), now);
+  for (const id of shouldSeekAll ? peers.keys() : elders) seek(peers.get(id), now);
   checkPaths(group);
 }
 
-/** From now on, looks for a path to this member. */
+/** Marks a peer as sought, unless it already is. `checkPaths` then greets it. */
 function seek(peer: Peer | undefined, now: Millis): void {
   if (peer?.since === Infinity) peer.since = peer.alone = now;
 }
@@ -427,7 +471,10 @@ function newPeer({ shared, links }: GroupState, member: TrackerMember): Peer {
   };
 }
 
-/** False: there is no path to it yet, or no room. */
+/**
+ * Sends a frame to a peer. Returns false if there is no path or the link's queue is full. If the peer has not been
+ * sought yet, this starts the search.
+ */
 export function sendFrame(group: GroupState, id: NodeId, kind: FrameKind, body: Uint8Array): boolean {
   const peer = group.peers.get(id);
   const channel = channelOf(peer);
@@ -438,7 +485,6 @@ export function sendFrame(group: GroupState, id: NodeId, kind: FrameKind, body: 
     greet(group, peer, 'direct', now);
     return false;
   }
-  // A message to all members is encoded once.
   if (group.framed?.body !== body) {
     const head = group.frameHeads.get(kind) ?? frameHead(kind, group.folded);
     group.frameHeads.set(kind, head);
@@ -448,40 +494,49 @@ export function sendFrame(group: GroupState, id: NodeId, kind: FrameKind, body: 
 }
 
 /**
- * False: there is no room, and the ordering then sends nothing new to any member. So without a path, the frame counts as
- * lost instead. `settlePath` lets the ordering repeat it when there is one.
+ * Sends a frame for `@grp/ordering`. Returns false only if the link's queue is full, because the ordering then stops
+ * sending new messages to all members. If there is no path, the frame is treated as sent and lost, so that one
+ * unreachable peer does not stall the others. `announcePathChange` triggers the retransmission once there is a path.
  */
 export function sendOrdering(group: GroupState, id: NodeId, bytes: Uint8Array): boolean {
   return sendFrame(group, id, 'ordering', bytes) || channelOf(group.peers.get(id)) === undefined;
 }
 
-/** Messages of the ordering have arrived. */
+/** Passes a peer's frame to the ordering. If the peer is over its rate limit, new messages are queued or dropped. */
 export function onOrdering({ links }: GroupState, { id, inbound, flood }: Peer, bytes: Uint8Array): void {
-  if (inbound.isDue(bytes) || !isOwnMessage(bytes)) links.receive(addressOf(id), bytes);
+  if (inbound.isDue(bytes) || !carriesSendersMessages(bytes)) links.receive(addressOf(id), bytes);
   else if (inbound.hold(bytes)) flood.delayed++;
   else flood.dropped++;
 }
 
 /**
- * Whether a frame has new messages of its sender. Only those wait. Other frames respond to somebody else's message, which would have
- * to wait for them, or have messages of all members from the sequencer, which has limited each of them.
+ * Whether an ordering frame carries new messages of the peer that sent it. Only such frames are delayed by the rate
+ * limit. Delaying a response, such as an ack, would hold up another member's message. A `data` frame with a non-empty
+ * `vector` comes from the sequencer and carries the messages of all members, which the sequencer has already limited.
  */
-function isOwnMessage(bytes: Uint8Array): boolean {
+function carriesSendersMessages(bytes: Uint8Array): boolean {
   const message = decodeMessage(bytes);
   return message.type === 'submit' || (message.type === 'data' && message.vector.length === 0);
 }
 
-/** A member has been authenticated on a channel. The newest channel is used, because the member may have moved. */
+/**
+ * Starts to use a channel on which a peer has authenticated itself. It replaces an older channel of the same kind,
+ * because the peer may have moved.
+ */
 export function onReady(group: GroupState, id: NodeId, channel: Channel): void {
   const peer = group.peers.get(id);
-  if (peer === undefined || peer.channels[channel.kind] === channel) return; // the view with it is still to come
+  // The peer is unknown if the view that contains it has not arrived yet.
+  if (peer === undefined || peer.channels[channel.kind] === channel) return;
   peer.channels[channel.kind] = channel;
-  seek(peer, group.shared.clock.now()); // a path that the other member has found is also replaced when it is lost
+  // The peer may have started this handshake. Mark it as sought, so that this side also replaces the path if it is
+  // lost.
+  seek(peer, group.shared.clock.now());
   peer.greeting[channel.kind] = { count: 0, at: 0 };
   peer.heardAt = peer.heardOver[channel.kind] = group.shared.clock.now();
-  // A ping that waits on the direct path must keep its time, or a dead path would never be dropped.
+  // A new relayed channel must not restart a ping that is pending on the direct path. That would reset the ping's
+  // timeout, and a dead direct path might never be dropped.
   if (channel.kind === 'direct' || peer.channels.direct === undefined) ping(group, peer);
-  settlePath(group, peer);
+  announcePathChange(group, peer);
 }
 
 export function onLost(group: GroupState, id: NodeId, channel: Channel): void {
@@ -490,12 +545,15 @@ export function onLost(group: GroupState, id: NodeId, channel: Channel): void {
   peer.channels[channel.kind] = undefined;
   if (channel.kind === 'direct') peer.alone = group.shared.clock.now();
   if (peer.channels.direct === undefined) peer.ping = undefined;
-  settlePath(group, peer);
+  announcePathChange(group, peer);
   checkPaths(group);
 }
 
-/** Messages to or from this member may be lost. */
-function settlePath({ shared, group, links, nicks }: GroupState, peer: Peer): void {
+/**
+ * Call this after a peer's channels have changed. It tells the ordering that frames to or from the peer may have been
+ * lost, so that it retransmits them, and emits a `path` event if the kind of path is different now.
+ */
+function announcePathChange({ shared, group, links, nicks }: GroupState, peer: Peer): void {
   const { id, path: before } = peer;
   const path: PeerPath = channelOf(peer)?.kind ?? 'none';
   peer.path = path;
@@ -510,7 +568,8 @@ function ping(group: GroupState, peer: Peer): void {
   const channel = channelOf(peer);
   peer.ping = undefined;
   if (channel === undefined || !sendFrame(group, peer.id, 'ping', encodePing({ askedAt: now }))) return;
-  // Longer than the other member waits, so that both take turns and measure their clocks.
+  // The peer waits for one interval after this ping (see `onPing`). Waiting for 1.5 intervals lets the peer go next, so
+  // that the two take turns and both can measure the clock offset.
   peer.pingAt = now + 1.5 * config.pingMs * paceOf(group);
   peer.ping = { askedAt: now, isUnderWay: channels.track(channel), progress: channels.progress(channel) };
 }
@@ -520,17 +579,17 @@ export function onPing(group: GroupState, peer: Peer, body: Uint8Array): void {
   const asked = decodePing(body);
   if (asked === undefined) return;
   const now = clock.now();
-  // The member is there, so the own ping can wait.
+  // The peer is evidently alive, so this member can postpone its next ping.
   peer.pingAt = Math.max(peer.pingAt, now + config.pingMs * paceOf(group));
   sendFrame(group, peer.id, 'pong', encodePong({ ...asked, answeredAt: now }));
 }
 
 const samplesMax = 16;
 
-/** Measures the round trip and the difference to the other member's clock. */
+/** Updates the estimates of the round-trip time and of the offset to the peer's clock. */
 export function onPong({ shared }: GroupState, peer: Peer, body: Uint8Array): void {
   const pong = decodePong(body);
-  // Accepts only responses to the last ping. Otherwise, a member could forge its clock.
+  // Accept only the response to the pending ping. Otherwise a peer could forge the measurements with unsolicited pongs.
   if (pong === undefined || pong.askedAt !== peer.ping?.askedAt) return;
   const now = shared.clock.now();
   const rttMs = now - pong.askedAt;
@@ -544,8 +603,8 @@ export function onPong({ shared }: GroupState, peer: Peer, body: Uint8Array): vo
 }
 
 /**
- * Checks all paths now, and again later. Also called when the tracker is lost or back, because silent and relayed peers
- * are judged differently then.
+ * Checks the paths to all peers, and schedules the next check. It must also be called when the tracker is lost or comes
+ * back. Without the tracker, the relay is unavailable, and all peers are sought so that failed ones can be detected.
  */
 export function checkPaths(group: GroupState): void {
   const { clock, config, tracker } = group.shared;
@@ -554,11 +613,11 @@ export function checkPaths(group: GroupState): void {
   group.cancelCheck?.();
   group.cancelCheck = undefined;
   if (group.isClosed) return;
-  const isAlone = tracker.state !== 'ready';
-  let isSearching = isAlone;
+  const isTrackerLost = tracker.state !== 'ready';
+  let isSearching = isTrackerLost;
   seekInTurn(group, now);
   for (const peer of group.peers.values()) {
-    if (isAlone) seek(peer, now);
+    if (isTrackerLost) seek(peer, now);
     checkPeer(group, peer, now);
     if (peer.channels.direct === undefined && peer.since < Infinity) isSearching = true;
   }
@@ -569,13 +628,18 @@ export function checkPaths(group: GroupState): void {
   group.cancelCheck = clock.wakeAt(group.checkAt, () => checkPaths(group));
 }
 
-/** Each handshake costs both sides two signature checks. With more at once, a hundred members in one process stall. */
+/**
+ * The maximum number of concurrent background searches. Each handshake costs both sides two signature checks, and a
+ * higher limit stalls a process that runs a hundred members.
+ */
 const searchesMax = 2;
 
 /**
- * In a large group, the search for the remaining paths begins n/16 seconds after the last member joined. Each member begins
- * with the one after itself. It starts a search only while fewer than `searchesMax` are open, so busy members slow the
- * search down. A search for a member that does not respond counts only for `silentMs`.
+ * Gradually seeks the remaining peers of a large group. It begins once nobody has joined for one ping interval, which
+ * by default is n/16 seconds with n peers. Each member starts with its successor in the view, which spreads the load.
+ *
+ * A new search starts only while fewer than `searchesMax` are open, so busy peers slow the process down. A search that
+ * gets no response frees its slot after `silentMs`.
  */
 function seekInTurn(group: GroupState, now: Millis): void {
   const { pingMs, silentMs } = group.shared.config;
@@ -588,14 +652,18 @@ function seekInTurn(group: GroupState, now: Millis): void {
   for (const peer of unsought.slice(0, Math.max(0, searchesMax - open.length))) seek(peer, now);
 }
 
-/** Whether this member was late, so that it may not have read all responses. It must not take the others for silent. */
+/**
+ * Whether `checkPaths` has recently run late. Responses may then be waiting unread in the socket, so this member must
+ * not conclude that a path is silent.
+ */
 function isBusy({ busyAt, shared }: GroupState, now: Millis): boolean {
   return now < busyAt + shared.config.pingMs;
 }
 
 /**
- * A path is not silent while frames advance that are ahead of the ping or of its response. Example: a round of 32 KB to
- * each of nine members needs five seconds through the tracker, and no whole frame arrives in that time.
+ * Treats progress on the link as a sign of life while a ping is pending, because the ping or its pong may be queued
+ * behind large frames. For example, sending 32 KB to each of nine members through the tracker takes five seconds, and
+ * no complete frame arrives in that time.
  */
 function noteProgress({ shared }: GroupState, peer: Peer, channel: Channel, now: Millis): void {
   if (peer.ping === undefined) return;
@@ -606,7 +674,8 @@ function noteProgress({ shared }: GroupState, peer: Peer, channel: Channel, now:
   const hasSent = progress.acknowledgedBytes > before.acknowledgedBytes && peer.ping.isUnderWay();
   const hasReceived = progress.receivedBytes > before.receivedBytes;
   if (hasSent || hasReceived) peer.heardOver[channel.kind] = now;
-  // Whole frames of another group do not show that the member is still in this one.
+  // The channel is shared by all groups. Complete frames of another group show that the path works, but not that the
+  // peer is still in this group. An incomplete frame could belong to any group.
   if (hasSent || (hasReceived && progress.isReceiving)) peer.heardAt = now;
 }
 
@@ -616,6 +685,7 @@ function isSilent(group: GroupState, peer: Peer, { kind }: Channel, now: Millis)
   return now - since >= group.shared.config.silentMs * paceOf(group);
 }
 
+/** Pings a peer or drops its silent path, and keeps greeting a sought peer until there is a direct path. */
 function checkPeer(group: GroupState, peer: Peer, now: Millis): void {
   const { config, channels, tracker } = group.shared;
   const { alone } = peer;
@@ -633,13 +703,14 @@ function checkPeer(group: GroupState, peer: Peer, now: Millis): void {
   }
 }
 
-/** Starts the authentication on a new path, if it is time for the next attempt. */
+/** Starts a handshake on the given kind of path, unless the backoff since the last attempt is still running. */
 function greet(group: GroupState, peer: Peer, kind: ChannelKind, now: Millis): void {
   const { folded, shared } = group;
   const { channels, config } = shared;
   const greeting = peer.greeting[kind];
   if (now < greeting.at) return;
   greeting.at = now + config.helloMs * 2 ** Math.min(greeting.count++, 3);
+  // `reflexive` is the peer's address as seen from outside its NAT. Either address may work, so both are tried.
   const { address, reflexive = address } = peer.member;
   const addresses: readonly Address[] =
     kind === 'relay'
@@ -651,6 +722,7 @@ function greet(group: GroupState, peer: Peer, kind: ChannelKind, now: Millis): v
   }
 }
 
+/** Recomputes the suspects, and tells the agreement and the ordering if they have changed. */
 function reportSuspects(group: GroupState): void {
   const { clock, config } = group.shared;
   const limit = clock.now() - config.silentMs * paceOf(group);
@@ -662,7 +734,10 @@ function reportSuspects(group: GroupState): void {
   holdMinority(group);
 }
 
-/** Without a majority, no messages are put in order: the others may continue without this member. */
+/**
+ * Pauses the sequencer, if this member is one, while the unsuspected members are not a majority. The rest of the group
+ * may be continuing without this member, and would never deliver the messages that it orders.
+ */
 export function holdMinority({ shared, folded, suspects, ordering }: GroupState): void {
   const memberCount = shared.tracker.group(folded)?.view.members.length ?? 0;
   ordering.hold(2 * (memberCount - suspects.length) <= memberCount);

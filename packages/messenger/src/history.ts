@@ -1,16 +1,28 @@
+// Keeps the recent messages of a group (its "history"), and replays them to members that join or return.
+//
+// 1. A new member installs its first view, and sends `history-ask` to the oldest other member. A member that is asked
+//    is called a "donor". If no response arrives soon, the new member also asks the next oldest members.
+// 2. The donor waits until it has installed the same view, because only then has it delivered all messages of the
+//    earlier views. It responds with the last of these messages.
+// 3. The new member holds back new messages while it waits. It then "shows" the history, which means that it emits the
+//    messages to the application, and after that the held messages.
+//
+// If no history arrives in time, the member reports MESSENGER_NO_HISTORY and continues without it.
+//
+// A member that returns after an absence or a split has already seen part of the history that it receives. `unseen`
+// filters out these duplicates. See also "History" in PROTOCOL.md.
 import type { NodeId } from '@grp/core';
 import { decodeHistory, decodeHistoryAsk, encodeHistory, encodeHistoryAsk, type KeptMessage } from './frames.ts';
 import { sendFrame, type Asking, type Forgotten, type GroupState, type Past } from './group.ts';
 
-// The last messages of a group. A new member asks the oldest one for those before its first view. The oldest member responds
-// after it has installed this view, so no message is missing. New messages wait until the history is there.
-
+/** How often a member that is waiting for the history checks for progress. */
 const checkMs = 50;
+/** The maximum number of requests that a donor queues. It ignores further ones. */
 const waitingAsksMax = 64;
 /** How many members are asked, one after the other, until one responds. */
 const donorsMax = 3;
 
-/** Shows a new message, after the history if that is still to come. */
+/** Shows a newly delivered message, or holds it back if this member is still waiting for the history. */
 export function showInTurn(group: GroupState, message: KeptMessage): void {
   if (group.asking === undefined) return show(group, message);
   group.held.push(message);
@@ -20,22 +32,27 @@ export function showInTurn(group: GroupState, message: KeptMessage): void {
 /** Adds a message to the history, and shows it unless its sender is ignored. */
 function show({ past, shared }: GroupState, message: KeptMessage): void {
   const { historyMax: max } = shared.config;
-  // A new member asks for the messages before its first view. Meanwhile, there are newer ones.
   past.history.push(message);
+  // Keep at least twice `historyMax` messages. A new member asks for those before its first view, and newer messages
+  // may have been added by the time its request arrives.
   if (past.history.length >= 3 * max) forget(past, past.history.length - 2 * max);
   if (shared.isIgnored(message.from)) return;
   if (!message.isOwn && !message.isReplay) past.unread++;
   shared.emit(message);
 }
 
-/** Four times the members of the largest channel. */
+/** The maximum size of `Past.forgotten`: four times the number of members in the largest possible group. */
 const forgottenSendersMax = 1_024;
 
-/** Drops the oldest messages of the history. They can be the newest ones at another member. */
+/**
+ * Drops the oldest `count` messages from the history. Another member may still have them and replay them later, so
+ * `forgotten` records for each sender how far its messages have been dropped.
+ */
 export function forget({ history, forgotten }: Past, count: number): void {
   for (const message of history.splice(0, count)) {
     const { fromId, sequence, wallMs } = message;
     const before = forgotten.get(fromId);
+    // If the sender's sequence numbers have started again, `latestMs` starts again too.
     const continues = before !== undefined && sequence > before.last.sequence;
     forgotten.delete(fromId);
     forgotten.set(fromId, { last: message, latestMs: continues ? Math.max(wallMs, before.latestMs) : wallMs });
@@ -43,6 +60,7 @@ export function forget({ history, forgotten }: Past, count: number): void {
   }
 }
 
+/** Starts to fetch the messages before `view`, replacing any earlier request. `others` is ordered oldest first. */
 export function askForHistory(group: GroupState, view: number, others: readonly NodeId[]): void {
   const { clock, config } = group.shared;
   const now = clock.now();
@@ -60,13 +78,16 @@ export function askForHistory(group: GroupState, view: number, others: readonly 
 }
 
 /**
- * A response that is arriving is never given up. If it is slow, a second member is asked, whose network may be faster, and
- * the first complete response counts. A third copy would only use up this member's bandwidth.
+ * Runs every `checkMs` while this member waits for the history, and decides whether to ask another donor or give up.
+ *
+ * The deadline is extended as long as a response makes progress. If that response is slow, a second donor is asked,
+ * whose network may be faster, and the first complete response wins. A third donor is not asked then, because another
+ * copy would only use up this member's bandwidth.
  */
 function checkAsking(group: GroupState, asking: Asking): void {
   const { clock, config } = group.shared;
   const now = clock.now();
-  if (hasAdvanced(group, asking)) {
+  if (pollProgress(group, asking)) {
     asking.hasBegun = true;
     asking.until = now + Math.max(config.historyWaitMs, config.silentMs);
   }
@@ -79,7 +100,7 @@ function checkAsking(group: GroupState, asking: Asking): void {
   asking.cancel = clock.wakeAt(Math.min(now + checkMs, asking.until), () => checkAsking(group, asking));
 }
 
-/** Asks the next member to which there is a path. */
+/** Sends the request to the first donor that has not been asked yet and can be reached. */
 function askNext(group: GroupState, asking: Asking): void {
   const { clock, config } = group.shared;
   const ask = encodeHistoryAsk({ view: asking.view, count: config.historyMax });
@@ -92,10 +113,14 @@ function askNext(group: GroupState, asking: Asking): void {
   }
 }
 
-/** Whether a response, or a long frame before it, has advanced since the last check. */
-function hasAdvanced(group: GroupState, { asked }: Asking): boolean {
+/**
+ * Returns whether more of an incomplete frame has arrived from a donor since the last check, and records the new byte
+ * counts. That frame may be the response, or a long frame that is queued ahead of it.
+ */
+function pollProgress(group: GroupState, { asked }: Asking): boolean {
   const { historyMax, textBytesMax, receiveBytesBurst } = group.shared.config;
-  // A member that has sent more than this is only sending new messages. The factor allows for headers.
+  // A donor that has sent more than this since the request is just sending new messages, which must not extend the
+  // deadline forever. The factor of 2 allows for headers.
   const bytesMax = 2 * historyMax * textBytesMax + receiveBytesBurst;
   let isAnyAdvancing = false;
   for (const [donor, seen] of asked) {
@@ -106,7 +131,10 @@ function hasAdvanced(group: GroupState, { asked }: Asking): boolean {
   return isAnyAdvancing;
 }
 
-/** Both paths count, because a response stays on the relay when a direct path opens. */
+/**
+ * Returns what has arrived from a member over both paths together. A response that began on the relay stays there even
+ * if a direct path opens.
+ */
 function arrivalFrom({ peers, shared }: GroupState, id: NodeId): { bytes: number; isReceiving: boolean } {
   const direct = shared.channels.progress(peers.get(id)?.channels.direct);
   const relay = shared.channels.progress(peers.get(id)?.channels.relay);
@@ -119,6 +147,7 @@ function giveUp(group: GroupState): void {
   endAsking(group, []);
 }
 
+/** Stops waiting for the history. Shows the replayed `messages` that are new, and then those that were held back. */
 export function endAsking(group: GroupState, messages: readonly KeptMessage[]): void {
   group.asking?.cancel();
   group.asking = undefined;
@@ -126,31 +155,39 @@ export function endAsking(group: GroupState, messages: readonly KeptMessage[]): 
   respondToAsks(group);
 }
 
-/** Leaves out the messages that this member had before it was away. */
+/** Returns the replayed messages that this member has not seen before. */
 function unseen({ past, held }: GroupState, replayed: readonly KeptMessage[]): readonly KeptMessage[] {
-  const seen = [...past.history, ...held].map(keyOf); // messages are held across views if a second request follows the first
+  // `held` can overlap with the replay: if a second request has replaced the first, it has messages of earlier views.
+  const seen = [...past.history, ...held].map(keyOf);
   const keys = replayed.map(keyOf);
   return replayed.filter((message, at) => {
+    // Messages that have left the history cannot be compared one by one. Treat a message as seen if the replay lists it
+    // no later than its sender's last forgotten message, or if `isOlder` says so.
     const gone = past.forgotten.get(message.fromId);
     if (gone !== undefined && (at <= keys.indexOf(keyOf(gone.last)) || isOlder(message, gone))) return false;
 
     const index = seen.indexOf(keyOf(message));
-    if (index >= 0) seen.splice(index, 1); // a sender may repeat a text
+    // Each seen message cancels only one replayed message, because a sender may send the same text twice.
+    if (index >= 0) seen.splice(index, 1);
     return index < 0;
   });
 }
 
-/** In total order, the number does not identify a message, because each side of a split gives its own numbers. */
+/**
+ * Returns a key for recognizing duplicates. In total order, it leaves out the sequence number, because each side of a
+ * split assigns its own numbers.
+ */
 function keyOf({ fromId, order, sequence, wallMs, text }: KeptMessage): string {
   return `${fromId} ${order === 'total' ? '' : sequence} ${wallMs} ${text}`;
 }
 
 /**
- * Whether a message came before the last forgotten one of its sender. The time alone does not tell, because the clock can go
- * back. Nor does the number, because it can begin again.
+ * Whether a message was sent no later than the last forgotten message of its sender. The timestamp alone cannot decide
+ * this, because the clock can go back. Nor can the sequence number, because the numbering can start again.
  *
- * Example: in total order, Ann's line is number 7 for her. Joe is cut off, and delivers it as number 54 when that view ends.
- * Ann has forgotten her lines up to number 48 when he returns. The view of his copy shows that it is old.
+ * In total order, an old message can even have a higher number. For example, Ann delivers her message as number 7. Joe
+ * is cut off, and delivers it as number 54 when that view ends. By the time he returns and replays it, Ann has
+ * forgotten her messages up to number 48. The view and the timestamp of his copy show that it is old.
  */
 function isOlder({ order, sequence, view, wallMs }: KeptMessage, { last, latestMs }: Forgotten): boolean {
   if (sequence <= last.sequence) return wallMs <= latestMs;
@@ -163,7 +200,8 @@ export function onHistory(group: GroupState, from: NodeId, body: Uint8Array): vo
   if (asking?.asked.has(from) !== true) return;
   const response = decodeHistory(body, { group: group.group, order, self, countMax, textBytesMax });
   if (response?.view !== asking.view) return;
-  // A member that has joined at the same time knows nothing, and says so faster than the first one sends the history.
+  // A donor that has only just joined has no history, and its empty response can overtake the first donor's full one.
+  // Ignore it if a response has begun to arrive.
   const first = [...asking.asked.keys()].find((id) => group.peers.has(id));
   if (response.messages.length === 0 && asking.hasBegun && from !== first) return;
   endAsking(group, response.messages);
@@ -177,8 +215,11 @@ export function onHistoryAsk(group: GroupState, from: NodeId, body: Uint8Array):
 }
 
 /**
- * A member that waits for its own history lets later members wait, too: its empty response would overtake a full one.
- * It responds to members of the same view, because both sides of a split ask each other.
+ * Answers the queued requests for views that this member has installed, and keeps the others queued.
+ *
+ * While this member is waiting for the history itself, it also defers requests for later views, because its incomplete
+ * response could overtake a full one. It does answer requests for the view that it asked about: after a split, both
+ * sides ask each other, and they would otherwise wait for each other.
  */
 export function respondToAsks(group: GroupState): void {
   const known = group.asking?.view ?? group.installed;
@@ -187,7 +228,7 @@ export function respondToAsks(group: GroupState): void {
   for (const { from, view, count } of due) sendHistory(group, from, view, count);
 }
 
-/** The last messages that were delivered before a view. */
+/** Sends the last `count` messages that were delivered before `view`, but at most `historyMax`. */
 function sendHistory(group: GroupState, to: NodeId, view: number, count: number): void {
   const wanted = Math.min(count, group.shared.config.historyMax);
   const before = group.past.history.filter((message) => message.view < view);

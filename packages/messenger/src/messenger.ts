@@ -1,3 +1,17 @@
+// Implements `Messenger` on top of a given transport. open.ts wraps it with real sockets.
+//
+// `MessengerNode` owns the parts that all groups share:
+// - The tracker client. The tracker is the server that admits members to groups and publishes each group's "views",
+//   which are numbered member lists.
+// - Two reliable links: one directly over the transport, and one relayed by the tracker (relay.ts).
+// - `Channels` (channels.ts), which authenticates the peers on both links.
+//
+// It keeps a `GroupState` for each joined group, and forwards the application's calls and the tracker's events to the
+// functions in group-session.ts. It also tells the tracker this member's public address if it is behind a NAT.
+//
+// The groups keep working while the tracker is unreachable. If the client reconnects with a new session, this member
+// has a new id, and the state of each group is replaced (`#renew`). The messenger ends when the application calls
+// `close`, or when the tracker client fails permanently.
 import {
   Events,
   systemClock,
@@ -72,7 +86,7 @@ import { Relay, relayLinkSettings } from './relay.ts';
 
 /** Options of `createMessenger`. */
 export interface MessengerOptions extends Pick<OpenOptions, 'onError'> {
-  /** Carries the messages; closed with the messenger. With `sealTransport` of `@grp/link` nobody else can read them. */
+  /** Carries the messages, and is closed with the messenger. To encrypt them, use `sealTransport` of `@grp/link`. */
   readonly transport: Transport | RefusingTransport;
   /** Opens connections to the tracker. Not closed with the messenger. */
   readonly streams: Pick<Streams, 'dial'>;
@@ -80,20 +94,23 @@ export interface MessengerOptions extends Pick<OpenOptions, 'onError'> {
   readonly tracker: string;
   /** The name that other members see. */
   readonly nick: string;
-  /** The address for other members (default: the address of the transport). */
+  /** The address at which other members can reach this one (default: the address of the transport). */
   readonly address?: string | undefined;
   readonly crypto: TrackerCrypto;
-  /** Default: a new key for each messenger. */
+  /** Signs with this member's secret key. By default, each messenger generates a new key. */
   readonly signer?: Signer | undefined;
   /** The public key of the tracker, 32 bytes. Trackers with another key are rejected. */
   readonly trackerKey?: Uint8Array | undefined;
-  /** The token from an earlier `reserve`. */
+  /** The token from an earlier `reserve`. It lets a member with a different key use the reserved nick. */
   readonly nickToken?: string | undefined;
   /** Reserves the nick for this key, for 30 days after its last use. */
   readonly reserve?: boolean | undefined;
-  /** True: if a connected member with the same key has the nick, this one is refused. Default: this one takes the nick. */
+  /**
+   * Decides what happens if a connected member with the same key already has the nick. If true, this member is refused.
+   * By default, it takes the nick over.
+   */
   readonly yields?: boolean | undefined;
-  /** Whether this member creates its groups again if the tracker has lost them (default true). */
+  /** Whether this member recreates its groups if the tracker has lost them (default true). */
   readonly recreate?: boolean | undefined;
   readonly clock?: Clock | undefined;
   readonly random?: Random | undefined;
@@ -101,13 +118,16 @@ export interface MessengerOptions extends Pick<OpenOptions, 'onError'> {
   /** Calls back at the end of this turn of the event loop: `setImmediate` in Node. */
   readonly defer?: ((callback: () => void) => void) | undefined;
   readonly config?: Partial<MessengerConfig> | undefined;
-  /** Settings of the connection to the tracker: `trackerClientConfig`. */
+  /** Settings for the connection to the tracker. See `trackerClientConfig`. */
   readonly trackerConfig?: Partial<TrackerClientConfig> | undefined;
 }
 
-/** The same, for messages that are values. They are sent as text, so that people in the group can read them. */
+/**
+ * Options of `createMessenger` for messages that are values. The values are sent as text, so that people in the group
+ * can read them.
+ */
 export interface TypedMessengerOptions extends MessengerOptions {
-  /** Turns messages into bytes of text (UTF-8) and back: `jsonCodec` of `@grp/core`, or one of your own. */
+  /** Converts messages to UTF-8 text and back. Use `jsonCodec` of `@grp/core`, or your own codec. */
   readonly codec: Codec;
 }
 
@@ -121,22 +141,30 @@ const checks: OptionChecks<TypedMessengerOptions> = {
   defer: is.function,
 };
 
-/** The rest of `...network`, which a program may pass along with `transport` and `streams`. */
+/** Applications may spread a whole network object into the options. Its other properties are accepted and ignored. */
 const networkChecks = { meter: is.anything, self: is.anything, bound: is.anything, close: is.anything };
 
-/** The longest time to tell the tracker that this member leaves. */
+/** The timeout for each request that this member sends as it leaves: the metrics report, and the final goodbye. */
 const goodbyeMs = 100;
+/** How long to wait for outstanding acknowledgements when leaving a group or closing a link. */
 const linkCloseMs = 50;
 /**
- * Longer than a full datagram needs at 32 kbit/s. Without this wait, a link fills a slow network with copies, and nothing new
- * arrives for longer than `silentMs`.
+ * The minimum wait before the link retransmits a whole burst. It exceeds the time that a full datagram takes at 32
+ * kbit/s. Without it, the link fills a slow network with copies, and nothing new arrives for longer than `silentMs`.
  */
 const burstWaitMs = 400;
+/** The maximum number of groups in one metrics report to the tracker. */
 const reportGroupsMax = 16;
-const pastMax = 256;
-/** The largest view of `@grp/ordering`. The tracker refuses further members of a group that a messenger has created. */
+const formerMetricsMax = 256;
+/**
+ * The largest view that `@grp/ordering` supports. A messenger sets it as the member limit of the groups that it
+ * creates, so that the tracker refuses further members.
+ */
 const membersMax = 256;
-/** The address may differ for each peer, so changes are reported only this often. */
+/**
+ * The minimum interval between reports of this member's public address. Behind some NATs, each peer sees a different
+ * address, which would otherwise cause a report for every handshake.
+ */
 const seenEveryMs = 5_000;
 
 /**
@@ -150,7 +178,7 @@ const seenEveryMs = 5_000;
  * ann.send('tea', 'hello');
  */
 export function createMessenger(options: MessengerOptions): Messenger;
-/** With a codec, messages are values. */
+/** Creates a messenger whose messages are values, which `options.codec` encodes. */
 export function createMessenger<Message>(options: TypedMessengerOptions): Messenger<Message>;
 export function createMessenger(options: MessengerOptions & Partial<TypedMessengerOptions>): Messenger {
   return new MessengerNode(checkOptions('createMessenger', options, { ...checks, ...networkChecks })) as Messenger;
@@ -166,17 +194,20 @@ class MessengerNode implements Messenger<unknown> {
   readonly #shared: Shared;
   readonly #links: { readonly direct: LinkDriver; readonly relay: Links };
   readonly #relay: Relay;
-  /** By folded name. */
+  /** The joined groups, by folded (normalized) name. */
   readonly #groups = new Map<string, GroupState>();
   readonly #ignored = new Set<string>();
   readonly #events: Events<MessengerEvent<unknown>>;
   readonly #startedAt: number;
   readonly #address: Address;
-  /** The address from which members see this one, as last reported to the tracker, and the time of the report. */
+  /** This member's public address as last reported to the tracker, and the time of that report. */
   #seen: { readonly address: Address; readonly at: number } | undefined;
-  /** The measurements of former groups. */
-  readonly #past: GroupMetricsReport[] = [];
-  /** The program has called `close`. After a failure, calls get the errors of the tracker's client. */
+  /** The final metrics of the groups that this member has left. */
+  readonly #formerMetrics: GroupMetricsReport[] = [];
+  /**
+   * True once the application has called `close`. It stays false if the messenger ends because the tracker client has
+   * failed, so that `start` and `join` throw that client's error instead of MESSENGER_STOPPED.
+   */
   #isStopped = false;
 
   constructor(options: MessengerOptions & Partial<TypedMessengerOptions>) {
@@ -198,7 +229,8 @@ class MessengerNode implements Messenger<unknown> {
     this.#relay = new Relay(this.tracker, clock, (peer) => this.#sharedGroup(peer));
     const link = { clock, logger, ...(defer && { defer }) };
     this.#links = {
-      // A member with a new port says hello again. That way it learns its new address, and tells the tracker.
+      // `followsPorts` is off, so a member whose port changes has to repeat the handshake. That is how it learns its
+      // new public address, which it then reports to the tracker.
       direct: new LinkDriver({
         ...link,
         transport,
@@ -279,16 +311,17 @@ class MessengerNode implements Messenger<unknown> {
       ...options
     } = checkOptions<JoinOptions>('messenger.join', given, joinChecks, { meant: { password: 'key' } });
     if (this.#groups.has(foldName(group))) throw messengerError('MESSENGER_JOINED', { context: { group } });
-    const wishes = {
+    const groupOptions = {
       create,
       limit: membersMax,
       ...(key !== undefined && { key }),
       ...(order === 'isis' ? { order: 'total' as const, isis: true } : order !== undefined && { order }),
     };
-    await this.tracker.join(group, { ...wishes, ...options });
+    await this.tracker.join(group, { ...groupOptions, ...options });
     this.#checkRunning();
     const joined = this.tracker.group(group);
-    if (joined === undefined) throw messengerError('MESSENGER_NOT_JOINED', { context: { group } }); // removed again
+    // This member may have been removed again immediately after the join.
+    if (joined === undefined) throw messengerError('MESSENGER_NOT_JOINED', { context: { group } });
     const state = this.#open(joined);
     groups.setView(state);
     if (key !== undefined && joined.info.access === 'open') {
@@ -312,7 +345,7 @@ class MessengerNode implements Messenger<unknown> {
     try {
       await this.tracker.request('leave', { group, ...(reason !== undefined && { reason }) }, wait);
     } finally {
-      // The client is out of the group once it has taken the command, even without a response.
+      // The tracker client leaves the group as soon as it accepts the command, even if the tracker never responds.
       if (this.tracker.group(group) === undefined) this.#end(state);
     }
   }
@@ -342,7 +375,7 @@ class MessengerNode implements Messenger<unknown> {
     return {
       nick: this.nick,
       durationMs: this.#shared.clock.now() - this.#startedAt,
-      groups: [...this.#past, ...current],
+      groups: [...this.#formerMetrics, ...current],
       refused: this.#shared.refusals.toJSON(),
     };
   }
@@ -380,7 +413,10 @@ class MessengerNode implements Messenger<unknown> {
     this.#events.close();
   }
 
-  /** Reports the measurements while the tracker still knows this member. Does not wait for a lost tracker. */
+  /**
+   * Sends the groups' metrics to the tracker, and ignores failures. Call it before leaving, while the tracker still
+   * knows this member. Does nothing if the tracker is unreachable.
+   */
   async #reportMetrics(all: readonly GroupState[]): Promise<void> {
     if (this.tracker.state !== 'ready') return;
     const reports = all.map((group) => groups.reportOf(group));
@@ -394,7 +430,8 @@ class MessengerNode implements Messenger<unknown> {
     switch (event.type) {
       case 'view': {
         const joined = this.tracker.group(event.group);
-        // Before the response to a join, the order of the group is not known. `join` sets the view later.
+        // A view can arrive before the response to `join`, when the group's order is still unknown. `#join` sets the
+        // view in that case.
         if (joined !== undefined) groups.setView(this.#open(joined), event);
         return;
       }
@@ -408,7 +445,7 @@ class MessengerNode implements Messenger<unknown> {
       case 'relay':
         return this.#relay.receive(event.from, event.payload);
       case 'lost':
-        for (const group of this.#groups.values()) groups.trackerChanged(group, false);
+        for (const group of this.#groups.values()) groups.trackerChanged(group, { isThere: false });
         return this.#events.emit({ type: 'tracker', state: 'lost', reason: event.reason });
       case 'back':
         return this.#onBack(event);
@@ -430,9 +467,12 @@ class MessengerNode implements Messenger<unknown> {
     }
   }
 
+  /**
+   * Handles a reconnect to the tracker. With a new session, this member has a new id, so its groups must be renewed.
+   */
   #onBack({ session, isResumed }: Extract<TrackerEvent, { type: 'back' }>): void {
     for (const group of Array.from(this.#groups.values())) {
-      if (group.self === session.id) groups.trackerChanged(group, true);
+      if (group.self === session.id) groups.trackerChanged(group, { isThere: true });
       else this.#renew(group);
     }
     if (!isResumed) this.#seen = undefined;
@@ -441,15 +481,16 @@ class MessengerNode implements Messenger<unknown> {
     this.#events.emit({ type: 'tracker', state: 'back', reason });
   }
 
-  /**
-   * A member behind a network address translation learns its address from the members that it reaches. The tracker tells it to the
-   * others, which then try this address, too. The tracker accepts only addresses of the member's own host.
-   */
   #paceAcks(): void {
     const sizes = [...this.#groups.values()].map(({ peers }) => peers.size);
     LinkDriver.expectPeers(this.#links.direct, Math.max(0, ...sizes));
   }
 
+  /**
+   * Handles a peer's report of the address from which it sees this member. Behind a NAT, that is how a member learns
+   * its public address. The member passes it to the tracker, which tells the others, and they then try this address
+   * too. The tracker accepts only addresses on the member's own host.
+   */
   #onSeen(address: Address): void {
     const now = this.#shared.clock.now();
     const isKnown = address === this.#address || isLoopbackAddress(address) || address === this.#seen?.address;
@@ -458,12 +499,16 @@ class MessengerNode implements Messenger<unknown> {
     this.#announce(address, now);
   }
 
-  /** The host that the tracker sees, with the own port, is a second guess until a member reports the real source. */
+  /**
+   * If the tracker sees this member on a different host from the one it registered, announces that host with this
+   * member's own port. This is a guess at the public address, which serves until a peer reports the real one.
+   */
   #announceObserved(observed: Address): void {
     const [own, seen] = [tryParseAddress(this.#address), tryParseAddress(observed)];
     if (own === undefined || seen === undefined || own.host === seen.host) return;
     if (tryParseAddress(this.#seen?.address ?? '')?.host === seen.host) return;
     if (!isLoopbackAddress(this.#address) && !isLoopbackAddress(observed)) {
+      // With a time of -Infinity, a peer's report can replace the guess without waiting for `seenEveryMs`.
       this.#announce(formatAddress(seen.host, own.port), -Infinity);
     }
   }
@@ -471,22 +516,28 @@ class MessengerNode implements Messenger<unknown> {
   #announce(address: Address, at: number): void {
     this.#seen = { address, at };
     this.tracker.request('address', { reflexive: address }, { timeoutMs: seenEveryMs }).catch(() => {
-      // without this address, members reach it through the tracker
+      // Members that cannot reach this one without the address fall back to the relay.
     });
   }
 
-  /** Somebody may have created the group again, with another spelling or order. The tracker says so before the view. */
+  /**
+   * Renews a group if somebody has recreated it with a different spelling or order. The tracker announces the new
+   * settings before it sends the view.
+   */
   #onSettings({ group: name, order, isis = false }: GroupInfo): void {
     const group = this.#groups.get(foldName(name));
     if (group === undefined || (group.group === name && group.order === order && group.isIsis === isis)) return;
 
     this.#renew(group);
-    // A tracker up to 0.5.0 sends the view first.
+    // Trackers up to version 0.5.0 send the view first. In that case, the new state needs it now.
     const joined = this.tracker.group(name);
     if (joined?.view.members.some(({ id }) => id === group.self) === true) groups.setView(this.#open(joined));
   }
 
-  /** Replaces the state of a group by one that waits for a view. Its history stays, but unsent messages are lost. */
+  /**
+   * Replaces the state of a group with a new state that waits for a view. The history and the metrics are kept. Unsent
+   * and unacknowledged messages are dropped, and reported as possibly lost.
+   */
   #renew(group: GroupState): void {
     group.past.hasGap ||= group.installed > 0;
     this.#groups.delete(group.folded);
@@ -503,6 +554,7 @@ class MessengerNode implements Messenger<unknown> {
     this.#events.emit({ type: 'removed', group: name, reason, text: said });
   }
 
+  /** Returns the state of a group, and creates it if there is none. */
   #open(joined: JoinedGroup, past?: Past): GroupState {
     const folded = foldName(joined.info.group);
     const self = this.tracker.session?.id ?? ('' as NodeId);
@@ -511,11 +563,12 @@ class MessengerNode implements Messenger<unknown> {
     return group;
   }
 
+  /** Closes a group that this member is no longer in, unless its state has already been closed or replaced. */
   #end(group: GroupState): void {
     if (this.#groups.get(group.folded) !== group) return;
     this.#groups.delete(group.folded);
-    this.#past.push(groups.metricsOf(group));
-    if (this.#past.length > pastMax) this.#past.shift();
+    this.#formerMetrics.push(groups.metricsOf(group));
+    if (this.#formerMetrics.length > formerMetricsMax) this.#formerMetrics.shift();
     groups.reportUnknownFate(group, groups.closeGroup(group));
   }
 
@@ -540,7 +593,8 @@ class MessengerNode implements Messenger<unknown> {
 const textCheck = { ...is.string, wanted: 'a string, unless the messenger has a codec' };
 
 /**
- * Without a codec, the message is a text, which is made safe to print. An encoded value stays as it is.
+ * Converts a message to the text that is sent. Without a codec, the message must be a string, and is sanitized for
+ * printing. The output of a codec is not altered.
  * @throws GrpError MESSENGER_CODEC_BINARY, and what the codec throws
  */
 export function encodeText(codec: Codec | undefined, message: unknown): string {
@@ -555,14 +609,17 @@ export function encodeText(codec: Codec | undefined, message: unknown): string {
   return text;
 }
 
-/** Returns a copy for the program, with the value of its text. Without one, a person wrote it, or a program with another codec. */
+/**
+ * Returns a copy of a message for the application, with its decoded `value` if there is a codec. A text that the codec
+ * cannot decode is not an error, because it may come from a person or from a program with a different codec.
+ */
 export function withValue(codec: Codec | undefined, kept: KeptMessage, report?: Report): ChatMessage<unknown> {
   const { original = kept.text, ...message } = kept;
   if (codec === undefined) return message;
   try {
     return { ...message, value: callNow('codec.decode', () => codec.decode(utf8(original))) };
   } catch (cause) {
-    // A codec must at least read what it has written.
+    // A codec that cannot decode its own output has a bug, so report that case.
     if (message.isOwn) report?.(callbackError('codec.decode of an own message', cause));
     return message;
   }

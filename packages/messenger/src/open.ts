@@ -1,3 +1,6 @@
+// `openMessenger`, the usual entry point under Node.js. It resolves the tracker's name, opens a UDP socket, chooses the
+// address to advertise, and sets up the member's key and the optional encryption. It then passes all this to
+// `createMessenger` (messenger.ts), which does not open sockets itself. The sockets are closed when the messenger ends.
 import { isIP } from 'node:net';
 import {
   Keyring,
@@ -34,22 +37,27 @@ import { commonChecks } from './checks.ts';
 import { messengerError } from './errors.ts';
 import { createMessenger, type MessengerOptions, type TypedMessengerOptions } from './messenger.ts';
 
-type Given = Omit<
+type PassedThroughOptions = Omit<
   MessengerOptions,
   'transport' | 'streams' | 'tracker' | 'address' | 'crypto' | 'signer' | 'defer' | 'logger'
 >;
 
 /** Options of `openMessenger`. */
-export interface OpenMessengerOptions extends Given, OpenOptions {
-  /** `host:port` of the tracker. Default port: 7949, as for a tracker whose node has the default base port. */
+export interface OpenMessengerOptions extends PassedThroughOptions, OpenOptions {
+  /**
+   * `host:port` of the tracker. The default port is 7949, which a tracker uses on a node with the default base port.
+   */
   readonly tracker: string;
   /** `host:port` of the UDP socket. Default: a free port on all interfaces. */
   readonly bind?: string | undefined;
-  /** The address for other members, if it differs from `bind`. */
+  /** The address at which other members can reach this one, if it differs from `bind`. */
   readonly advertise?: string | undefined;
-  /** The secret key of the member, 32 bytes. A member with the same key can use its nick again. Default: a new key. */
+  /**
+   * The member's secret key, 32 bytes. With the same key, a restarted member can reclaim its nick. By default, a new
+   * key is generated.
+   */
   readonly seed?: Uint8Array | undefined;
-  /** A directory that keeps the secret key of each nick, in place of `seed`. */
+  /** A directory in which the secret key of each nick is stored. It cannot be combined with `seed`. */
   readonly dataDir?: string | undefined;
   /** TLS for the connection to the tracker. Without it, the connection is not encrypted. */
   readonly tls?: TlsClientOptions | undefined;
@@ -57,7 +65,7 @@ export interface OpenMessengerOptions extends Given, OpenOptions {
   readonly keys?: readonly (string | Uint8Array)[] | undefined;
 }
 
-/** The same, for messages that are values. */
+/** Options of `openMessenger` for messages that are values, which a codec encodes. */
 export interface OpenTypedMessengerOptions extends OpenMessengerOptions, Pick<TypedMessengerOptions, 'codec'> {}
 
 /** A messenger with its own sockets. */
@@ -84,21 +92,24 @@ const checks: OptionChecks<OpenTypedMessengerOptions> = {
 
 const trackerPort = 7_949;
 /**
- * More datagrams than two members exchange when they meet. So in a large group, most pairs need no sockets of their
- * own.
+ * A peer gets its own connected socket once this many datagrams have been sent to it within a second. Two members
+ * exchange fewer than this when they meet, so most pairs in a large group never need such a socket.
  */
 const connectedSends = 12;
 /**
- * Node.js reads at most 32 datagrams from a socket in one turn of the event loop. A member that talks to a whole group gets more
- * acknowledgements than that, so each of the others has a socket.
+ * Allows a connected socket for every peer in the largest group. Node.js reads at most 32 datagrams from a socket in
+ * each turn of the event loop, and a member that sends to a whole group receives more acknowledgements than that.
  */
 const connectedPeersMax = 256;
 
-/** All messengers of a process use the same public keys again and again, and reading a key takes longer than using it. */
+/**
+ * Shared by all messengers in the process, because they use the same public keys repeatedly, and parsing a key takes
+ * longer than using it.
+ */
 const crypto = nodeCrypto();
 
 /**
- * Opens a messenger on the network of this host.
+ * Opens a messenger on the network of this host. Call `messenger.start()` to connect it to the tracker.
  * @throws GrpError MESSENGER_TRACKER_UNKNOWN, CONFIG_INVALID, TRACKER_NICK_INVALID, NETWORK_*, KEY_*
  * @example
  * const { messenger, close } = await openMessenger({ tracker: 'localhost:7949', nick: 'ann' });
@@ -177,7 +188,11 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
   }
 }
 
-/** The tracker's certificate may be for its address or for its name. Attempts take turns until one succeeds. */
+/**
+ * Adds TLS to the connections to the tracker. If the tracker was given by name, its certificate may be issued for
+ * either that name or its IP address. Connection attempts alternate between the two until one succeeds, and that choice
+ * is then kept.
+ */
 function withTls(streams: Streams, client: TlsClientOptions, tracker: string): Pick<Streams, 'dial'> {
   const byAddress = tlsStreams({ streams, client });
   const host = tryParseAddress(tracker, trackerPort)?.host;
@@ -198,10 +213,12 @@ function withTls(streams: Streams, client: TlsClientOptions, tracker: string): P
   };
 }
 
+/** Chooses the address to bind and the address to advertise, where the options leave them open. */
 async function socketAddresses(tracker: Address, given: string | undefined, advertise: string | undefined) {
   const { host } = parseAddress(tracker);
-  // Also beside the tracker, because members on other hosts must reach this one. They replace its loopback address by
-  // the tracker's, which is right for each of them even if this host has several.
+  // Listen on all interfaces even if the tracker runs on this host, because members on other hosts must reach this one.
+  // This member then advertises a loopback address. Each peer replaces it with the address at which it reaches the
+  // tracker (see `reachableAddress`), which works even if this host has several addresses.
   const [everywhere, loopback] = isIP(host) === 6 ? ['[::]:0', '::1'] : ['0.0.0.0:0', '127.0.0.1'];
   const bind = given ?? everywhere;
   const bound = parseAddress(bind).host;
@@ -215,7 +232,7 @@ async function resolveTracker(text: string): Promise<Address> {
   const exact = tryParseAddress(text);
   if (exact !== undefined && isIP(exact.host) !== 0) return text as Address;
   const { addresses, failures } = await resolveSeeds([text], { defaultPort: trackerPort });
-  // If a name has addresses of both kinds, most trackers listen on IPv4.
+  // Prefer IPv4 if the name has both kinds of address, because most trackers listen on IPv4.
   const address = addresses.find((one) => isIP(parseAddress(one).host) === 4) ?? addresses[0];
   if (address !== undefined) return address;
   const problem = failures[0]?.message ?? 'it has no address';

@@ -1,47 +1,50 @@
+// A datagram transport that goes through the tracker, for members that cannot reach each other directly. A peer's
+// address is its member id. As with UDP, datagrams may be lost, and the link on top of this transport retransmits them.
+//
+// The tracker limits the rate at which a client may relay. The relay therefore keeps a queue for each peer and serves
+// the queues round-robin. Otherwise the busiest links would use up the rate, and the others would starve until their
+// paths were dropped as silent.
 import { GrpError, type Address, type Cancel, type Clock, type NodeId, type Transport } from '@grp/core';
 import type { TrackerClient } from '@grp/tracker';
 
-/** The most datagrams that are relayed at the same time. */
-const underWayMax = 64;
-/** The most that wait for one member. Others are dropped, as in a network. */
+/** The maximum number of relay requests that the tracker has not yet answered. */
+const inFlightMax = 64;
+/** The maximum length of one peer's queue. Further datagrams are dropped, as they would be by a congested network. */
 const waitingMax = 64;
 
-/** The relay delays datagrams rather than losing them. So a link repeats them late, and its window fits into the queue. */
+/**
+ * Settings for the link on top of the relay. The relay tends to delay datagrams rather than lose them, so the
+ * retransmission timeout is long. The link's window is small enough to fit into a peer's queue.
+ */
 export const relayLinkSettings = { windowBytesMax: 65_536, rtoMinMs: 1_000, rtoInitialMs: 1_000 };
 
 interface Datagram {
-  /** Gives the order of sending. */
+  /** Increases with each `send`, so that a refused datagram can return to its place in the queue. */
   readonly number: number;
   readonly payload: Uint8Array;
 }
 
 type Receive = (from: Address, payload: Uint8Array) => void;
 
-/**
- * Sends datagrams through the tracker, for members that do not reach each other. The address is the member's id.
- * Datagrams may be lost, and the link that uses this transport repeats them.
- *
- * At the tracker's rate limit, the members take turns. Otherwise the busiest links would use the whole rate, and the
- * others would get nothing for so long that their paths are dropped.
- */
 export class Relay implements Transport {
-  /** It always fits into one line of the tracker's protocol. */
+  /** A payload of this size always fits into one line of the tracker's protocol. */
   readonly maxPayloadBytes = 1_200;
   readonly delivery = 'best-effort';
   readonly #tracker: TrackerClient;
   readonly #clock: Clock;
   readonly #sharedGroup: (peer: NodeId) => string | undefined;
-  /** The first member is next. No list is empty. */
+  /** The queue of each peer, in the order in which the peers get their turn. Empty queues are removed. */
   #waiting = new Map<NodeId, Datagram[]>();
-  #count = 0;
-  #underWay = 0;
-  /** How many may be under way: one after a refusal, and one more after each success. */
-  #window = underWayMax;
+  #nextNumber = 0;
+  #inFlight = 0;
+  /** How many requests may be in flight. It drops to 1 when the rate limit is hit, and grows by 1 with each success. */
+  #window = inFlightMax;
+  /** Set while sending is paused because of the tracker's rate limit. */
   #cancelPause: Cancel | undefined;
   #receive: Receive | undefined;
   #isClosed = false;
 
-  /** @param sharedGroup returns a group with both members, if there is one */
+  /** @param sharedGroup returns a group that contains both this member and the peer, if there is one */
   constructor(tracker: TrackerClient, clock: Clock, sharedGroup: (peer: NodeId) => string | undefined) {
     this.#tracker = tracker;
     this.#clock = clock;
@@ -56,10 +59,12 @@ export class Relay implements Transport {
     const peer = to as string as NodeId;
     const queue = this.#waiting.get(peer) ?? [];
     if (this.#isClosed || queue.length >= waitingMax) return;
-    this.#waiting.set(peer, [...queue, { number: this.#count++, payload: payload.slice() }]); // the caller reuses its buffer
+    // Copy the payload, because the caller reuses its buffer.
+    this.#waiting.set(peer, [...queue, { number: this.#nextNumber++, payload: payload.slice() }]);
     this.#sendWaiting();
   }
 
+  /** The messenger calls this for each datagram that the tracker has relayed to this member. */
   receive(from: NodeId, payload: Uint8Array): void {
     if (!this.#isClosed) this.#receive?.(from as string as Address, payload);
   }
@@ -78,8 +83,9 @@ export class Relay implements Transport {
   }
 
   #sendWaiting(): void {
+    // Deleting and setting a peer moves it to the end of the map, where this loop reaches it again after the others.
     for (const [peer, [first, ...rest]] of this.#waiting) {
-      if (this.#cancelPause !== undefined || this.#underWay >= this.#window) return;
+      if (this.#cancelPause !== undefined || this.#inFlight >= this.#window) return;
       this.#waiting.delete(peer);
       if (rest.length > 0) this.#waiting.set(peer, rest);
       const group = this.#sharedGroup(peer);
@@ -88,19 +94,22 @@ export class Relay implements Transport {
   }
 
   async #relay(group: string, peer: NodeId, datagram: Datagram): Promise<void> {
-    this.#underWay++;
+    this.#inFlight++;
     try {
       await this.#tracker.relay(group, peer, datagram.payload);
-      this.#window = Math.min(this.#window + 1, underWayMax);
+      this.#window = Math.min(this.#window + 1, inFlightMax);
     } catch (cause) {
-      // After other errors, the datagram is lost.
+      // Only a datagram that hit the rate limit is retried. After any other error, it is treated as lost.
       if (cause instanceof GrpError && cause.code === 'TRACKER_RATE') this.#onRefused(peer, datagram, cause);
     }
-    this.#underWay--;
+    this.#inFlight--;
     this.#sendWaiting();
   }
 
-  /** The member keeps its turn, and its datagrams keep their order. */
+  /**
+   * Puts a datagram that hit the rate limit back into its queue, and pauses for as long as the tracker asks. The peer
+   * goes first after the pause, so it does not lose its turn.
+   */
   #onRefused(peer: NodeId, datagram: Datagram, { context }: GrpError): void {
     if (this.#isClosed) return;
     const queue = [datagram, ...(this.#waiting.get(peer) ?? [])].toSorted((a, b) => a.number - b.number);
