@@ -1,8 +1,8 @@
 // Connects one Raft server to the node that runs it. A role such as kv gets its `HostedGroup` from `RaftHost.open`.
 //
-// The Raft logic is in `ManagedServer` (@grp/raft), which knows nothing about nodes. This class supplies it with a
-// directory, the network and the addresses of other servers. In the other direction, it passes the server's events and
-// readiness on to the node and the role.
+// The server itself is a `ManagedServer` (@grp/raft), which `openRaft` also uses without a node. This class supplies it
+// with a directory, the network and the addresses of other servers. In the other direction, it passes the server's
+// events and readiness on to the node and the role.
 //
 // Life cycle:
 // - The constructor only connects the parts.
@@ -10,7 +10,7 @@
 //   group or founds a new one with other nodes. This can continue after `start` has resolved.
 // - `running` resolves once the log is open and the server has no refusal. A "refusal" is a reason why a server must
 //   not serve although its log is open, for example because its directory is a copy of another server's.
-// - `stop` hands over the leadership and closes the log.
+// - `stop` hands over the leadership if asked to, and closes the log.
 //
 // Besides the Raft protocol, the servers of a group poll each other and exchange "facts" (`ServerFacts` in rpc.ts),
 // such as their addresses and clock readings. A "stranger" is a server of a different group that has the same name.
@@ -123,10 +123,7 @@ export class HostedGroup extends ServerShortcuts {
     return this.#parts.hasContentElsewhere === true;
   }
 
-  /**
-   * Whether this server's directory belongs to a different group from the other nodes', or that cannot be ruled out
-   * yet.
-   */
+  /** True unless this server's directory is known to belong to the same group that the other nodes run. */
   get mayBeStranger(): boolean {
     // A server with a log knows that it is among the servers of its own group only after it has seen a leader.
     return (
@@ -136,9 +133,7 @@ export class HostedGroup extends ServerShortcuts {
     );
   }
 
-  /**
-   * Whether this server holds the leader's lease, so that its state machine can be read without asking other servers.
-   */
+  /** Whether this server holds the leader's lease, so that it can serve reads without asking other servers. */
   get isLeased(): boolean {
     return this.#state.refusal === undefined && this.server.current?.isLeased() === true;
   }
@@ -285,7 +280,7 @@ export class HostedGroup extends ServerShortcuts {
     return this.server.handOver();
   }
 
-  /** Sends a request to the node at `to`. @throws GrpError RAFT_PEER_SILENT */
+  /** Sends a request to the node at `to`. @throws GrpError RAFT_PEER_SILENT, RAFT_ANSWER_INVALID */
   ask<Request extends NodeRequest>(to: string, request: Request, timeoutMs: number) {
     return askNode(this.#network.requests, to, request, timeoutMs);
   }

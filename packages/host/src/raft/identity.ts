@@ -20,8 +20,8 @@ import { nodeError } from '../errors.ts';
  * Returns the lineage of a group that was forked for the cluster with this label. It depends only on the label, so all
  * copies compute the same lineage without talking to each other.
  *
- * Release 0.2.0 derived a different lineage from the label. This one therefore also shows that the fork was made by a
- * later release, in which every node can name its cluster.
+ * Release 0.2.0 used a different formula, so this lineage also shows that a later release made the fork. dfs relies on
+ * that: all nodes of such a fork send a cluster name when they connect, so it can refuse a file server that sends none.
  */
 export function lineageOfFork(label: string): string {
   return checksum(`fork 2 ${label}`).slice(0, 8);

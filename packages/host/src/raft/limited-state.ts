@@ -93,7 +93,7 @@ export class LimitedState implements StateMachine {
   #isInLog = false;
   /** Whether a command that may depend on the limits has been applied since the start or the last `restore`. */
   #hasApplied = false;
-  /** Set when `onDiverged` is called. It prevents snapshots, which would make the wrong state permanent. */
+  /** Set when `onDiverged` is called. It blocks snapshots, because one would make the wrong state permanent. */
   #hasDiverged = false;
   /** The first bytes of the snapshot being restored, buffered while they might be an incomplete frame. */
   #beginning: Uint8Array | undefined;

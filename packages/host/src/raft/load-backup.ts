@@ -9,8 +9,8 @@ import { replicatedFacts, type RecoveredRoles } from './recovery.ts';
 /** The result of `loadBackup`. If neither field is set, the state has loaded successfully. */
 export interface LoadVerdict {
   /**
-   * Why this process could not test the backup, which may still be fine: it belongs to an application's own role, it
-   * needs a newer release, or memory ran out.
+   * Why this process could not test the backup: it belongs to an application's own role, it needs a newer release, or
+   * memory ran out. The backup may still be fine.
    */
   readonly skipped?: 'own-role' | 'newer-format' | 'memory';
   /** What is wrong with the backup. */

@@ -174,9 +174,9 @@ export class RaftHost {
 
   /** The response to a `server` request for which `#groupFor` has found no group. */
   #factsWithoutGroup({ group, id }: Extract<NodeRequest, { ask: 'server' }>): ServerFacts {
-    // Tell a server of our former group that a recovery has superseded it. Here, its id alone decides. A sender that
-    // includes its own facts would store this verdict permanently, so such a request goes to the group's manager
-    // instead, which compares the facts first.
+    // Tell a server of our former group that a recovery has superseded it, judging only by its id. A sender that
+    // includes its own facts would store this verdict permanently. `#groupFor` therefore routes such requests to the
+    // group, whose manager compares the facts first.
     const isSuperseded = this.#groups.get(groupOfWire(group))?.formerServers.includes(id ?? '') === true;
     return {
       node: this.#context.name,
@@ -192,7 +192,7 @@ export class RaftHost {
   }
 }
 
-/** The default timeout of a backup. It is long because a state can take a gigabyte, and is first written to disk. */
+/** The default timeout of a backup. It is long because a snapshot of perhaps a gigabyte is written first. */
 const snapshotTimeoutMs = 600_000;
 const flags = { group: text('', 64), timeoutMs: whole('', 1, 2_147_483_647) };
 

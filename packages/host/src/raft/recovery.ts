@@ -5,7 +5,7 @@
 // - `forkGroups` (`grp raft fork`) turns a copy of a cluster's directories into a separate cluster, for example for
 //   staging. The original keeps running.
 //
-// In each case the group gets a new "lineage". That string is part of the group's name in every message, which keeps
+// In each case the group gets a new "lineage". That string is part of the group's name in Raft's messages, which keeps
 // the servers of the old and the new group from mixing their logs.
 //
 // The work on the log itself is in @grp/raft. This file locks the data directory and supplies what depends on the
@@ -64,8 +64,8 @@ export async function checkBackup(file: string, onProgress: OnProgress = () => {
 }
 
 /**
- * Creates a new Raft group with one server from a backup. Servers of the old group cannot join it. An interrupted
- * restore leaves no partial log in the group's directory.
+ * Creates a new Raft group with one server from a backup. Servers of the old group cannot join it. If the restore is
+ * interrupted, the node later finds either the complete log or none.
  * @throws GrpError RESTORE_FOLDER_TAKEN, NODE_DATA_DIR_LOCKED, and the errors of `readBackup`
  */
 export async function restoreGroup(options: RestoreOptions, roles: RecoveredRoles): Promise<RestoredGroup> {
@@ -100,7 +100,7 @@ export async function restoreGroups(
 }
 
 /**
- * Returns the snapshot that a restored group starts from. This is the backup's content as it is, unless the role has a
+ * Returns the snapshot that a restored group starts from. This is the backup's snapshot as it is, unless the role has a
  * `rewrite` step (kv uses it to skip lost revisions). In that case the state is loaded, rewritten and saved again.
  */
 async function restoredContent(
@@ -273,7 +273,7 @@ async function stoppedRole(roles: RecoveredRoles, group: string, suffix: string)
     async renewStoreRecord(dataDir: DataDir): Promise<void> {
       if (content !== undefined) await renewStoreRecord(dataDir.file(content));
     },
-    /** Returns the commands that the role appends to the old log. For example, dfs declares the lost nodes down. */
+    /** Returns the commands that the role adds to the old log. For example, dfs marks all file servers down. */
     lastCommands({ lost }: SurvivorFacts): readonly Uint8Array[] {
       // A log that has lost entries must be replaced by a snapshot, which only the role's state machine can write.
       if (lost !== undefined && state === undefined) {
@@ -373,7 +373,7 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
           for (const file of (await stopped.state?.lackedFiles?.(dataDir.folder)) ?? []) lackedFiles.push(file);
           return stopped.lastCommands(stopped.factsOf(remains, dataDir));
         };
-        // If the role is known, a snapshot replaces the entries, which also removes the original's addresses in them.
+        // If the role is known, a snapshot replaces the entries, and with them the original cluster's addresses.
         const survivor = await stopped.survivor(folder, dataDir);
         await continueAlone(folder, { ...survivor, identity, lineage, replacesGroup: false, prepare });
       }

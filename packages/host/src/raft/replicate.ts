@@ -198,8 +198,7 @@ export function replicate<State, Command, Answer>(
       versions,
       async propose(command, options) {
         const encoded = jsonCodec.encode(command ?? null);
-        // If the command needs a newer version of the state machine than the group uses, try to raise the version
-        // first.
+        // If the command needs a newer version of the state machine than the group uses, try to raise it first.
         if (versions.isBehind && consistent.versioned.neededBy(encoded) > versions.current) {
           await versions.prepare(encoded, options);
         }

@@ -1,7 +1,7 @@
 // Adapts a `HostedGroup` to the log interface that the services kv, chat and dfs are written against.
 //
-// Proposals go to this node's own server. A follower refuses them, and the service or its client then turns to the
-// leader. On top of that, this file does three things:
+// Proposals go to this node's own server, which refuses them unless it leads. Reaching the leader is up to the service
+// (see forwarding.ts) or its client. On top of that, this file does three things:
 // - It waits out a leadership handover, which is brief, instead of failing the request (`acrossHandover`).
 // - It limits how long a proposal may take, but gives a large command more time while the leader stays the same
 //   (`underOneLeader`).

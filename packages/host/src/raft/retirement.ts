@@ -120,7 +120,7 @@ export class Retirement {
 
 /**
  * Whether the group may still depend on this node's vote. A server that is starting or recovering is assumed to have a
- * vote. A vote is gone only when the configuration that removes it has been committed.
+ * vote. A voter that is being demoted keeps its vote until the new configuration has been committed.
  */
 function hasVote(group: HostedGroup): boolean {
   if (!group.serving) return ['starting', 'recovering'].includes(group.notReady()?.code ?? '');

@@ -42,7 +42,7 @@ export type NodeRequest =
 export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   /** Its address for clients of the group's service. */
   readonly client: string | null;
-  /** The address of its HTTP API. Null if it has none that is reachable for hosts that reach `peer`. */
+  /** The address of its HTTP API. Null if it has no API, or if other servers could not reach it. */
   readonly http: string | null;
   /**
    * For a server behind NAT, the ports to try if those in `client` and `http` are closed. Releases up to 0.3.0 do not

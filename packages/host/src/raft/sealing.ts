@@ -2,10 +2,10 @@
 //
 // The releases before 0.1.0 are called previews, and preview 1 does not encrypt Raft's streams even if it has a key. To
 // allow a rolling upgrade, a group can go through a "plaintext phase", in which it accepts both kinds of stream. The
-// setting `--raft-plaintext` controls this:
-// - `auto`: only a group whose log comes from a preview and is still at format level 1 has the phase.
-// - `accept`: every group accepts unencrypted streams.
-// - `refuse`: no group does.
+// deprecated flag `--raft-plaintext` says which groups start in that phase:
+// - `auto` (the default): a group whose log comes from a preview and is still at format level 1.
+// - `accept`: every group, after each start.
+// - `refuse`: none.
 //
 // The phase ends when all other servers of the group have proved that they have the key. A marker file records this, so
 // that with `auto`, a restart does not reopen the phase.
@@ -52,7 +52,7 @@ export function raftStreams(options: RaftStreamsOptions): {
   const { streams, keyring, clock, logger, plaintext: setting = 'auto', folder, handshakes } = options;
   if (keyring === undefined) return { streams };
   const sealed = sealStreams({ streams, keyring, clock, logger: withRefusalHint(logger), ...handshakes });
-  // A node that refuses the old handshake without TLS has no plaintext phase either, whatever the setting.
+  // A node that refuses the old handshake without TLS has no plaintext phase either.
   if (setting === 'refuse' || handshakes?.oldHandshake === 'refuse' || folder === undefined) return { streams: sealed };
   return { streams: sealed, plaintext: plaintextPhase(sealed.plain, folder, options) };
 }

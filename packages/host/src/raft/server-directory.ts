@@ -7,7 +7,7 @@
 // clients and for status documents.
 //
 // NAT makes the addresses for clients ambiguous. With `--bind :7946 --advertise HOST:8946`, a service that listens on
-// 7951 may be reachable from outside at 8951 or at 7951. A server that cannot tell which reports both ports, and the
+// 7951 may be reachable from outside at 8951 or at 7951. If a server cannot find out, it reports both ports, and the
 // other servers test them (see forwarded-ports.ts). The address as seen from outside is called the "outer" address.
 import { defined, formatAddress, tryParseAddress, type Clock, type HostPort, type Millis } from '@grp/core';
 import type { NodeName, ServerId } from '@grp/core/judgement';
@@ -37,8 +37,7 @@ export function ownAddresses(
   const host = tryParseAddress(peer)?.host;
   const hasApi = options.roles.some(({ definition }) => definition.provides === 'api');
   const api = hasApi ? httpAddress(options.http, peer) : null;
-  // An API that listens on a different host from the advertised one is not behind the NAT, so its port is used as it
-  // is.
+  // An API that listens on a different host from the advertised one is not behind the NAT, so its port is not mapped.
   const isApiDirect = api !== null && tryParseAddress(api)?.host !== host;
 
   const outer = (of: string, port: number | undefined): { address: string | null; otherPort?: number | undefined } => {

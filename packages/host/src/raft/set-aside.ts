@@ -6,8 +6,8 @@
 // next process that opens the data directory completes them.
 //
 // Much of this file deals with "volumes", which are directories that are mount points or symbolic links. A volume stays
-// where it is, and its entries are moved instead, to a place on the same disk. It may also hold files of other
-// programs, which should stay.
+// where it is, and its entries are moved instead, to a place on the same disk. A volume may also hold files of other
+// programs, which should not move.
 import { existsSync } from 'node:fs';
 import { lstat, realpath } from 'node:fs/promises';
 import { join, relative } from 'node:path';

@@ -45,7 +45,8 @@ export interface Survey {
   /** The groups that this node runs. */
   readonly own: readonly JudgedGroup[];
   /**
-   * The groups that only other nodes run. Undefined if this node has no role that can ask for them, as the console can.
+   * The groups that only other nodes run. Undefined unless this node has a role that can ask other nodes about their
+   * groups, such as the console.
    */
   readonly others: readonly JudgedGroup[] | undefined;
 }
@@ -118,8 +119,8 @@ export function groupObstacles(
 
 /**
  * Returns an obstacle for each piece of data on a node's disk that may be the only copy: the log of a group whose role
- * the node no longer runs, or a directory under `set-aside`. Such data is expendable only if it belongs to a working
- * group, which is one that has a leader and a majority.
+ * the node no longer runs, or a directory under `set-aside`. Such data is expendable only if it is a copy of a
+ * working group, which is one that is known to have a leader and a majority.
  */
 function diskObstacles(
   { groups = [], setAside = [] }: Partial<DiskContents>,
