@@ -1,5 +1,5 @@
-// `GET /v1/events`, which streams a node's events. Each event has a `noun`, which says where it comes from, and a
-// `type`, such as `swim` and `join`. A client can filter by "kinds", each of which is a noun or a type.
+// `GET /v1/events`, which streams a node's events. Each event has a `noun` that names its source, such as `swim`, and a
+// `type`, such as `join`. A client can filter by "kinds", each of which is a noun or a type.
 import { httpError, streamEvents, type EventHub, type Router } from '@grp/host/api';
 
 /**

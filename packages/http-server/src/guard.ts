@@ -21,7 +21,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
-    /** The weakest right that a token needs for this route (default `all`). */
+    /** The minimum right that a token needs for this route (default `all`). */
     readonly right?: TokenRight;
     /** Returns true for individual requests that need the right `all`, although the route normally needs less. */
     readonly isConfidential?: (request: FastifyRequest) => boolean;

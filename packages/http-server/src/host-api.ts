@@ -125,7 +125,7 @@ export interface RouteFacts {
   readonly path: string;
   readonly summary: string | undefined;
   readonly takes: RequestSchema | undefined;
-  /** The weakest right that a token needs, or null if no token is needed. Nodes of 0.2.0 do not send this field. */
+  /** The minimum right that a token needs, or null if no token is needed. Nodes of 0.2.0 do not send this field. */
   readonly right?: TokenRight | null;
 }
 

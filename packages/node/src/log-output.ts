@@ -25,7 +25,7 @@ import { nodeError } from '@grp/host/api';
 const queuedBytesMax = 1_024 * 1_024;
 /** How much a `LogOutput` holds back. It keeps the newest lines, because they explain why a process has ended. */
 const newestBytesMax = 256 * 1_024;
-/** A `Credit` grows by this fraction of the elapsed time, up to `waitMsMax`. */
+/** Callers may spend this fraction of the time blocked: a `Credit` refills at this rate, up to `waitMsMax`. */
 const waitShare = 0.05;
 const waitMsMax: Millis = 250;
 /** A device that writes at least this fast earns back all the time that callers spend waiting for its backlog. */
@@ -248,9 +248,7 @@ class Writer {
   }
 }
 
-/**
- * The fallback for a `Writer` without a thread. It counts failures as the thread does, but blocks if the device hangs.
- */
+/** The fallback without a thread. It blocks if the device hangs, and drops the line on any error, even EAGAIN. */
 function writeWithoutThread({ cells, bytes, told }: Task): void {
   try {
     for (let at = 0; at < bytes.length;) at += writeSync(Atomics.load(cells, outputCell.descriptor), bytes, at);
@@ -392,7 +390,10 @@ export function standardOutput(descriptor: 1 | 2, note: DroppedNote = plainNote)
   return new LogOutput(writerFor('standard'), descriptor, note);
 }
 
-/** Appends to a file that only its owner can read. @throws GrpError NODE_LOG_UNWRITABLE */
+/**
+ * Returns an output that appends to `file`. A new file is readable only by its owner.
+ * @throws GrpError NODE_LOG_UNWRITABLE
+ */
 export function fileOutput(file: string, note: DroppedNote): LogOutput {
   const descriptor = open(file);
   return new LogOutput(writerFor('files'), descriptor, note);

@@ -140,9 +140,8 @@ function renameReservedKeys(fields: LogFields): LogFields {
 
 function plainLine(line: Record<string, unknown>): string {
   const fields = Object.entries(line).filter(([key]) => !reservedKeys.has(key));
-  return [sanitizeText(String(line['event'])), ...fields.map(([key, value]) => `${key}=${formatValue(value)}`)].join(
-    ' ',
-  );
+  const event = sanitizeText(String(line['event']));
+  return [event, ...fields.map(([key, value]) => `${key}=${formatValue(value)}`)].join(' ');
 }
 
 /** Sanitises a field's value, and quotes it if it is empty or contains whitespace, `"` or `=`. */

@@ -97,13 +97,14 @@ export function hostOptions(options: NodeOptions): HostOptions {
   if (resolveOptions(dfs, given)['s3'] !== undefined && !names.has('dfs')) {
     throw invalidOption('s3', 'only a node with the role dfs has files');
   }
-  // The extra roles are already built, even if one has the name of a built-in role. They go before the front ends.
+  // If an extra role has the name of a built-in role, use it instead of building that role.
   for (const { definition } of extraRoles) names.delete(definition.name);
   const roles = [...available.filter((name) => names.has(name)).map(makeRole), ...frontEnds(given)];
   reportUnused(given, roles);
   return {
     ...picked(given, Object.keys(commonChecks)),
     config: settingsOf(config, hostConfig),
+    // The extra roles go between the built-in roles and the front ends.
     roles: roles.toSpliced(
       roles.findIndex(({ definition }) => definition.isFrontEnd === true),
       0,

@@ -75,7 +75,8 @@ export function announcePort(membership: Membership, name: string, port: number,
   try {
     membership.setTags({ ...tags, ports: [tags['ports'] ?? [], `${name}:${port}`].flat().join(',') });
   } catch (cause) {
-    // The tags would be too long. The node still works, but the consoles of other nodes cannot show it.
+    // The tags would be too long. The node still works, but other nodes cannot find this port. If it is the port of the
+    // HTTP API, their consoles cannot show this node.
     logger.log('warn', 'node.http-unannounced', { message: causeText(cause) });
   }
 }

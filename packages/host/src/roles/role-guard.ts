@@ -92,8 +92,8 @@ const asGiven = (result: unknown): unknown => result;
 /**
  * How each hook is guarded:
  * - `called`: the caller gets the result or the error, through `blamed`.
- * - `added`: the hook adds something to the host, such as routes, and its result is discarded. The caller gets a
- *   synchronous error. A promise is not awaited, and its rejection is only reported.
+ * - `added`: the hook runs only for its effect, such as adding routes. If it throws, the caller gets the error through
+ *   `blamed`. If it returns a promise, that is not awaited, and a rejection is only reported.
  * - `notified`: nobody waits for the hook, and its errors are only reported.
  * - `ending`: the hook is part of the shutdown. An error is reported and rethrown, and the shutdown continues.
  * - A `QueryGuard`: the hook must return its result synchronously. An error is reported, and the fallback is used.

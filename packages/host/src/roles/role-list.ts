@@ -9,7 +9,7 @@ import type { Role } from './role.ts';
 
 /**
  * Returns the roles in the order in which they are opened: the membership first, front ends last, and within these
- * ranks each role after those that it `needs`. Otherwise the given order is kept. A needed role that was not given is
+ * groups each role after those that it `needs`. Otherwise the given order is kept. A needed role that was not given is
  * added with its default options.
  * @throws GrpError NODE_ROLES_EMPTY, NODE_ROLE_INVALID
  */

@@ -46,7 +46,7 @@ function mapValues<From, To>(record: Readonly<Record<string, From>>, map: (value
 
 /** Derives the check for an option from the JSON Schema of its flag. */
 function checkOfField(field: Field<unknown> | undefined): Check {
-  // It is left to the command line to report a malformed flag.
+  // Accept anything for a malformed flag, because the command line reports that mistake.
   if (field?.schema === undefined) return is.anything;
   const { type, enum: words, minimum: min, maximum: max } = field.schema;
   const { minLength = 0, maxLength = Infinity, minItems, maxItems } = field.schema as Readonly<Record<string, number>>;
@@ -69,8 +69,8 @@ export function checksOf({ flags = {}, settings = {}, options, aliases = {} }: D
 }
 
 /**
- * Option names that look like the host's keys, tokens or TLS files. If a role does not declare such an option, it is
- * refused. Ignoring it with a warning could leave the node unprotected.
+ * Option names that look like the host's keys, tokens or TLS files. A role that declares `options` only warns about
+ * other unknown names, but refuses these, because ignoring one could leave the node unprotected.
  */
 const secretOfHost = /^(?:keys?|keyring|key_?file|token|token_?file|tls.*)$/i;
 

@@ -39,8 +39,8 @@ export interface RoleDefinition<Options = never, Service = unknown> extends Decl
   /** The role's own port, for other nodes or for clients. */
   readonly port?: RolePort;
   /**
-   * Set this if the role keeps a replicated log. The host then opens the Raft port and requires a data directory.
-   * `ReplicatedFacts` also tell the recovery commands how to handle the role's data.
+   * Set this if the role keeps a replicated log. The host then opens the Raft port and requires a data directory. Pass
+   * `ReplicatedFacts` instead of `true` to tell the recovery commands how to handle the role's data.
    */
   readonly replicated?: boolean | ReplicatedFacts;
   /** The roles that must be opened before this one. The host adds any that it was not given. */
@@ -67,7 +67,7 @@ export interface ReplicatedFacts {
   readonly group: string;
   /**
    * A subdirectory of the data directory whose files make sense only together with the group's log, such as the file
-   * contents of dfs. When the log is set aside, this directory is set aside with it.
+   * contents of dfs. By default, `grp node set-aside` moves this directory together with the log.
    */
   readonly contentFolder?: string;
   /**
@@ -119,8 +119,8 @@ export interface RoleContext extends HostContext {
     machine: ReplicatedMachine<State, Command, Answer>,
   ) => Replicated<State, Command, Answer>;
   /**
-   * Returns this node's Raft groups. It is a lower-level alternative to `replicate`, for a role whose state machine
-   * works on bytes and which runs its group itself.
+   * Returns the object that opens and holds this node's Raft groups. It is a lower-level alternative to `replicate`,
+   * for a role whose state machine works on bytes and which runs its group itself.
    */
   readonly raft: () => RaftHost;
   /** Access to the whole node, for front ends. It is complete only once all roles are open. */
@@ -135,7 +135,7 @@ export interface HostControl {
   readonly roles: ReadonlyMap<string, RunningRole>;
   readonly registry: Registry;
   readonly events: EventHub;
-  /** The node's record of recent events, log lines and figures. */
+  /** The node's record of recent events, log lines and samples of metrics. */
   readonly history: History;
   /** The network faults that the node simulates. */
   readonly faults: FaultSet;

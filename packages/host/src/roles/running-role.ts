@@ -15,7 +15,7 @@ import type { HttpRequest, Router } from '../http/router.ts';
 import type { Registry } from '@grp/core/metrics';
 import type { RoleStop } from '../network/ports.ts';
 
-/** Another node that a role knows. A role may also store its peers, to find them again after a restart. */
+/** A node that a role knows. A role may also store its peers, to find them again after a restart. */
 export interface Peer {
   readonly name: string;
   readonly address: Address;
@@ -116,7 +116,10 @@ export interface RunningRole<Service = unknown> {
    * treated as joined, even if a seed has responded.
    */
   lacksGroup?(): boolean;
-  /** Returns the nodes that the role knows independently of the membership, with the addresses of this role. */
+  /**
+   * Returns the nodes that the role knows independently of the membership, including this node. Each address is the one
+   * at which that node serves this role.
+   */
   peers?(): readonly Peer[];
   /**
    * Returns this role's reasons against stopping the node `name` now, or against discarding its disk. An empty list
