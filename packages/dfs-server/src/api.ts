@@ -1,4 +1,5 @@
-// The routes and flags of the role. This loads nothing of the protocol.
+// The HTTP routes and command-line flags of the role dfs. Importing this entry point does not load the file store's
+// protocol code.
 export { restoreApi } from './backup/api.ts';
 export type { ListDocument, PutDocument, RepairDocument, StatDocument } from './http/dfs-requests.ts';
 export { dfsHelp } from './options.ts';

@@ -1,3 +1,6 @@
+// Helpers with which the HTTP routes and the S3 server query the file store's metadata, which is replicated with Raft.
+// `asked` sends a request to the leader, and `readCurrent` reads this node's replica once it is up to date. Both retry
+// for about 10 s, so that a change of leader normally does not fail the caller's request.
 import { defined, GrpError, sleep, type Clock } from '@grp/core';
 import { dfsError, type MetaReply, type MetaRequest } from '@grp/dfs/portable';
 import type { DfsClient } from '@grp/dfs/node';
@@ -7,18 +10,22 @@ import type { HostedGroup } from '@grp/host/raft';
 const askTimeoutMs = 10_000;
 const askPauseMs = 50;
 
-/** For a request that the metadata cannot store. */
+/** The hint for a request that fails because a full disk has stopped the metadata's log. */
 export const fullDiskHint =
   'The disk of the node is full, and even a removal needs some room. Delete something else on it, or enlarge it; then try again.';
 
-/** The source of metadata: the file store, or this node's own replica. */
+/**
+ * Where requests for metadata go. The client asks either the leader or, in `DfsPart.local`, this node's own replica.
+ * `group` is the metadata's Raft group.
+ */
 export interface DfsSource {
   readonly client: DfsClient;
   readonly group: HostedGroup;
 }
 
 /**
- * Sends a request to the metadata until there is a response of this kind, or a final error.
+ * Sends a request to the metadata service, and retries until the reply has the expected `kind`. Gives up if the failure
+ * is permanent, after `askTimeoutMs`, or when `signal` aborts.
  * @throws GrpError DFS_NOT_FOUND, DFS_REQUEST_INVALID, DFS_META_UNREACHABLE, DFS_META_NO_QUORUM
  */
 export async function asked<Kind extends MetaReply['kind']>(
@@ -42,13 +49,13 @@ export async function asked<Kind extends MetaReply['kind']>(
   }
 }
 
-/** @throws GrpError if the request has failed, and would fail again */
+/** Throws a `GrpError` if the reply is a conflict, or a failure that a retry would not fix. */
 export function throwIfFinal(reply: MetaReply | undefined): void {
   const final = reply?.kind === 'failed' || reply?.kind === 'conflict' ? finalFailure(reply) : undefined;
   if (final !== undefined) throw dfsError(final.code, { context: final.context });
 }
 
-/** Undefined: there is no such file. */
+/** Resolves like `result`, but turns the error DFS_NOT_FOUND into undefined. */
 export async function orUndefined<Value>(result: Promise<Value>): Promise<Value | undefined> {
   try {
     return await result;
@@ -58,7 +65,7 @@ export async function orUndefined<Value>(result: Promise<Value>): Promise<Value 
   }
 }
 
-/** The error for metadata without a leader. */
+/** Creates the error for a request that fails because the metadata has no leader. */
 export function noQuorum(group: HostedGroup, cause?: unknown): GrpError {
   return dfsError('DFS_META_NO_QUORUM', { cause, hint: group.isStoppedByDisk ? fullDiskHint : undefined });
 }
@@ -69,8 +76,9 @@ export function hasLeader(group: HostedGroup): boolean {
 }
 
 /**
- * Reads this node's replica of the metadata when it has all changes. Like `asked`, it waits for a new leader.
- * @throws GrpError RAFT_NO_LEADER, DFS_META_UNREACHABLE, and as `raft.read`
+ * Performs a linearizable read: waits until this node's replica of the metadata has all acknowledged changes, and then
+ * runs `query`. Like `asked`, it retries during a change of leader.
+ * @throws GrpError RAFT_NO_LEADER, DFS_META_UNREACHABLE, and the errors of `raft.read`
  */
 export async function readCurrent<Value>(group: HostedGroup, clock: Clock, query: () => Value): Promise<Value> {
   for (const begun = clock.now(); ; await sleep(clock, askPauseMs)) {
@@ -80,7 +88,8 @@ export async function readCurrent<Value>(group: HostedGroup, clock: Clock, query
       if (!(cause instanceof GrpError) || (cause.kind !== 'conflict' && cause.kind !== 'no-quorum')) throw cause;
       if (clock.now() - begun <= askTimeoutMs) continue;
       if (cause.kind === 'no-quorum') throw cause;
-      // Callers would take a conflict for a change of their file.
+      // Raft's errors about a change of leader have the kind `conflict`. Wrap them, or callers would conclude that
+      // somebody has changed their file.
       throw dfsError('DFS_META_UNREACHABLE', { cause, context: { timeoutMs: askTimeoutMs, problem: cause.message } });
     }
   }

@@ -8,7 +8,10 @@ import { swim } from '@grp/swim-server';
 import { dfsServerConfig } from './config.ts';
 import { dfsHelp, type DfsRoleOptions } from './options.ts';
 
-/** The role dfs: a file server, and one of the servers of the metadata. Its service is a `DfsClient`. */
+/**
+ * The role dfs, for `createHost`. A node with this role stores the content of files, and is a member of the Raft group
+ * that replicates their metadata. `host.service(dfs)` returns a `DfsClient`.
+ */
 export const dfs = defineRole<DfsRoleOptions, DfsClient>({
   ...dfsHelp,
   settings: {
@@ -21,9 +24,9 @@ export const dfs = defineRole<DfsRoleOptions, DfsClient>({
     store: async () => (await import('@grp/dfs/node')).storeConfig,
     s3Server: async () => (await import('@grp/s3')).s3Config,
   },
-  // The metadata service checks the replication factor, and `check` the address.
+  // The metadata service validates `replicas`, and `check` below validates the address in `s3`.
   options: { replicas: is.anything, s3: is.string },
-  // Each client of the file store has two connections to each server.
+  // The limits on streams are high because each client of the file store has two connections to each server.
   port: { offset: 6, protectedBy: 'key', streams: { maxStreams: 2_048, maxStreamsPerPeer: 1_024 } },
   replicated: {
     group: filesGroup,

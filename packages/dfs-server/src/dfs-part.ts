@@ -1,3 +1,19 @@
+// Creates, connects, starts and stops the components of the file store on one node. role.ts creates one `DfsPart`, and
+// the HTTP routes and the backup code reach the components through it. The protocol is in @grp/dfs (see its
+// PROTOCOL.md).
+//
+// Each node has three sides:
+// - Metadata. A Raft group (`group`) replicates the names and versions of all files (`meta`), and `service` answers
+//   requests about them. On the leader, the service also runs the "master", which has missing replicas replaced.
+// - Content. The content of a version is a "blob". The file server (`server`) keeps its replicas of blobs in `store`.
+//   `registration` makes the server join the file store, and sends its heartbeats. Each join gives the server a new
+//   "incarnation" number, which is 0 while it is not joined.
+// - Clients. `client` serves the program and the HTTP routes, `objects` serves S3 and backups, and `local` can read
+//   without a majority.
+//
+// role.ts calls the constructor, `checkS3` and `start`, in that order. `start` returns immediately, while the Raft
+// group starts and the file server joins in the background. After the join, `#onJoined` opens the S3 port. Until then,
+// `notReady` says what the node is waiting for.
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -77,26 +93,29 @@ import { SlowServer } from './servers/slow-server.ts';
 import { smallFile } from './small-file.ts';
 import { checkedMeta, limitedMeta } from './state.ts';
 
-/** The context of the role, with its port and its own options. */
+/** What the host gives the role, plus the role's opened port (`network`), options (`own`) and resolved settings. */
 export interface DfsContext extends Omit<RoleContext, 'network'> {
   readonly network: Network;
   readonly own: DfsRoleOptions;
   readonly config: DfsServerConfig;
 }
 
-/** Enough for one second with 4,000 puts. Followers that are further behind get entries from the disk. */
+/**
+ * The size of the in-memory cache of log entries, which is enough for one second at 4,000 puts per second. Entries for
+ * followers that are further behind are read from disk.
+ */
 const metaCacheBytes = 1_048_576;
+/** How long `#isRemembered` waits for the other nodes. */
 const rememberedTimeoutMs = 1_000;
 
-/**
- * The parts of the file store on one node: its replica of the metadata with its service, its stored content, and a
- * client.
- */
+/** All components of the file store on one node. */
 export class DfsPart {
   readonly meta = new DfsMeta();
+  /** Keeps the store's limits in the log, so that all replicas apply the same values. */
   readonly limits: AgreedLimits;
   readonly group: HostedGroup;
   readonly peers: DfsPeers;
+  /** Refuses connections to and from other clusters. */
   readonly gate: NodeGate;
   readonly service: MetaService;
   readonly client: DfsClient;
@@ -104,33 +123,44 @@ export class DfsPart {
   readonly server: FileServer;
   readonly store: BlobStore;
   readonly registration: Registration;
+  /** Warns if Raft reaches the leader, but requests to the leader's dfs port do not. */
   readonly leaderPort: LeaderPort;
+  /** Warns if one file server keeps missing the puts that the others store. */
   readonly slowServer: SlowServer;
+  /** Protects the blobs from deletion if the disk and the metadata may not belong together. */
   readonly unnamed: UnnamedContent;
+  /** Periodically reads all blobs on this node to find corruption. */
   readonly scrubber: ReturnType<typeof createScrubber>;
-  /** The keys and buckets of S3 clients. */
+  /** The S3 access keys and buckets. They can be managed even on a node without an S3 server. */
   readonly access: Access;
-  /** Undefined: this node has no address for S3 clients. */
+  /** Undefined unless the option `s3` is set. */
   readonly s3: S3Server | undefined;
-  /** Accepts the names of all objects. */
+  /** Its client accepts every name that an S3 object can have, such as `photos/../x`, which `client` refuses. */
   readonly objects: DfsSource;
+  /** A fast path that reads small files from this node's disk. */
   readonly replicas: OwnReplicas;
+  /** The id of the file store that this node belongs to. Its clients require the same id of other servers. */
   readonly #ownStore: OwnStore;
+  /** Writes small files, whose content arrives in the metadata's log, to the blob store. */
   readonly #inline: InlineWriter;
+  /** Keeps a node with an empty disk from being ready until it has received its replicas. */
   readonly #newDisk: NewDisk;
   readonly #context: DfsContext;
-  /** Encrypted if the node has a key. */
+  /** The transport for the file store's connections. It is encrypted if the node has a key. */
   readonly #streams: Streams;
   /** The connections to the file servers. */
   readonly transfers: Peers;
   readonly #stopping = sharedAbortController();
-  /** Undefined: the port for S3 clients is open, or there is none. */
+  /** Opens the S3 port. It is set only from `checkS3` until the port is open. */
   #openS3: (() => Promise<number>) | undefined;
   #starting: Promise<void> | undefined;
-  /** It may still wait for other nodes. */
+  /** True between `start` and `stop`. The node may still be waiting for other nodes, so this does not mean ready. */
   hasStarted = false;
 
-  /** @param marks the files of `NewDisk`, `UnnamedContent` and `CorruptReplicas` */
+  /**
+   * @param marks the paths of the small files in which `NewDisk` (`newDisk`), `UnnamedContent` (`unnamed`, `record`)
+   *   and `CorruptReplicas` (`corrupt`) keep their state across restarts
+   */
   constructor(
     context: DfsContext,
     swim: Swim,
@@ -181,14 +211,14 @@ export class DfsPart {
     this.client = this.#openClient();
     this.objects = { client: this.#openClient({ anyNames: true }), group: this.group };
     this.replicas = new OwnReplicas({ node: name, store, clock, stallMs: clientConfig.resolve(own.client).stallMs });
-    const objects = guardingQuotas(this.#openObjectStore(), levels);
-    // S3 clients sign their requests, and most cannot send a certificate.
+    const objects = guardQuotas(this.#openObjectStore(), levels);
+    // Do not ask S3 clients for a TLS certificate. They authenticate by signing requests, and most cannot send one.
     const listener = context.clients.listener('s3', { asksCertificate: false });
     this.s3 =
       own.s3 === undefined
         ? undefined
         : new S3Server({ store: objects, clock, logger, onError, domains, listener, config: own.s3Server });
-    // The S3 server at once knows the changes that are made here.
+    // Share the S3 server's `Access`, so that the server immediately sees changes made through this node's routes.
     this.access = this.s3?.access ?? new Access(objects, clock);
     this.#local = { client: this.#openLocalClient(), group: this.group };
     this.unnamed = this.#openUnnamed(marks);
@@ -203,8 +233,11 @@ export class DfsPart {
   }
 
   /**
-   * Checks the port for S3 clients. It opens when this node has joined the store. Until then, clients with a DNS name for
-   * all nodes use other nodes. Undefined: there is none.
+   * Checks that the S3 port can be bound, and returns its endpoint and a function that summarizes the S3 server's
+   * requests. Returns undefined if this node does not serve S3.
+   *
+   * The port is closed again until this node has joined the store. In the meantime, clients that use one DNS name for
+   * all nodes connect to another node.
    * @throws GrpError NODE_PORT_IN_USE, NODE_ADDRESS_UNUSABLE
    */
   async checkS3(): Promise<{ readonly endpoints: Endpoints; summary(): S3Summary } | undefined> {
@@ -231,15 +264,15 @@ export class DfsPart {
     return { endpoints: { s3: { port, ...(isPlain && { exposes: 'The content of files' }) } }, summary };
   }
 
-  /** Why this node cannot read the metadata, why its file server is not running, or what its new disk lacks. */
+  /** Returns the first reason why this node is not ready, or undefined if it is ready. */
   notReady(): Unready | undefined {
     const found = this.group.notReady();
     if (found !== undefined) return { ...found, reason: `metadata: ${found.reason}` };
     if (this.registration.incarnation === 0) {
       return { code: 'no-store', reason: 'its file server has not joined the store yet' };
     }
-    if (this.#openS3 === undefined) return this.limits.notReady() ?? this.#newDisk.notReady();
-    return { code: 'starting', reason: 'its port for S3 clients is not open yet' };
+    if (this.#openS3 !== undefined) return { code: 'starting', reason: 'its port for S3 clients is not open yet' };
+    return this.limits.notReady() ?? this.#newDisk.notReady();
   }
 
   #openGate(ownStore: () => string | undefined): NodeGate {
@@ -247,19 +280,27 @@ export class DfsPart {
     return new NodeGate({ nameFor: () => this.#clusterName(), storeName, ownStore }, this.#context.logger);
   }
 
+  /**
+   * Returns how this node identifies its cluster when a connection begins. The "lineage" distinguishes a restored,
+   * recovered or forked Raft group from the group that it came from.
+   */
   #clusterName(): ClusterName {
     const { label, lineage } = this.group;
-    // A node without metadata may still take the lineage of the leader that adds it.
+    // A node without metadata reports its lineage as unknown, because it may yet adopt that of the leader that adds it.
     const isKnown = lineage !== undefined || this.meta.state.servers.size > 0;
     return { label, lineage: isKnown ? (lineage ?? '') : undefined, isFork: lineage === lineageOfFork(label) };
   }
 
-  /** Not while the node starts, which a snapshot would delay. */
+  /** Takes a snapshot if the metadata asks for one, but not while the node is starting, because that would delay it. */
   #snapshotIfDue(): void {
     if (this.meta.isSnapshotDue && this.hasStarted && this.group.notReady() === undefined) this.group.raft.snapshot();
   }
 
-  async #joined(): Promise<void> {
+  /**
+   * Runs each time that the file server has joined. Opens the S3 port, and prunes the records of old file servers that
+   * have been replaced.
+   */
+  async #onJoined(): Promise<void> {
     if (this.#stopping.signal.aborted) return;
     try {
       await this.#openS3?.();
@@ -276,7 +317,7 @@ export class DfsPart {
     );
   }
 
-  /** The log may have to wait for other nodes. The role starts without it, and is not ready until then. */
+  /** Starts the background tasks. Does not wait for the Raft group, which may need nodes that have not started yet. */
   start(): void {
     this.#starting = this.#startGroup().catch((cause: unknown) => {
       if (!this.#stopping.signal.aborted) this.#context.fail(cause);
@@ -290,12 +331,20 @@ export class DfsPart {
     this.#context.noteReady();
   }
 
-  /** Sends a request to exactly this server. Undefined: its response is not understood. @throws GrpError */
+  /**
+   * Sends a request to the server at `address`, whether or not it is the leader. Returns undefined if the reply cannot
+   * be decoded.
+   * @throws GrpError
+   */
   async askAt(address: string, request: MetaRequest): Promise<MetaReply | undefined> {
     return decodeReply(await this.transfers.at(address).meta(encodeRequest(request)));
   }
 
-  /** Begins the check of this node's replicas if the id is new. The response is `done` until there is a result. */
+  /**
+   * Handles `check-copies`, a request to verify all replicas on this node now. A new `id` starts a check, and the
+   * caller polls by repeating that id. The reply is `done` while the check is running, and `copies-checked` once it has
+   * a result. Without an id, the check starts but its result cannot be fetched.
+   */
   async check(id: string | undefined): Promise<MetaReply> {
     if (id === undefined) this.scrubber.hurry();
     const findings = id === undefined ? undefined : this.scrubber.check(id);
@@ -307,14 +356,19 @@ export class DfsPart {
     return { kind: 'copies-checked', ...result, ...(versions.length > 0 && { unrepairable: { versions } }) };
   }
 
-  /** Asks a server for the SHA-256 of its replica. @param isRead the server computes it again. @throws GrpError */
+  /**
+   * Asks a server for the SHA-256 of its replica of a blob.
+   * @param isRead whether the server reads the replica to compute the hash, instead of returning the stored value
+   * @throws GrpError
+   */
   async digest(address: string, blob: string, isRead = true): Promise<string> {
     return (await this.transfers.at(address).digest(blob, isRead)).sha256;
   }
 
   /**
-   * First hands over the leadership, so that others need not wait for a new leader. S3 clients finish their requests
-   * meanwhile. Then ends the transfers, and closes the log and the store.
+   * Stops all components. A node that leaves gracefully first hands over its leadership, so that the others need not
+   * wait for an election, and gives S3 requests half of the timeout to finish. The Raft group and the blob store close
+   * last, because the other components use them.
    */
   async stop(how: RoleStop): Promise<void> {
     this.hasStarted = false;
@@ -345,8 +399,10 @@ export class DfsPart {
   }
 
   /**
-   * Reads files with this node's own replica of the metadata: without a majority, but the last changes may be missing.
-   * @throws GrpError RAFT_REPLICAS_DIFFER
+   * A client that reads files using only this node's replica of the metadata. It needs no majority, but may miss the
+   * latest changes.
+   * @throws GrpError RAFT_REPLICAS_DIFFER if this replica is quarantined (`isAside`) because it differs from the
+   *   majority
    */
   get local(): DfsSource {
     const { consistency } = this.group;
@@ -365,15 +421,17 @@ export class DfsPart {
   }
 
   #openLocalClient(): DfsClient {
-    const local = async (request: MetaRequest) => answerLocally(this.meta.state, request, this.#reached());
-    // It only reads, so it also works on a fenced node.
+    const local = async (request: MetaRequest) => answerLocally(this.meta.state, request, this.#liveServers());
+    // A fenced node (a clone, or one whose Raft group was replaced) normally blocks all requests of its own clients.
+    // This client only reads, so it gets its own gate, which keeps using the real store id.
     const gate = this.#openGate(() => [this.#ownStore.name()].find(isFinalName));
     const streams = withGate(this.#streams, gate);
-    return this.#openClient({ servers: [], local, streams, config: { ...this.#context.own.client, getTimeoutMs } });
+    const config = { ...this.#context.own.client, getTimeoutMs: localGetTimeoutMs };
+    return this.#openClient({ servers: [], local, streams, config });
   }
 
-  /** The running file servers, this one first. */
-  #reached(): readonly KnownServer[] {
+  /** Returns the file servers that the SWIM failure detector reports as alive, starting with this node. */
+  #liveServers(): readonly KnownServer[] {
     const { name, network } = this.#context;
     const others = this.peers.up().flatMap((id) => {
       const address = id === name ? undefined : this.peers.address(id, 'dfs');
@@ -385,7 +443,7 @@ export class DfsPart {
   #openGroup(): AgreedLimits {
     const limited = { ...limitedMeta(this.meta), group: filesGroup, given: this.#context.own.limits };
     return new AgreedLimits(this.#context, limited, {
-      begin: (server) => this.#begin(server),
+      begin: (server) => this.#chooseIdentity(server),
       describe: describeEntry,
       cacheBytesMax: metaCacheBytes,
       clientRole: 'dfs',
@@ -440,7 +498,8 @@ export class DfsPart {
       zone: membership?.self.tags['zone'] ?? '',
       store: this.store,
       sha256Of: (blob) => this.meta.state.blobs.sha256Of(blob),
-      // The master of another store would have this server delete its content, and those up to 0.4.0 compare no store ids.
+      // Send nothing while the surrounding nodes may belong to another store. That store's master would order this
+      // server to delete its blobs, and releases up to 0.4.0 do not compare store ids to prevent it.
       ask: async (request) =>
         this.group.mayBeStranger ? undefined : this.client.request(request, this.#stopping.signal),
       clock,
@@ -448,7 +507,7 @@ export class DfsPart {
       logger,
       unnamed: this.unnamed,
       corrupt,
-      onJoined: () => void this.#joined(),
+      onJoined: () => void this.#onJoined(),
     });
   }
 
@@ -458,7 +517,7 @@ export class DfsPart {
     return new NewDisk({ file, missing, status: () => this.#repairStatus(), onFilled, clock, logger });
   }
 
-  /** Undefined: the master does not respond. */
+  /** Asks the master for the status of its repairs. Returns undefined if it does not respond. */
   async #repairStatus(): Promise<RepairStatus | undefined> {
     const reply = await this.client.request({ kind: 'repair-status' }, this.#stopping.signal).catch(() => undefined);
     return reply?.kind === 'repair-status-reply' ? reply.status : undefined;
@@ -506,6 +565,7 @@ export class DfsPart {
     const { config, clock, logger } = this.#context;
     const { dfsScrubIntervalMs: intervalMs, dfsScrubBytesPerSecond: bytesPerSecond } = config;
     const { store, registration } = this;
+    // The scrubber deletes leftover files of large blobs only if no replica is missing that they might contain.
     const isComplete = (): boolean => {
       const missing = missingCopies(this.meta.state, this.#context.name, registration.incarnation);
       return missing?.versions === 0 && missing.lost === 0 && !this.unnamed.isKeeping;
@@ -513,22 +573,28 @@ export class DfsPart {
     return createScrubber({ store, registration, isComplete, intervalMs, bytesPerSecond, clock, logger });
   }
 
+  /** Returns the address of the leader's dfs port, or undefined if it is unknown. */
   #leaderAddress(): string | undefined {
     if (!this.group.serving) return undefined;
     const { id, leader } = this.group.raft.status();
     if (leader === undefined) return undefined;
     if (leader === id) return this.#context.network.self;
-    // A data directory keeps its server id when it starts under another name.
+    // Prefer the name under which the leader currently announces its Raft server id. A data directory keeps its id even
+    // if the node is restarted under a different name.
     const node = this.peers.servers().find((server) => server.id === leader)?.name ?? this.group.manager.nodeOf(leader);
     return this.peers.address(node, 'dfs') ?? this.meta.state.servers.get(node)?.address;
   }
 
   /**
-   * The id and role of a metadata server with an empty directory. At the first start of the cluster, it can be one of the
-   * first voters, with the node's name as id. Otherwise, it is a learner with a new id, which the leader adds. Undefined:
-   * no first voters were given, so the running nodes create the Raft group themselves.
+   * Decides how this node enters the metadata's Raft group if its directory is empty:
+   * - At the cluster's first start, an initial voter founds the group, with the node's name as its server id. It waits
+   *   until it knows the addresses of all initial voters. If none are configured, a node without seeds is the only one.
+   * - Any other node becomes a learner with a new id, and the leader adds it. This includes an initial voter that has
+   *   lost its directory, which must not reuse its id because it has forgotten its votes and its log.
+   * - If no initial voters are configured but the option `expect` is set, this returns undefined, and the running nodes
+   *   found the group in the host's usual way.
    */
-  async #begin({ name, address }: Parameters<Beginning>[0]): ReturnType<Beginning> {
+  async #chooseIdentity({ name, address }: Parameters<Beginning>[0]): ReturnType<Beginning> {
     const { options, own, clock } = this.#context;
     const { given, seeds } = options;
     const { signal } = this.#stopping;
@@ -543,13 +609,14 @@ export class DfsPart {
         return { id: name, bootstrap: { voters: [...names], addresses: Object.fromEntries(entries) } };
       }
       await sleep(clock, pollIntervalMs, signal);
-      // The node is stopping, so nothing is decided.
+      // If the node is stopping, throw instead of choosing an identity.
       signal.throwIfAborted();
     }
   }
 
   /**
-   * Whether another node's metadata contains a file server with this node's name. Then this node has lost its directory.
+   * Whether another node's metadata lists a file server with this node's name, which means that this node has lost its
+   * directory. Returns false if any node's request is still pending after `rememberedTimeoutMs`.
    */
   async #isRemembered(): Promise<boolean> {
     const asked = this.peers.others().map(async (address) => {
@@ -564,10 +631,15 @@ export class DfsPart {
   }
 }
 
-/** A leader of the last release before 0.1.0 would store a quota that it ignores, so this node checks the level before it asks the leader. */
-function guardingQuotas(store: ObjectStore, levels: GroupLevel): ObjectStore {
+/**
+ * Wraps the store so that setting a bucket's quota fails unless all servers support quotas, which need a higher format
+ * level of the log. This node has to check that itself, because a leader that runs the last release before 0.1.0 would
+ * store the quota and then ignore it.
+ */
+function guardQuotas(store: ObjectStore, levels: GroupLevel): ObjectStore {
   const requireLevel = async (): Promise<void> => {
-    // An error says that this node does not lead. Then all servers can read the level, and the leader raises it.
+    // `raise` returns a refusal if a server does not support the level. If all do, it throws on a node that is not the
+    // leader. That error is ignored, because the leader raises the level when it gets the put.
     const refusal = await levels.raise(quotaLevel).catch(() => undefined);
     if (refusal !== undefined) throw dfsError('DFS_REQUEST_INVALID', { context: { problem: refusal.problem } });
   };
@@ -583,7 +655,10 @@ function guardingQuotas(store: ObjectStore, levels: GroupLevel): ObjectStore {
 const votersDefault = 3;
 const pollIntervalMs = 50;
 
-/** The names of the first voters of the metadata; undefined: none were given. */
+/**
+ * Returns the names of the metadata's initial voters: the option `voters`, or else the first three nodes of the option
+ * `cluster`. Returns undefined if neither is set.
+ */
 function firstVoters({ voters }: DfsRoleOptions, { cluster }: ResolvedOptions): readonly string[] | undefined {
   if (voters !== undefined && voters.length > 0) return voters;
   return cluster.length === 0 ? undefined : cluster.slice(0, votersDefault).map(({ id }) => id);
@@ -594,10 +669,10 @@ function addressOf(name: string, { cluster }: ResolvedOptions, peers: DfsPeers):
 }
 
 /**
- * This is used to rescue files without a majority, when no more servers return. A replica that no server sends within
- * this time is lost.
+ * How long a get through `DfsPart.local` may make no progress. That client is for rescuing files after the majority is
+ * lost for good, so there is no point in waiting long for a server to return.
  */
-const getTimeoutMs = 3_000;
+const localGetTimeoutMs = 3_000;
 
 function serverAt(id: string, address: string): KnownServer {
   return { id, incarnation: 0, address, zone: '', freeBytes: 0, up: true };

@@ -1,7 +1,7 @@
 /**
  * Runs a server of the replicated file store in your process.
  *
- * {@link openDfs} starts it and returns a {@link Dfs}. {@link dfs} is the same as a role for `@grp/host`.
+ * {@link openDfs} starts it and returns a {@link Dfs}. {@link dfs} provides the same server as a role for `@grp/host`.
  *
  * @module
  */

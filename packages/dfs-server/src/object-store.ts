@@ -1,3 +1,8 @@
+// Implements `ObjectStore`, the storage interface of the S3 server (@grp/s3), on top of the file store. An S3 object is
+// an ordinary file, and buckets and access keys are files too. See docs/adr/0016-objects-are-files.md.
+//
+// Writes go through a `DfsClient`, and lookups normally go to the leader of the metadata. If the S3 server accepts a
+// stale result (`mayLag`), this node's own replica of the metadata answers instead, which saves a round trip.
 import { hash, randomUUID } from 'node:crypto';
 import { defined, type Clock } from '@grp/core';
 import type { DfsMeta, Manifest, MetaRequest } from '@grp/dfs';
@@ -7,30 +12,30 @@ import type { BucketSpace, ByteRange, ObjectStore, StoredVersion } from '@grp/s3
 import { asked, orUndefined, readCurrent, type DfsSource } from './asked.ts';
 import type { OwnReplicas } from './replicas/own-replicas.ts';
 
-/** Versions in one request. */
+/** How many versions of a file are fetched per request. */
 const pageVersions = 1_000;
 
 interface StoreOptions extends DfsSource {
-  /** It must accept the names of all objects. */
+  /** A client with the option `anyNames`, because S3 allows names that the file store otherwise refuses. */
   readonly client: DfsClient;
   /** This node's replica of the metadata. */
   readonly meta: DfsMeta;
-  /** Whether that replica differs from the majority's. Then the leader is asked instead. */
+  /** Whether that replica has diverged from the majority. If so, it does not answer `mayLag` lookups. */
   readonly differs?: () => boolean;
   /**
-   * Whether that replica follows a leader and has caught up (default true). Otherwise, it may still have a key or a right
-   * that was revoked while this node was stopped or cut off.
+   * Whether that replica knows a leader and has caught up (default true). If not, `find` does not use it, because it
+   * may still contain an access key or a permission that was revoked while this node was stopped or cut off.
    */
   readonly isCurrent?: () => boolean;
-  /** Without them, the client reads all content. */
+  /** A fast path that reads small files from this node's disk. Without it, all reads go through the client. */
   readonly replicas?: OwnReplicas;
   readonly clock: Clock;
 }
 
-/** The file store as the S3 server needs it. */
+/** Creates the `ObjectStore` for this node's S3 server. */
 export function objectStore(options: StoreOptions): ObjectStore {
   const { client, clock, differs = () => false, isCurrent = () => true } = options;
-  /** The responses from which versions were made, so that a read needs no lookup of its own. */
+  /** The reply from which `find` built each version. Reading that version reuses it, and so saves a second lookup. */
   const responses = new WeakMap<StoredVersion, FoundReply>();
   const ask = async (request: MetaRequest & { readonly kind: 'lookup' | 'stat' }) => {
     const reply = await orUndefined(asked(options, { request, kind: 'found', clock }));
@@ -62,7 +67,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
       const inlineMax = isRead ? inlineBytesMax : undefined;
       const found = await ask({ kind: 'lookup', name, version, inlineMax, readsParts: true });
       if (found !== undefined) return found;
-      // A lookup finds no deletion markers.
+      // A lookup does not return deletion markers, but `find` must, so look in the list of versions.
       const [last] = await fetchVersions(name, 1, version && version + 1);
       return version === undefined || last?.version === version ? last : undefined;
     },
@@ -95,6 +100,10 @@ export function objectStore(options: StoreOptions): ObjectStore {
   };
 }
 
+/**
+ * Reads a version, or a range of it. The content of a small file may have come with the lookup's reply, `known`.
+ * Otherwise, the client fetches it, and this resolves when the first bytes have arrived.
+ */
 async function read(
   client: DfsClient,
   { name, version, parts, sha256 }: StoredVersion,
@@ -105,10 +114,12 @@ async function read(
     const { offset, length } = range ?? { offset: 0, length: content.length };
     return content.subarray(offset, offset + length);
   }
-  // With a range, the client checks neither the SHA-256 of the whole file nor the replica of a second server.
+  // Pass a range even for the whole file. The client then skips two checks: it does not compute the file's SHA-256, and
+  // does not ask a second server to verify its replica. It still verifies the CRCs.
   const wanted = { offset: range?.offset ?? 0, length: range?.length };
   const { stream, found } = client.get(name, { version, known, range: wanted, signal });
-  stream.on('error', () => {}); // `found` or the reader of the stream reports it
+  // Prevent an unhandled error event. The failure is reported through `found`, or to whoever reads the stream.
+  stream.on('error', () => {});
   await found;
   return stream;
 }

@@ -1,3 +1,6 @@
+// `openDfs`, the simplest way to embed a server of the file store in a program. It creates a host with the role dfs,
+// starts it, and waits until it is ready. It then returns the methods of the role's `DfsClient`, together with a
+// `close` that stops the host.
 import { setImmediate } from 'node:timers/promises';
 import { invariant, sleep, systemClock, type Closable } from '@grp/core';
 import { opening, RunningCalls } from '@grp/core/edge';
@@ -9,14 +12,17 @@ import { dfsServerConfig } from './config.ts';
 import { dfs } from './definition.ts';
 import type { DfsRoleOptions } from './options.ts';
 
-/** The options of a server of the file store: those of `createHost`, those of the role `dfs`, and these. */
+/** The options of `openDfs`. It also accepts those of `createHost` and of the role `dfs`. */
 export interface OpenDfsOptions
   extends Omit<HostOptions, 'roles' | 'dataDir' | 'config'>, Omit<DfsRoleOptions, 'config' | 'limits'> {
   /** The directory for this server's replicas and metadata. Only one process can use it. */
   readonly dataDir: string;
   /** Settings of `hostConfig` and `dfsServerConfig`. */
   readonly config?: (HostOptions['config'] & DfsRoleOptions['config']) | undefined;
-  /** Limits of the file store: `metaConfig`. Give all servers the same. Settings of `dfsServerConfig` work here, too. */
+  /**
+   * Limits of the file store (see `metaConfig`). Give all servers the same values. The settings of `dfsServerConfig`
+   * are accepted here too, but `config` takes precedence.
+   */
   readonly limits?: (DfsRoleOptions['limits'] & DfsRoleOptions['config']) | undefined;
   /** Further roles, such as `httpApi()` for the command line, or `swim()` with options (default: none). */
   readonly roles?: readonly Role[] | undefined;
@@ -24,15 +30,18 @@ export interface OpenDfsOptions
   readonly timeoutMs?: number | undefined;
 }
 
-/** A file store, as the program of one of its servers uses it. */
+/** A running server of the file store. Its methods work on the whole store, including files on other servers. */
 export interface Dfs
   extends
     AsyncDisposable,
     Closable,
     Pick<DfsClient, 'put' | 'get' | 'read' | 'list' | 'versions' | 'stat' | 'remove' | 'on' | 'events'> {
-  /** The node that serves it, with its status and its ports. */
+  /** The node that runs this server. Use it to get the status and the ports. */
   readonly host: Host;
-  /** Lets begun calls finish for up to 3 seconds, leaves the cluster and closes the ports. The files stay in the data directory. */
+  /**
+   * Gives calls in flight up to 3 seconds to finish, then leaves the cluster and closes the ports. It does not wait for
+   * the streams of `get`. The files stay in the data directory.
+   */
   close(): Promise<void>;
 }
 
@@ -40,7 +49,7 @@ const pollIntervalMs = 20;
 
 /**
  * Starts one of the servers of a replicated file store in this process. Resolves when it has joined the store.
- * @throws GrpError as `createHost`; NODE_NOT_READY if the other servers did not start in time
+ * @throws GrpError the errors of `createHost`, and NODE_NOT_READY if the other servers did not start in time
  * @example
  * await using files = await openDfs({ dataDir: 'data', replicas: 1 });
  * await files.put('hello.txt', Buffer.from('Hello'));
@@ -50,21 +59,21 @@ export async function openDfs(options: OpenDfsOptions): Promise<Dfs> {
   const { all, host, role } = await splitOptions('openDfs', options, dfs.definition, own);
   const { roles = [], timeoutMs = 60_000, limits = {}, signal } = all;
   const settings = Object.entries(limits);
-  const isOfServer = (name: string): boolean => Object.hasOwn(dfsServerConfig.table, name);
+  const isServerSetting = (name: string): boolean => Object.hasOwn(dfsServerConfig.table, name);
   const main = dfs({
     ...role,
-    limits: Object.fromEntries(settings.filter(([name]) => !isOfServer(name))),
-    config: { ...Object.fromEntries(settings.filter(([name]) => isOfServer(name))), ...(role['config'] as {}) },
+    limits: Object.fromEntries(settings.filter(([name]) => !isServerSetting(name))),
+    config: { ...Object.fromEntries(settings.filter(([name]) => isServerSetting(name))), ...(role['config'] as {}) },
   });
   return opening(signal, async () =>
-    started(await createHost({ ...host, roles: [main, ...roles] }), timeoutMs, signal),
+    startServer(await createHost({ ...host, roles: [main, ...roles] }), timeoutMs, signal),
   );
 }
 
-async function started(host: Host, timeoutMs: number, signal: AbortSignal | undefined): Promise<Dfs> {
+async function startServer(host: Host, timeoutMs: number, signal: AbortSignal | undefined): Promise<Dfs> {
   try {
     await host.start({ signal });
-    await untilReady(host, timeoutMs, signal);
+    await waitUntilReady(host, timeoutMs, signal);
   } catch (cause) {
     await host.stop({ leave: false });
     throw cause;
@@ -74,7 +83,9 @@ async function started(host: Host, timeoutMs: number, signal: AbortSignal | unde
 
   const calls = new RunningCalls();
   let isClosing = false;
-  // Begun calls have only seconds to finish. The edge allows 100 failures in each turn, which would use up that time.
+  // Wraps a call so that `close` waits for it. While closing, each new call also yields to the event loop before it
+  // settles. Otherwise, a retry loop around a call that fails without I/O could run 100 times per turn of the event
+  // loop, and starve the calls in flight during their 3 seconds.
   const counted = <Call extends (...args: never[]) => Promise<unknown>>(call: Call): Call =>
     ((...args) => calls.run(() => (isClosing ? call(...args).finally(setImmediate) : call(...args)))) as Call;
   const close = async (): Promise<void> => {
@@ -99,7 +110,7 @@ async function started(host: Host, timeoutMs: number, signal: AbortSignal | unde
   };
 }
 
-async function untilReady(host: Host, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+async function waitUntilReady(host: Host, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
   const clock = systemClock();
   const deadline = clock.now() + timeoutMs;
   for (let status = host.status(); !status.ready; status = host.status()) {

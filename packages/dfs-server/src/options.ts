@@ -6,41 +6,49 @@ import type { DfsServerConfig } from './config.ts';
 
 /** The options of the role dfs. */
 export interface DfsRoleOptions {
-  /** Replication factor of the files and objects that are put through this node without a number (default 3). A single node needs 1. */
+  /**
+   * The replication factor for files and objects that are put through this node and do not specify their own (default
+   * 3). A single node needs 1.
+   */
   readonly replicas?: number | undefined;
   /**
-   * Names of the first voters of the metadata, the same on all nodes. Their number stays. Default: the Raft group is
-   * founded as for other roles, and its votes follow the hosts.
+   * The names of the nodes that are the initial voters of the metadata's Raft group. Give all nodes the same list. Its
+   * length also fixes the number of voters from then on. By default, the group is founded like that of any other role,
+   * and the number of voters follows the number of hosts.
    */
   readonly voters?: readonly string[] | undefined;
   /**
-   * How reads make sure that names and versions are current: by a `lease` of the leader, which needs clocks of about the
-   * same speed, or by asking a `majority` of the servers each time (default `lease`).
+   * How reads ensure that they see the latest names and versions. With `lease` (default), the leader answers alone
+   * while its lease lasts, which requires clocks that run at about the same speed. With `majority`, it checks with a
+   * majority of the servers each time.
    */
   readonly reads?: 'lease' | 'majority' | undefined;
-  /** `host:port` for S3 clients (default: none). With `tlsCert`, they need TLS. */
+  /** The `host:port` on which to serve S3 clients (default: none). If `tlsCert` is set, they must use TLS. */
   readonly s3?: string | undefined;
-  /** Names of the S3 server in the DNS. `photos.NAME` is then the host of the bucket `photos`. */
+  /** The DNS names of the S3 server. For each NAME, clients can address the bucket `photos` as `photos.NAME`. */
   readonly s3Domains?: readonly string[] | undefined;
-  /** Limits of the file store: `metaConfig`. The leader writes its own to the log, so give all nodes the same. */
+  /**
+   * Limits of the file store (see `metaConfig`). The leader's values apply to the whole store, so give all nodes the
+   * same.
+   */
   readonly limits?: Partial<MetaConfig> | undefined;
-  /** Settings of the role's routes and of the scrub: `dfsServerConfig`. */
+  /** Settings of the HTTP routes and of the periodic check of stored content (see `dfsServerConfig`). */
   readonly config?: Partial<DfsServerConfig> | undefined;
-  /** Settings of the metadata service: `serviceConfig`. */
+  /** Settings of the metadata service (see `serviceConfig`). */
   readonly service?: Partial<ServiceConfig> | undefined;
-  /** Settings of repair and rebalancing, while this node leads: `masterConfig`. */
+  /** Settings of repair and rebalancing, which apply while this node is the leader (see `masterConfig`). */
   readonly master?: Partial<MasterConfig> | undefined;
-  /** Settings of puts and gets through this node: `clientConfig`. */
+  /** Settings of puts and gets through this node (see `clientConfig`). */
   readonly client?: Partial<ClientConfig> | undefined;
-  /** Settings of the connections of this node: `transferConfig`. */
+  /** Settings of this node's connections (see `transferConfig`). */
   readonly transfer?: Partial<TransferConfig> | undefined;
-  /** Settings of the content on its disk: `storeConfig`. */
+  /** Settings of how this node stores content on its disk (see `storeConfig`). */
   readonly store?: Partial<StoreConfig> | undefined;
-  /** Settings of the server for S3 clients: `s3Config`. */
+  /** Settings of the S3 server (see `s3Config`). */
   readonly s3Server?: Partial<typeof s3Config.defaults> | undefined;
 }
 
-/** The role dfs in the help of the command line. */
+/** The name, summary and flags of the role dfs, for the command line and its help. */
 export const dfsHelp = {
   name: 'dfs',
   summary: 'A replicated file store, also for S3 clients',

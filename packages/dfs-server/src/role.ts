@@ -1,3 +1,12 @@
+// Opens the role dfs on a node, and presents it to the host. definition.ts loads this file on demand.
+//
+// The components that do the work belong to `DfsPart` (dfs-part.ts). This file connects them to the host's hooks for
+// starting and stopping, health, decommissioning, metrics and HTTP routes. There are two sets of routes. Operators get
+// all of them. Users who are logged in to the web page get no backup routes, and `enforceUserRights` restricts the
+// rest.
+//
+// A "blob" is the content of one version of a file. The "master" runs on the leader of the metadata's Raft group, and
+// has missing or corrupt replicas of blobs replaced.
 import { join } from 'node:path';
 import { invariant } from '@grp/core';
 import { declareAllDown, dfsError, DfsMeta, serviceConfig, type RepairStatus } from '@grp/dfs/portable';
@@ -24,17 +33,14 @@ import { dfsCapacities, limitedMeta } from './state.ts';
 
 const folder = 'dfs';
 
-/**
- * Connects the parts of the file store: the metadata with its Raft group, the content with the data directory and the
- * port, and failure detection with swim.
- */
+/** Opens the blob store in the node's data directory and creates the role's components, without starting them. */
 export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promise<RunningRole<DfsClient>> {
   const context = { ...host, own, network: host.network(), config: dfsServerConfig.resolve(own.config) };
   const { dataDir, logger } = context;
   const member = host.service(swim);
   if (dataDir === undefined) throw nodeError('NODE_DATA_DIR_NEEDED', { context: { group: folder } });
   invariant(member !== undefined, 'swim is opened before the roles that need it');
-  // The data directory is locked already.
+  // The host has already locked the data directory, so the blob store needs no lock of its own.
   const store = await openBlobStore({
     dataDir: dataDir.file(folder),
     exclusive: false,
@@ -77,7 +83,7 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
       serve(router, s3Api, part.access, context.clock);
     },
     userRoutes(router, userOf) {
-      followRights(fastifyOf(router), part.access, userOf);
+      enforceUserRights(fastifyOf(router), part.access, userOf);
       dfsRoutes(fastifyOf(router), part, { ...context, userOf });
     },
     endKeys: (isClosed) => endKeys(part.access, isClosed),
@@ -85,19 +91,24 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
   };
 }
 
-/** Bodies that are streams need more than a `Router` offers. The front ends of grp pass all of Fastify. */
+/**
+ * Streaming bodies need more of Fastify than the `Router` type exposes. The cast is safe with grp's HTTP servers, which
+ * pass a complete Fastify instance.
+ */
 function fastifyOf(router: Router): FastifyInstance {
   return router as unknown as FastifyInstance;
 }
 
-/** The metadata without a running node. */
+/** Returns the metadata's state machine for commands that work on a stopped node, such as a recovery or a fork. */
 export function offlineMetadata(): OfflineState {
   const meta = new DfsMeta();
   return {
     stateMachine: new LimitedState(limitedMeta(meta)),
-    // Otherwise, the remaining server would count replicas on lost servers and delete its own.
+    // Declare all file servers down. Otherwise, the surviving server would count the replicas on lost servers, and
+    // could delete its own as surplus.
     lastCommands: () => declareAllDown(meta),
-    // The metadata lists replicas by node name, and the directory may have had several names. So the disk decides.
+    // Check the disk to see which blobs are here. The metadata lists replicas by node name, and this directory may have
+    // been used under several names. Small files whose content is still in the metadata (`inline`) need no blob.
     async lackedFiles(dataDir) {
       await using store = await openBlobStore({ dataDir: join(dataDir, folder), exclusive: false });
       const { blobs, inline } = meta.state;
@@ -107,9 +118,7 @@ export function offlineMetadata(): OfflineState {
   };
 }
 
-/**
- * The metrics of the file store: this node's stored content, its replica of the metadata, and on the master the repair.
- */
+/** Registers the metrics of this node's blobs, its replica of the metadata, its S3 server and the master's repairs. */
 function dfsMetrics(part: DfsPart, registry: Registry): void {
   const { store, server, scrubber, service } = part;
   registry.add(() => part.meta.state, {
@@ -164,7 +173,7 @@ function dfsMetrics(part: DfsPart, registry: Registry): void {
     return reply.kind === 'repair-status-reply' ? reply.status : idle;
   };
   registry.add(repair, {
-    // Each server counts the missing replicas in its log. The master also knows the corrupt ones.
+    // Every server can count missing replicas in its metadata, but only the master also knows of corrupt replicas.
     grp_dfs_under_replicated_files: [
       'Versions with fewer replicas than wanted.',
       ({ underReplicated }) => Math.max(underReplicated, part.meta.state.blobs.deficientCount),
@@ -183,11 +192,11 @@ function dfsMetrics(part: DfsPart, registry: Registry): void {
 }
 
 interface RouteContext extends Pick<DfsContext, 'name' | 'config' | 'clock' | 'logger' | 'recorder'> {
-  /** Returns the author of a file that is stored. Undefined: clients have no accounts. */
+  /** Returns the logged-in user, who is recorded as the author of new versions. Absent in the routes for operators. */
   readonly userOf?: (request: FastifyRequest) => string;
 }
 
-/** `/v1/dfs/…` */
+/** Registers the routes under `/v1/dfs/`. Those for backup and restore are only for operators. */
 export function dfsRoutes(app: FastifyInstance, part: DfsPart, context: RouteContext): void {
   const { config, clock, logger, recorder, userOf } = context;
   serve(app, dfsApi, new DfsRequests(part, context), clock);
@@ -197,7 +206,10 @@ export function dfsRoutes(app: FastifyInstance, part: DfsPart, context: RouteCon
   if (userOf === undefined) backupRoutes(app, { part, transfers, config, clock, logger });
 }
 
-/** All other parameters are for operators. For example, `keep` and `erase` would delete the versions of other people. */
+/**
+ * The request parameters that users may set. All others are reserved for operators. For example, `keep` and `erase`
+ * would let a user delete other people's versions.
+ */
 const userParameters: ReadonlySet<string> = new Set([
   'name',
   'prefix',
@@ -211,7 +223,10 @@ const userParameters: ReadonlySet<string> = new Set([
   'request-id',
 ]);
 
-/** @throws GrpError DFS_REQUEST_INVALID */
+/**
+ * Rejects a request that uses a parameter reserved for operators. A flag that is false is treated as absent.
+ * @throws GrpError DFS_REQUEST_INVALID
+ */
 function checkUserParameters({ query, body }: FastifyRequest): void {
   for (const [name, value] of [...Object.entries(query ?? {}), ...Object.entries(body ?? {})]) {
     if (userParameters.has(name) || value === false) continue;
@@ -220,21 +235,27 @@ function checkUserParameters({ query, body }: FastifyRequest): void {
 }
 
 /**
- * The account `bob` of the web page has the rights of the S3 user `@bob`. A program's key has no `@`, so nobody gets its rights by
- * registering its name.
+ * Applies the permissions of S3 buckets to the users of the web page. A request for a file is rejected unless the user
+ * may read or write that file, and a listing omits the buckets that the user may not list.
+ *
+ * The account `bob` has the rights of the S3 user `@bob`. The user of a program's access key has no `@`, so nobody can
+ * gain its rights by registering an account with the same name.
  */
-function followRights(app: FastifyInstance, access: Access, accountOf: (request: FastifyRequest) => string): void {
+function enforceUserRights(app: FastifyInstance, access: Access, accountOf: (request: FastifyRequest) => string): void {
   const userOf = (request: FastifyRequest): string => `@${accountOf(request)}`;
   const isList = ({ routeOptions }: FastifyRequest): boolean => routeOptions.url === '/v1/dfs/files';
   app.addHook('preHandler', async (request) => {
-    const [file, user, { version }] = [fileIn(request), userOf(request), request.query as { version?: number }];
+    const file = fileIn(request);
+    const user = userOf(request);
+    const { version } = request.query as { version?: number };
     const right = request.method === 'GET' || request.method === 'HEAD' ? 'read' : 'write';
     checkUserParameters(request);
     if (!isList(request) && !(await access.allows(user, file, right, version))) {
       throw httpError('NODE_BUCKET_DENIED', { context: { bucket: file.slice(0, file.indexOf('/')), user, right } });
     }
   });
-  // The next page begins after a bucket that is left out.
+  // Filter the listings. If a page ends inside a hidden bucket, its cursor `next` would reveal a name in that bucket,
+  // so move the cursor past the whole bucket. U+10FFFF is the highest code point.
   app.addHook('preSerialization', async (request, _reply, payload) => {
     const { files, next } = payload as Partial<ListDocument>;
     if (!isList(request) || files === undefined) return payload;

@@ -3,7 +3,7 @@ import { unlessMissing } from '@grp/core';
 import type { SmallFile } from '@grp/dfs/internal';
 import { writeAtomically } from '@grp/host/internal';
 
-/** A file on a disk of this system. */
+/** Implements `SmallFile`, a text file that is read and replaced as a whole, on the local file system. */
 export function smallFile(path: string): SmallFile {
   return {
     path,

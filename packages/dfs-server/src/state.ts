@@ -1,11 +1,15 @@
-// The metadata as a replicated state: its limits, what replicas compare, and what can fill up.
+// Adapts the file store's metadata (`DfsMeta`) to what the host needs from a replicated state machine: limits that all
+// replicas agree on, digests for comparing replicas, and a report of how full the store is.
 import { digestOf } from '@grp/core/wire';
 import { metaConfig, type DfsMeta } from '@grp/dfs/portable';
 import type { Capacity } from '@grp/host';
 import { memoryCapacity, type HostedGroup, type LimitedParts } from '@grp/host/raft';
 import type { CheckedState } from '@grp/raft/protocol';
 
-/** The metadata with limits that come from its log. Its snapshots are in pieces, so that they do not block the process. */
+/**
+ * Returns the metadata as a state machine that gets its limits from the log. Snapshots are written and restored in
+ * pieces, so that they do not block the event loop.
+ */
 export function limitedMeta(meta: DfsMeta): LimitedParts {
   return {
     machine: {
@@ -18,10 +22,14 @@ export function limitedMeta(meta: DfsMeta): LimitedParts {
   };
 }
 
-/** A file with very many versions is read in several steps. */
+/** A file with more versions than this is read in several steps, so that it does not block the event loop. */
 const versionsAtOnce = 256;
 
-/** Replicas compare the versions of all files, and their holders. The form of a snapshot depends on its history. */
+/**
+ * Defines what replicas compare to detect that one has diverged: every version of every file, and the servers that hold
+ * its content. They cannot compare snapshots, because equal states can have different snapshots, depending on their
+ * history. With `isStrict`, a replica that differs from the majority is quarantined.
+ */
 export function checkedMeta(meta: DfsMeta): Required<Pick<CheckedState, 'isStrict' | 'digests'>> {
   return {
     isStrict: true,
@@ -35,12 +43,16 @@ export function checkedMeta(meta: DfsMeta): Required<Pick<CheckedState, 'isStric
   };
 }
 
-/** @param content the bytes that this node stores, and those that it can still take */
+/**
+ * Lists the resources of the file store that can run out, each with its use, its limit and advice for the operator.
+ * @param content how many bytes this node stores, and how many more it has room for
+ */
 export function dfsCapacities(
   { state }: DfsMeta,
   { budget }: HostedGroup,
   content: { readonly bytes: number; readonly freeBytes: number },
 ): readonly Capacity[] {
+  // Once any version has had attributes or parts, as S3 objects do, a different limit applies to the number of files.
   const setting = state.hasDetails ? 'objectsMax' : 'filesMax';
   const remove = 'remove files with grp dfs rm --erase';
   const inBytes = (name: string, used: number, max: number, more: string): Capacity => {

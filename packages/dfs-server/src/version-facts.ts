@@ -1,3 +1,9 @@
+// Converts between the metadata's record of a file version and its "facts": the JSON that describes the version in a
+// backup, in the inventory (the list of all versions of all files) and in HTTP headers. The first half of this file
+// produces facts. The second half parses and validates the facts that a client sends to restore a version.
+//
+// A version from an S3 multipart upload is stored in "parts", which are separate files whose names share a prefix. Its
+// facts include the lengths of the parts, so that S3 clients still see them if the version is restored in one piece.
 import { defined, type GrpError } from '@grp/core';
 import { dfsError, type DfsMeta, type Manifest } from '@grp/dfs/portable';
 import type { BlobRecord, VersionRecord } from '@grp/dfs/internal';
@@ -6,14 +12,15 @@ import { restoredAttributes, versionIdOf, type BackedUpVersion, type Bucket } fr
 
 export { bucketNameOf } from '@grp/dfs/internal';
 
-// What a backup notes of each version, and what a restore makes of it.
-
-/** More lengths of parts would not fit into a header. Clients cut objects into equal parts, so two are usual. */
+/**
+ * The most entries in `partBytes`, the run-length encoded lengths of the parts. More would not fit into an HTTP header.
+ * Two are typical, because clients make all parts but the last the same size.
+ */
 const lengthsMax = 300;
 
 type Version = Omit<Manifest, 'name' | 'holders'>;
 
-/** The description of a version in the inventory. */
+/** Returns the basic facts of a version. For a version in parts, `bytes` is the total size of the parts. */
 export function factsOf({ version, bytes, sha256, replicas, at, blob, parts }: Version) {
   return {
     version,
@@ -25,23 +32,29 @@ export function factsOf({ version, bytes, sha256, replicas, at, blob, parts }: V
   };
 }
 
-/** The same with all that a restore needs. @param bucket undefined: the file is in none */
+/**
+ * Like `factsOf`, but adds everything that a restore needs, such as the attributes and the S3 version id.
+ * @param bucket the file's bucket, or undefined if it is not in one
+ */
 export function wholeFactsOf(version: Version, bucket: Bucket | undefined, meta: DfsMeta) {
   return factsWithParts(version, bucket, partsOf(version, meta));
 }
 
-/** The parts that a version has now. */
+/** Looks up a version's parts in the current metadata. The list is empty if it has none, or they have been deleted. */
 export function partsOf({ parts }: Version, { state }: DfsMeta): readonly BlobRecord[] {
   const names = parts === undefined ? [] : [...state.namesWith(parts.prefix, parts.prefix)];
   return names.map((name) => state.newest(name)).filter(hasContent);
 }
 
-/** False for a deletion marker. */
+/** Whether the version exists and is not a deletion marker, which only records that its file was removed. */
 export function hasContent(version: VersionRecord | undefined): version is BlobRecord {
   return version?.blob !== undefined;
 }
 
-/** As `wholeFactsOf`, for a version that may be deleted by now. */
+/**
+ * Like `wholeFactsOf`, but the caller supplies the version's parts as `owned`. A backup needs this because the version
+ * may have been deleted since the backup began. `partBytes` is omitted if parts are missing.
+ */
 export function factsWithParts(
   version: Version,
   bucket: Pick<Bucket, 'restored'> | undefined,
@@ -60,13 +73,16 @@ export function factsWithParts(
   return { ...factsOf(version), ...defined({ attributes, author, parts: parts && true, partBytes, id }) };
 }
 
-/** The header `grp-restored`: the facts of the version that a put or a removal restores, without its attributes. */
+/**
+ * The content of the header `grp-restored`: the facts of the version that a put or a removal restores. The attributes
+ * have their own header, `grp-attributes`.
+ */
 interface Restored extends Omit<BackedUpVersion, 'name' | 'attributes'> {
   readonly at?: string | null;
   readonly author?: string;
 }
 
-/** What a version keeps besides its content. */
+/** What is stored with a version besides its content. `at` is its time in Unix milliseconds. */
 interface Details {
   readonly attributes?: string;
   readonly author?: string;
@@ -74,12 +90,12 @@ interface Details {
 }
 
 /**
- * The details of a version, from the headers `grp-attributes` and `grp-restored`.
+ * Parses the headers `grp-attributes` and `grp-restored` into the details to store with a new version.
  * @throws GrpError DFS_REQUEST_INVALID
  */
 export function parseDetails(name: string, headerOf: (header: string) => string | undefined): Details {
-  const attributes = decoded('grp-attributes', headerOf, (text) => text);
-  const restored = decoded('grp-restored', headerOf, (text) => Object(JSON.parse(text)) as Restored);
+  const attributes = decodeHeader('grp-attributes', headerOf, (text) => text);
+  const restored = decodeHeader('grp-restored', headerOf, (text) => Object(JSON.parse(text)) as Restored);
   if (restored === undefined) return defined({ attributes });
   if (!isRestorable(restored)) throw invalid('grp-restored');
   const { author } = restored;
@@ -90,15 +106,16 @@ export function parseDetails(name: string, headerOf: (header: string) => string 
   });
 }
 
-/** The time of a version in a backup, in Unix ms. Undefined: the backup has none. */
+/** Returns the time of a version from a backup in Unix milliseconds, or undefined if the backup does not give one. */
 export function parseTime({ at }: Restored): number | undefined {
   return typeof at === 'string' ? Date.parse(at) : undefined;
 }
 
-/** Whether the facts from a client have the right types. */
+/** Whether the facts that a client has sent have valid types and ranges. */
 export function isRestorable(restored: Restored): boolean {
   const { version, sha256, id = '', author = '', partBytes = [] } = restored;
   const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
+  // Each run is `[bytes, count]`. S3 allows at most 10,000 parts.
   const areParts =
     Array.isArray(partBytes) &&
     partBytes.every((run) => Array.isArray(run) && isCount(run[0]) && isCount(run[1]) && run[1] <= 10_000);
@@ -106,7 +123,7 @@ export function isRestorable(restored: Restored): boolean {
   return [version, parseTime(restored) ?? 0].every(isCount) && areTexts && areParts;
 }
 
-function decoded<Value>(
+function decodeHeader<Value>(
   header: string,
   headerOf: (header: string) => string | undefined,
   read: (text: string) => Value,

@@ -1,9 +1,10 @@
+// Declares the JSON routes that `grp dfs restore` calls. routes.ts serves them.
 import type { RestoreLookup } from '@grp/dfs/internal';
 import { anyText, asDocument, post, whole, type Field } from '@grp/host/api';
 import type { NamedVersion } from './repair.ts';
 import type { advance, BackupPoint } from './restore.ts';
 
-/** The file store, as one request of a restore uses it. */
+/** The operations behind these routes. routes.ts creates them for each request. */
 interface RestoreRequest {
   readonly lookUpNames: (names: readonly string[]) => Promise<RestoreLookup>;
   readonly advance: (backup: BackupPoint) => ReturnType<typeof advance>;
@@ -11,7 +12,7 @@ interface RestoreRequest {
 }
 
 const namesMax = 1_000;
-/** In JSON, a byte of a name can take six. */
+/** Allows 8 KiB per name, because JSON escaping can turn each byte of a name into six. */
 const bodyBytesMax = namesMax * 8_192;
 
 const name = anyText('');
@@ -28,7 +29,7 @@ function listOf<Item>(items: object): Field<readonly Item[]> {
   return { schema: { type: 'array', items, maxItems: namesMax }, help: '', shown: '', isOptional: false };
 }
 
-/** `/v1/dfs/restore-…`, except the uploads, which are streams. The web page of the chat does not serve them. */
+/** The routes `/v1/dfs/restore-…`, except for the streaming uploads. Only operators may use them. */
 export const restoreApi = {
   lookup: post('/v1/dfs/restore-lookup', {
     summary: 'For `grp dfs restore`: list the versions of up to 1,000 files',

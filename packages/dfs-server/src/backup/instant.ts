@@ -1,4 +1,13 @@
-// One instant of the store: its versions, and a hold on their content. Nothing of this is in the log.
+// Gives a backup a consistent view of the file store while clients keep writing. This view is called an "instant". It
+// consists of the metadata at one position of the log, and a "hold" on the content (the "blobs") of all its versions.
+//
+// A hold is a lease that makes a file server keep blobs readable even after they are deleted. It lives only in the
+// server's memory, and is not written to the log. `holdInstant` proceeds as follows:
+// 1. It sends `keep-all` to every running file server, to hold all blobs.
+// 2. It captures this node's replica of the metadata in a linearizable read.
+// 3. It narrows the hold to the blobs stored up to the captured position, and renews it until the backup ends.
+//
+// save.ts then walks through the instant's files, and reads their blobs with `heldContent`.
 import { createHash, hash, randomBytes } from 'node:crypto';
 import { setImmediate as turn } from 'node:timers/promises';
 import { parseRecord, sleep, type Clock } from '@grp/core';
@@ -11,38 +20,45 @@ import { readCurrent } from '../asked.ts';
 import type { DfsPart } from '../dfs-part.ts';
 import { hasContent, partsOf } from '../version-facts.ts';
 
+/** S3 access keys, buckets and the parts of multipart uploads are stored as internal files with these prefixes. */
 const keyPrefix = `${ownPrefix}key/`;
 export const bucketPrefix = `${ownPrefix}bucket/`;
 export const partPrefix = `${ownPrefix}part/`;
 
-/** A file server that is slower does not delay the backup. */
+/** How long to wait for the replies to `keep-all`. The backup proceeds without a slower server's reply. */
 const responseTimeoutMs = 3_000;
-/** A file can have 100,000 versions. To read them all at once would block the node. */
+/** A file can have 100,000 versions. Reading them in one step would block the event loop. */
 const versionsAtOnce = 1_000;
 
 /** The store at one position of its log. */
 export interface Instant {
   readonly facts: StoreFacts;
-  /** Keys and buckets come first. A file with very many versions has several records. Can be read once. */
+  /**
+   * The files to back up, starting with S3 access keys and buckets. A file with very many versions is split into
+   * several records. This can be iterated only once.
+   */
   readonly files: Iterable<FileRecord>;
+  /** For each bucket, by name, what is needed to compute the S3 version ids of its objects. */
   readonly buckets: ReadonlyMap<string, Pick<Bucket, 'restored'>>;
-  /** Content that only the log had. */
+  /** The content of small files that was still in the metadata, waiting to be written to disk, by blob id. */
   readonly inline: ReadonlyMap<string, Uint8Array>;
+  /** Returns the parts that a version had at the instant. The list is empty if it is not stored in parts. */
   readonly readParts: (version: VersionRecord) => Promise<readonly BlobRecord[]>;
 }
 
 /**
- * Takes an instant after all acknowledged changes, and keeps its content readable until `over` aborts.
+ * Captures an instant that includes all acknowledged changes, and keeps its content readable until `over` aborts.
  *
- * Invariant: a server holds its content before the instant is chosen. So each deletion that it has executed without the
- * hold was ordered before the instant, and concerns no replica that counts there. If this node dies, it stops renewing the
- * hold, and the servers end it after `keptMs`.
- * @returns undefined: some content is only on servers of releases that cannot hold it
- * @throws GrpError DFS_BUSY, and as `readCurrent`
+ * The hold must be in place before the instant is chosen. Any deletion that a server carried out without the hold was
+ * then ordered before the instant, so the instant does not rely on that replica. If this node dies, it stops renewing
+ * the hold, and the servers release it after `keptMs`.
+ * @returns undefined if some content is only on servers whose release does not support holds
+ * @throws GrpError DFS_BUSY, and the errors of `readCurrent`
  */
 export async function holdInstant(part: DfsPart, clock: Clock, over: AbortSignal): Promise<Instant | undefined> {
   const { group, meta } = part;
   const reader = randomBytes(16).toString('hex');
+  /** Makes all running servers hold the blobs stored up to the log position `epoch`. Undefined releases the hold. */
   const notifyServers = async (epoch: number | undefined): Promise<ReadonlyMap<string, MetaReply | undefined>> => {
     const replies = new Map<string, MetaReply | undefined>();
     const asked = runningServers(meta).map(async ({ id, address }) =>
@@ -56,13 +72,16 @@ export async function holdInstant(part: DfsPart, clock: Clock, over: AbortSignal
     if (part.hasStarted) await notifyServers(undefined);
   };
 
-  await readCurrent(group, clock, () => undefined); // now this replica knows all servers
+  // Wait until this replica is up to date, so that it knows all servers.
+  await readCurrent(group, clock, () => undefined);
   const replies = await notifyServers(Number.MAX_SAFE_INTEGER);
   const refuses = (id: string, code: string): boolean => {
     const reply = replies.get(id);
     return reply?.kind === 'failed' && reply.code === code;
   };
-  const areOlder = (holders: readonly string[]): boolean =>
+  // A release without holds rejects `keep-all` as invalid. That matters only if no other server with the same blobs
+  // (one of their `holders`) has accepted it.
+  const cannotHold = (holders: readonly string[]): boolean =>
     holders.some((id) => refuses(id, 'DFS_REQUEST_INVALID')) && !holders.some((id) => replies.get(id)?.kind === 'done');
 
   let instant: Instant | undefined;
@@ -71,11 +90,12 @@ export async function holdInstant(part: DfsPart, clock: Clock, over: AbortSignal
       throw dfsError('DFS_BUSY', { hint: 'Too many backups are running. Try again when one has ended.' });
     }
     instant = await readCurrent(group, clock, () =>
-      meta.state.blobs.groups().some(({ holders }) => areOlder(holders)) ? undefined : capture(meta, clock),
+      meta.state.blobs.groups().some(({ holders }) => cannotHold(holders)) ? undefined : capture(meta, clock),
     );
     return instant;
   } finally {
-    // Later content is not held, so a busy store needs no more space than it had at the instant, plus its new files.
+    // Narrow the hold, or release it if there is no instant. Blobs written from now on can then be freed as usual, so a
+    // busy store needs no more space than it used at the instant, plus its new files.
     void renew(instant?.facts.position);
   }
 }
@@ -84,6 +104,7 @@ function runningServers({ state }: DfsMeta) {
   return [...state.servers.values()].filter(({ up }) => up);
 }
 
+/** Captures the current metadata. Later changes do not affect the result. */
 function capture(meta: DfsMeta, clock: Clock): Instant {
   const { state } = meta;
   const { position, bytes } = state;
@@ -91,6 +112,7 @@ function capture(meta: DfsMeta, clock: Clock): Instant {
     [...state.namesWith(prefix, prefix)].flatMap((name) => state.files.get(name) ?? []);
   const [keys, buckets] = [filesWith(keyPrefix), filesWith(bucketPrefix)];
   const all = state.files.capture(versionsAtOnce);
+  // A capture can be iterated only once, so `readParts` needs its own.
   const allAgain = state.files.capture(versionsAtOnce);
   let allParts: ReturnType<typeof loadParts> | undefined;
 
@@ -107,7 +129,8 @@ function capture(meta: DfsMeta, clock: Clock): Instant {
     async readParts(version) {
       const { blob, parts } = version;
       if (blob === undefined || parts === undefined) return [];
-      // The parts of a version never change. Only after its deletion is a search through all files necessary.
+      // A version's parts never change, so the live metadata has them for as long as the version exists. Only if it has
+      // been deleted since the instant is it necessary to search all captured files.
       if (meta.state.blobs.has(blob)) return partsOf(version, meta);
       const found = (await (allParts ??= loadParts(allAgain))).get(parts.prefix) ?? [];
       return found.toSorted((a, b) => (a.name < b.name ? -1 : 1));
@@ -115,12 +138,12 @@ function capture(meta: DfsMeta, clock: Clock): Instant {
   };
 }
 
-/** What the ids of versions depend on, from the record of their bucket. */
+/** Parses a bucket's record for `restored`, the suffix that S3 version ids get in a bucket that has been restored. */
 export function parseNumbering(bucket: VersionRecord | undefined): Pick<Bucket, 'restored'> {
   return parseRecord(bucket?.attributes ?? '{}') ?? {};
 }
 
-/** All parts, by their prefixes. */
+/** Finds all parts among the files, and groups them by the name prefix that the parts of one version share. */
 async function loadParts(files: Iterable<FileRecord>): Promise<ReadonlyMap<string, readonly BlobRecord[]>> {
   const byPrefix = new Map<string, BlobRecord[]>();
   let count = 0;
@@ -138,7 +161,8 @@ async function loadParts(files: Iterable<FileRecord>): Promise<ReadonlyMap<strin
 }
 
 /**
- * Reads a blob of the instant, and compares it with its SHA-256.
+ * Yields the content of one of the instant's blobs. A wrong SHA-256 may be detected only after the last piece, so the
+ * caller must be able to discard what it has received.
  * @throws GrpError DFS_NOT_FOUND, DFS_UNREADABLE, DFS_CORRUPT, DFS_ABORTED
  */
 export async function* heldContent(
@@ -154,16 +178,21 @@ export async function* heldContent(
     return { id, incarnation, address, zone, up, freeBytes: 0 };
   });
   const holders = running.filter(({ id }) => record.holders.includes(id));
+  // Build the reply that a lookup would have given, because the version may no longer exist. If none of the servers
+  // that had the blob at the instant is running, try all running servers.
   const known: FoundReply = { kind: 'found', manifest: record, holders: holders.length > 0 ? holders : running };
+  // A small blob may be available on this node, in the captured metadata or on the disk.
   const near = inline.get(blob) ?? ((await replicas.read(known))?.read() as Uint8Array | undefined);
   if (near !== undefined && hash('sha256', near, 'hex') === sha256) {
     yield near;
     return;
   }
 
-  // With a range, no second server reads its replica.
+  // Passing a range stops the client from asking a second server to verify its replica. It also turns off the client's
+  // check of the SHA-256, which is therefore done here.
   const { stream } = objects.client.get(name, { known, isKept: true, range: { offset: 0 }, signal });
-  stream.on('error', () => {}); // the loop throws it
+  // Prevent an unhandled error event. The loop below throws the error.
+  stream.on('error', () => {});
   const digest = createHash('sha256');
   for await (const piece of stream as AsyncIterable<Uint8Array>) {
     digest.update(piece);

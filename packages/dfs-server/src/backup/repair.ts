@@ -1,4 +1,12 @@
-// Finds versions without an intact replica, and gives them one from a backup. The master does the rest.
+// Repairs versions that still exist in the metadata but have no intact replica, using the content from a backup.
+//
+// `grp dfs restore` first calls `findUnreadable` for the versions that both the store and the backup have. It then
+// uploads the unreadable versions to `repairVersions`, which writes one replica of each and registers it in the
+// metadata. No new version is created. The master, which runs on the metadata's leader, then creates the other
+// replicas.
+//
+// A "blob" is the stored content of a version, and its "holders" are the servers that have a replica according to the
+// metadata. A version from an S3 multipart upload has its content in "parts", each with a separate blob.
 import { hash } from 'node:crypto';
 import { GrpError, type Clock } from '@grp/core';
 import { dfsError, type FileServerInfo } from '@grp/dfs/portable';
@@ -17,13 +25,13 @@ import type { DfsPart } from '../dfs-part.ts';
 import { hasContent, partsOf } from '../version-facts.ts';
 import { invalid } from './restore.ts';
 
-/** A version of the store. */
+/** Identifies one version of a file. */
 export interface NamedVersion {
   readonly name: string;
   readonly version: number;
 }
 
-/** One request of a restore. */
+/** The context of one HTTP request. `signal` aborts when the response ends or the client disconnects. */
 interface Repairing {
   readonly part: DfsPart;
   readonly clock: Clock;
@@ -31,35 +39,44 @@ interface Repairing {
 }
 
 interface VersionBlobs {
+  /** The blobs that make up the content, in order. An ordinary version has just one. */
   readonly parts: readonly BlobRecord[];
+  /** For a version in parts, the small blob of the version itself, if its content could be reconstructed. */
   readonly own?: { readonly record: BlobRecord; readonly content: Uint8Array } | undefined;
 }
 
 const readsAtOnce = 16;
-/** Repairs share a list of servers for this time. With thousands of corrupt versions, a status keeps the leader busy. */
+/**
+ * How long the list of servers is cached. It comes from the leader's repair status, which is expensive to compute while
+ * thousands of versions are corrupt.
+ */
 const serversKeptMs = 1_000;
 const serverLists = new WeakMap<
   DfsPart,
   { readonly at: number; readonly servers: Promise<readonly FileServerInfo[]> }
 >();
-/** A server has this time to read a replica, and a further second for each 4 MB. */
+/** A server gets this long to read a replica, plus one second for every 4 MB (`bytesPerMsMin`). */
 const readTimeoutMs = 5_000;
 const bytesPerMsMin = 4_000;
 
-/** The blobs of a version: those with its content, and for one in parts also its own. None: it is deleted. */
+/** Returns the blobs of a version. There are none if it no longer exists or is a deletion marker. */
 function blobsOf({ meta }: DfsPart, { name, version }: NamedVersion): VersionBlobs {
   const record = meta.state.files.version(name, version);
   if (!hasContent(record)) return { parts: [] };
   if (record.parts === undefined) return { parts: [record] };
 
-  // No backup has the own blob, and no reader needs it. But it counts as lost, and its usual contents can be computed.
+  // A version in parts also has a blob of its own. Backups omit it and readers do not need it, but without it the
+  // version is still reported as lost. Its content is normally the hash of the parts' hashes, or empty, so try both.
   const parts = partsOf(record, meta);
   const usual = [hash('sha256', parts.map(({ sha256 }) => sha256).join(''), 'buffer'), Buffer.alloc(0)];
   const content = usual.find((bytes) => hash('sha256', bytes, 'hex') === record.sha256);
   return { parts, own: content && { record, content } };
 }
 
-/** The indexes of the versions that no running server can read. Servers read them, because corruption may be unknown so far. */
+/**
+ * Returns the indexes of those `versions` that have a blob without a readable replica. The servers really read their
+ * replicas for this, because the corruption may not have been noticed yet.
+ */
 export async function findUnreadable({ part, clock, signal }: Repairing, versions: readonly NamedVersion[]) {
   await readCurrent(part.group, clock, () => undefined);
   const unreadable = new Set<number>();
@@ -71,6 +88,7 @@ export async function findUnreadable({ part, clock, signal }: Repairing, version
     }
   })();
 
+  // The workers share the generator `blobs`, so each blob is checked by only one of them.
   const read = async (): Promise<void> => {
     for (const { index, record } of blobs) {
       if (signal.aborted) return;
@@ -81,7 +99,10 @@ export async function findUnreadable({ part, clock, signal }: Repairing, version
   return { unreadable: [...unreadable] };
 }
 
-/** @param silent servers that have not responded; they are not asked again */
+/**
+ * Whether the blob's content is still in the metadata, or one of its holders has an intact replica.
+ * @param silent the servers that were unreachable earlier, which are skipped. This function adds to the set.
+ */
 async function isReadable(part: DfsPart, { blob, bytes, sha256, holders }: BlobRecord, silent: Set<string>) {
   const { state } = part.meta;
   if (state.inline.get(blob) !== undefined) return true;
@@ -100,8 +121,8 @@ async function isReadable(part: DfsPart, { blob, bytes, sha256, holders }: BlobR
   return false;
 }
 
-/** After these errors, the restore continues with other versions. */
-const ownProblems: readonly string[] = [
+/** Errors that are reported as the `problem` of one version, so that the restore can continue with the others. */
+const versionErrorCodes: readonly string[] = [
   'DFS_CORRUPT',
   'DFS_NO_SERVERS',
   'DFS_NO_QUORUM',
@@ -111,8 +132,9 @@ const ownProblems: readonly string[] = [
 ];
 
 /**
- * Stores the contents in a body that has the form of a backup, as replicas of the existing versions with these numbers.
- * `problem` says why it has stopped.
+ * Reads a request body in the backup format, and stores each version's content as a replica of the existing version
+ * with the same name and number. Stops at the first version that cannot be repaired, and returns the reason as
+ * `problem`.
  * @throws GrpError DFS_REQUEST_INVALID, DFS_META_UNREACHABLE, DFS_META_NO_QUORUM
  */
 export async function repairVersions(
@@ -125,7 +147,7 @@ export async function repairVersions(
     }
     return {};
   } catch (cause) {
-    if (cause instanceof GrpError && ownProblems.includes(cause.code)) return { problem: cause.message };
+    if (cause instanceof GrpError && versionErrorCodes.includes(cause.code)) return { problem: cause.message };
     throw cause instanceof Discarded ? invalid('a discarded version') : cause;
   }
 }
@@ -137,14 +159,14 @@ async function repairVersion(repairing: Repairing, saved: SavedVersion): Promise
   const bytes = parts.reduce((sum, one) => sum + one.bytes, 0);
   if (bytes !== saved.facts.bytes) throw dfsError('DFS_NOT_FOUND', { context: named });
 
-  // The backup may have the same content in other parts.
+  // Split the content by the store's parts, because the backup may have divided the same content differently.
   for await (const one of contentOfParts({ parts, content: saved.content })) {
     await storeReplica(repairing, one.part, one.content);
   }
   if (own !== undefined) await storeReplica(repairing, own.record, [own.content]);
 }
 
-/** Only the leader knows which servers have room. */
+/** Fetches the list of file servers from the leader, because only the leader knows how much room they have. */
 function listServers(part: DfsPart, clock: Clock): Promise<readonly FileServerInfo[]> {
   const last = serverLists.get(part);
   if (last !== undefined && clock.now() - last.at < serversKeptMs) return last.servers;
@@ -155,6 +177,7 @@ function listServers(part: DfsPart, clock: Clock): Promise<readonly FileServerIn
   return servers;
 }
 
+/** Writes one replica of a blob to a running server that has room, and registers that server as a holder. */
 async function storeReplica({ part, clock, signal }: Repairing, record: BlobRecord, content: SavedVersion['content']) {
   const { group, meta, peers } = part;
   const { name, blob, bytes } = record;
@@ -162,6 +185,7 @@ async function storeReplica({ part, clock, signal }: Repairing, record: BlobReco
 
   const known = await listServers(part, clock);
   const servers = known.filter(({ id }) => peers.up().includes(id));
+  // Prefer servers that have no pending order to delete this blob.
   const avoid = [...meta.state.servers.values()].flatMap(({ id, deletions }) => (deletions.has(blob) ? id : []));
   const [target] = placeReplicas({ blob, servers, count: 1, bytes, reserveBytes: 1, avoid });
   if (target === undefined) {
@@ -173,7 +197,8 @@ async function storeReplica({ part, clock, signal }: Repairing, record: BlobReco
   const ack = await putReplica(part.transfers.at(target.address), record, { content, epoch, signal });
   await asked(part, { request: { kind: 'add-holders', items: [{ blob, ack }] }, kind: 'done', ...asking });
 
-  // The log ignores the replica of a server that has joined again meanwhile. The master may also have moved it already.
+  // Check that the replica was registered. The metadata ignores the acknowledgement if the server has rejoined since it
+  // was written. It is also fine if the version is gone, or if the master has already moved the replica elsewhere.
   const now = await readCurrent(group, clock, () => meta.state.blobs.get(blob));
   if (now === undefined || now.holders.includes(ack.node) || (await isReadable(part, now, new Set()))) return;
   const problem = `the replica on ${ack.node} does not count`;

@@ -1,4 +1,13 @@
-// Stores the versions of a backup with their numbers. The command decides which ones.
+// The node's side of `grp dfs restore`: stores versions from a backup under their original version numbers.
+//
+// The command reads the backup and decides what to restore. It uses three requests:
+// - `lookUpNames` tells it which versions the store already has.
+// - `advance` makes the backup's numbers usable. A version's number is normally the "position" of the metadata's log at
+//   which it was created. An old number may be restored only if it is below the current position, so that the log
+//   cannot assign it again. A new store therefore has to jump ahead first.
+// - `storeVersions` stores a batch of versions, which arrives in the backup format (see backup-format.ts in @grp/dfs).
+//
+// Versions that exist but have lost their content are handled by repair.ts.
 import { hash, randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { defined, GrpError, sleep, type Clock } from '@grp/core';
@@ -20,7 +29,7 @@ import type { DfsPart } from '../dfs-part.ts';
 import { bucketNameOf, factsOf, isRestorable, parseTime } from '../version-facts.ts';
 import { bucketPrefix, parseNumbering, partPrefix } from './instant.ts';
 
-/** The versions that the store has under these names. */
+/** Returns the versions that the store has for each of these names, oldest first. */
 export function lookUpNames({ state }: DfsMeta, names: readonly string[]): RestoreLookup {
   const files = names.map((name) =>
     (state.files.get(name)?.versions ?? []).map((version, index, all) => {
@@ -29,41 +38,47 @@ export function lookUpNames({ state }: DfsMeta, names: readonly string[]): Resto
       return { ...factsOf(version), ...defined({ attributes, keep, parts: version.parts && true }) };
     }),
   );
-  // A key is a file with attributes.
+  // An S3 access key is a file with attributes. If no version has ever had attributes, the store has never had a key.
   return { files, hadKeys: state.hasDetails };
 }
 
-/** No store applies more commands on average. */
+/** An upper bound on the average number of commands that a store applies per millisecond. */
 const positionsPerMs = 100;
-/** A wrong clock counts as an age between a minute and ten years. */
+/** A backup's age is clamped to between a minute and ten years, in case a clock is wrong. */
 const [ageMsMin, ageMsMax] = [60_000, 315_360_000_000];
-/** How long the format level may take to rise. */
+/**
+ * How long `advance` retries. The leader may first have to raise the log's format level, which determines the features
+ * that the log may use, and for that it must hear from every server.
+ */
 const levelMs = 10_000;
 const retryMs = 200;
 
-/** The position of a backup, and its time in Unix ms. */
+/** When a backup was taken: the position of the log, and the time in Unix milliseconds. */
 export interface BackupPoint {
   readonly position: number;
   readonly atMs: number;
 }
 
 /**
- * The position at which a new store continues. The lost store may have given out numbers after its backup, and clients may
- * remember them. So the jump also passes all that it could have counted: 360 million for a backup that is an hour old.
+ * Returns the position at which a new store continues after a restore. The lost store may have assigned more version
+ * numbers after the backup, and clients may remember them. So this skips every number that it could have reached since
+ * then, which is 360 million for a backup that is an hour old.
  */
 export function positionAfter({ position, atMs }: BackupPoint, nowMs: number): number {
   return position + positionsPerMs * Math.ceil(Math.min(ageMsMax, Math.max(ageMsMin, nowMs - atMs)));
 }
 
 /**
- * Makes the numbers of a backup usable. Resolves with the highest one that is usable now, or with the reason why versions must
- * get new numbers.
+ * Advances the log's position so that versions can be restored under their original numbers. Returns the highest number
+ * that is now usable as `position`. If the versions must get new numbers instead, `position` is 0 and `problem` says
+ * why.
  * @throws GrpError DFS_META_UNREACHABLE, DFS_BUSY
  */
 export async function advance(part: DfsPart, clock: Clock, backup: BackupPoint) {
   const { group, meta, client } = part;
   const now = await readCurrent(group, clock, () => meta.state.position);
-  // A store that has reached the position may be the backup's own. Then the request only raises the format level.
+  // A store that has files and has reached the backup's position may be the one that the backup came from. It does not
+  // need to jump, so the request serves only to raise the format level.
   const isNew = now < backup.position || meta.state.files.size === 0;
   const position = isNew ? positionAfter(backup, clock.wallMs()) : now + 1;
 
@@ -74,28 +89,31 @@ export async function advance(part: DfsPart, clock: Clock, backup: BackupPoint) 
     if (refusal?.code === 'DFS_REQUEST_INVALID') return { position: 0, problem: refusal.message };
     if (clock.now() < deadline && part.hasStarted) continue;
 
-    // A server is silent. That must not keep a file from a running store, but a new one would lose all numbers permanently.
+    // DFS_BUSY means that a silent server keeps the format level from rising. A store in use accepts new numbers, so
+    // that the outage does not block the restore of a file. For a new store, fail instead, because it would lose all of
+    // its original numbers for good.
     if (refusal?.code === 'DFS_BUSY' && !isNew) return { position: 0, problem: refusal.message };
     throw unansweredError(reply, levelMs);
   }
 }
 
-/** Content up to this length is read first, so that several versions can be stored at once. */
+/** Content up to this size is buffered in memory, so that several versions can be stored concurrently. */
 const gatheredBytesMax = 4_194_304;
-/** Limits of the versions that one request stores at once. */
+/** Limits on the number and the total size of the versions that one request stores concurrently. */
 const runningMax = 256;
 const runningBytesMax = 8_388_608;
 
-/** The error for a wrong version in the body of a request. */
+/** Creates the error for a version in a request body whose description is invalid or does not match its content. */
 export function invalid(name: string): GrpError {
   const problem = `the description of ${JSON.stringify(name.slice(0, 200))} is wrong, or does not fit its content`;
   return dfsError('DFS_REQUEST_INVALID', { context: { problem } });
 }
 
 /**
- * Stores the versions in a body that has the form of a backup, those of one file in order. `refused` are the names whose
- * newest version is not the expected one.
- * @throws GrpError DFS_REQUEST_INVALID, and as `put`
+ * Stores the versions from a request body in the backup format. Different files are stored concurrently, but
+ * consecutive versions of one file are stored in order. Returns the number of stored versions and, as `refused`, the
+ * names of the files that had a conflict, for example because their newest version was not the expected one.
+ * @throws GrpError DFS_REQUEST_INVALID, and the errors of `put`
  */
 export async function storeVersions(part: DfsPart, body: AsyncIterable<Uint8Array>, signal: AbortSignal) {
   const refused = new Set<string>();
@@ -114,17 +132,20 @@ export async function storeVersions(part: DfsPart, body: AsyncIterable<Uint8Arra
   let runningBytes = 0;
   try {
     for await (const saved of savedVersions(backupParts(body, 'The body'), { invalid })) {
-      const [{ name }, { bytes }] = [saved.file, saved.facts];
+      const { name } = saved.file;
+      const { bytes } = saved.facts;
       if (!isRestorable(saved.facts)) throw invalid(name);
       const isLarge = bytes > gatheredBytesMax;
-      const content = isLarge ? saved.content : await gathered(saved);
+      const content = isLarge ? saved.content : await bufferContent(saved);
 
       const last = running.at(-1);
       const done = (last?.name === name ? last.done : Promise.resolve()).then(() => store({ ...saved, content }));
-      done.catch(() => {}); // thrown when its turn comes
+      // Prevent an unhandled rejection. The error is thrown when `done` is awaited below.
+      done.catch(() => {});
       running.push({ name, bytes, done });
       runningBytes += bytes;
 
+      // Large content is streamed from the body, so it must be consumed before the next version can be read.
       if (isLarge) await done;
       while (running.length >= runningMax || runningBytes > runningBytesMax) {
         await running[0]?.done;
@@ -133,14 +154,14 @@ export async function storeVersions(part: DfsPart, body: AsyncIterable<Uint8Arra
     }
     for (const { done } of running) await done;
   } catch (cause) {
-    // A client that repeats the restore must find all that this request stores.
+    // Let the puts in flight finish before failing, so that a client that retries sees all that this request stored.
     await Promise.allSettled(running.map(({ done }) => done));
     throw cause instanceof Discarded ? invalid('a discarded version') : cause;
   }
   return { stored, refused: [...refused] };
 }
 
-async function gathered({ content }: SavedVersion): Promise<readonly Uint8Array[]> {
+async function bufferContent({ content }: SavedVersion): Promise<readonly Uint8Array[]> {
   const pieces: Uint8Array[] = [];
   for await (const piece of content) pieces.push(piece);
   return pieces;
@@ -157,17 +178,25 @@ async function storeVersion(part: DfsPart, saved: SavedVersion, signal: AbortSig
   const options = { ...common, author: facts.author, replicas: facts.replicas };
   if (saved.parts.length > 0) return storeInParts(part, saved, options);
 
+  // If the version was originally in parts, its SHA-256 is not that of the content, and cannot be used to verify it.
   const sha256 = facts.parts === true || facts.sha256 === '' ? undefined : facts.sha256;
   const source = Symbol.iterator in content ? Buffer.concat([...content]) : streamOf(content);
   return client.put(name, source, { ...options, sha256, bytesHint: facts.bytes, freesPieces: true });
 }
 
-/** A put copies the pieces of an iterable, but not those of a stream. */
+/**
+ * Wraps the content in a stream to avoid copies. Without `freesPieces`, a put copies every piece of an iterable, but
+ * can usually use a stream's pieces in place.
+ */
 function streamOf(content: AsyncIterable<Uint8Array>): Readable {
   return Readable.from(content, { highWaterMark: 1 });
 }
 
-/** The attributes stay as they were, unless S3 clients would then see another id, or other parts. */
+/**
+ * Returns the attributes to store with a version. They are the original attributes, unless S3 clients would then see a
+ * different version id, or a multipart object is being restored in one piece. In those cases, the original id and the
+ * lengths of the parts are added.
+ */
 function attributesFor({ state }: DfsMeta, { file: { name }, facts, parts }: SavedVersion): string | undefined {
   const { id, attributes } = facts;
   const partBytes = parts.length === 0 ? facts.partBytes : undefined;
@@ -177,13 +206,16 @@ function attributesFor({ state }: DfsMeta, { file: { name }, facts, parts }: Sav
 }
 
 /**
- * Stores a version as a multipart upload of S3 does, so that its parts expire if this node dies. They get a new prefix, because
- * the log may still be deleting the old ones.
+ * Stores a version in the same way as an S3 multipart upload: creates a file for the upload, adds the parts to it, and
+ * then lets the version take them over. If this node dies halfway, the parts expire like those of any abandoned upload.
+ *
+ * The parts get a new name prefix, because the store may still be deleting the parts under the original prefix.
  */
 async function storeInParts({ objects: { client } }: DfsPart, saved: SavedVersion, options: PutFileOptions) {
   const { name } = saved.file;
   const id = randomBytes(16).toString('hex');
-  const [upload, prefix] = [`${ownPrefix}upload/${name}\0${id}`, `${partPrefix}${id}/`];
+  const upload = `${ownPrefix}upload/${name}\0${id}`;
+  const prefix = `${partPrefix}${id}/`;
   const common = { replicas: options.replicas, signal: options.signal, keep: 1 };
 
   try {
@@ -199,6 +231,7 @@ async function storeInParts({ objects: { client } }: DfsPart, saved: SavedVersio
       });
     }
 
+    // As in the S3 server, the content of the version itself is the hash of its parts' hashes.
     const digest = hash('sha256', saved.parts.map(({ sha256 }) => sha256).join(''), 'buffer');
     return await client.put(name, digest, { ...options, parts: { prefix, bytes: saved.facts.bytes }, partsOf: upload });
   } catch (cause) {

@@ -1,4 +1,6 @@
-// The requests of `grp dfs backup` and `grp dfs restore`.
+// Serves the HTTP routes behind `grp dfs backup` and `grp dfs restore`. A backup is a single download: instant.ts
+// captures the store at one point in time, and save.ts streams it. A restore is a series of requests, which restore.ts
+// and repair.ts handle.
 import { PassThrough } from 'node:stream';
 import { causeText, type Clock, type Logger } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
@@ -24,7 +26,7 @@ interface BackupParts {
   readonly logger: Logger;
 }
 
-/** Aborts when the response has ended, or its client has gone. */
+/** Returns a signal that aborts when the response has ended or the client has disconnected. */
 function endOf(reply: HttpReply): AbortSignal {
   const over = sharedAbortController();
   if (reply.raw.destroyed) over.abort();
@@ -32,7 +34,7 @@ function endOf(reply: HttpReply): AbortSignal {
   return over.signal;
 }
 
-/** `/v1/dfs/backup` and `/v1/dfs/restore…`, which only operators may use. */
+/** Registers `/v1/dfs/backup` and `/v1/dfs/restore-…`, which only operators may use. */
 export function backupRoutes(app: FastifyInstance, { part, transfers, config, clock, logger }: BackupParts): void {
   const download = { ...inQuery({}), config: { summary: 'Download a backup of all files at one instant' } };
   app.get('/v1/dfs/backup', download, async (_request, reply) => {
@@ -57,6 +59,7 @@ export function backupRoutes(app: FastifyInstance, { part, transfers, config, cl
     findUnreadable: (versions) => findUnreadable({ part, clock, signal: endOf(reply) }, versions),
   }));
 
+  // The uploads read their bodies as streams, so they get their own scope in which Fastify parses no body.
   app.register(async (scope) => {
     scope.removeAllContentTypeParsers();
     scope.addContentTypeParser('*', (_request, _payload, done) => done(null));
@@ -78,6 +81,7 @@ export function backupRoutes(app: FastifyInstance, { part, transfers, config, cl
   });
 }
 
+/** Passes the request's body to `read`, and keeps the connection open even if `read` stops early. */
 async function readBody<Result>(
   { raw }: FastifyRequest,
   read: (body: AsyncIterable<Buffer>) => Promise<Result>,
@@ -86,7 +90,7 @@ async function readBody<Result>(
   try {
     return await read(body);
   } finally {
-    // Drops the rest of the body, so that a client that is still sending receives the error.
+    // Discard the rest of the body, so that a client that is still sending can receive the error response.
     body.return().then(
       () => raw.resume(),
       () => {},

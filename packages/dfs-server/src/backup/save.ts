@@ -1,4 +1,10 @@
-// Writes an instant of the store as a backup.
+// Streams a backup to an HTTP client. The input is an `Instant` (instant.ts), a view of the store at one point in time.
+// The format is described in backup-format.ts in @grp/dfs, where "facts" are the JSON descriptions of the store, its
+// files and their versions.
+//
+// `readEntries` lists the versions, `readContent` fetches their content (the "blobs") from the file servers, and
+// `Output` encodes the stream and applies backpressure. Small versions are prefetched, so that the backup does not wait
+// for one round trip per file.
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -21,39 +27,45 @@ import type { DfsPart } from '../dfs-part.ts';
 import { bucketNameOf, factsWithParts, hasContent } from '../version-facts.ts';
 import { heldContent, type Instant } from './instant.ts';
 
-/** So many versions of at most this size are read while earlier ones are written: 16 MiB. */
+/** Up to `aheadMax` versions of at most `aheadBytesMax` each are prefetched, which takes up to 16 MiB. */
 const aheadMax = 64;
 const aheadBytesMax = 262_144;
-/** Short pieces are sent together. */
+/** Small pieces are batched into writes of about this size. */
 const gatheredBytes = 262_144;
-/** While the node waits for content, it sends something this often, so that its client waits, too. */
+/** The interval of the keepalives, which stop the client from timing out while this node waits for content. */
 const aliveMs = 500;
-/** Leaves room for the name. */
+/** The most bytes that the versions in one `file` record may take. The rest is reserved for the file's name. */
 const recordBytesMax = backupPartBytesMax - 16_384;
-/** After these errors, only the content of one version is missing. */
+/** Errors which mean that one version's content is lost. The backup records the loss and continues. */
 const lossCodes: readonly string[] = ['DFS_NOT_FOUND', 'DFS_UNREADABLE', 'DFS_CORRUPT'];
 
+/** The context of one running backup. */
 interface Saving {
   readonly part: DfsPart;
   readonly instant: Instant;
   readonly clock: Clock;
   /** Aborts when the response has ended. */
   readonly signal: AbortSignal;
-  /** How long the client may read nothing. */
+  /** How long the client may stop reading before the backup fails. */
   readonly stallMs: number;
 }
 
-/** A version, and its place in the backup. */
+/** One version to write to the backup. */
 interface Entry {
   readonly file: FileFacts;
+  /** The version's index in `file.versions`. */
   readonly index: number;
   readonly facts: VersionFacts;
+  /** The parts of a version from an S3 multipart upload. Empty for other versions, or if a part is missing. */
   readonly parts: readonly PartFacts[];
-  /** Its content. */
+  /** The blobs that make up the version's content, in order. */
   readonly blobs: readonly BlobRecord[];
 }
 
-/** Writes the whole backup. It names the versions whose content is lost. After any other error, it gets no end. */
+/**
+ * Writes the whole backup to `target`. A version whose content is lost is recorded as `missing`. Any other error is
+ * thrown before the end marker is written, so that readers can tell that the backup is incomplete.
+ */
 export async function writeBackup(saving: Saving, target: Writable): Promise<void> {
   const { instant, signal } = saving;
   const output = new Output(target, saving);
@@ -63,7 +75,7 @@ export async function writeBackup(saving: Saving, target: Writable): Promise<voi
   for await (const entry of readEntries(instant)) {
     signal.throwIfAborted();
     const content =
-      entry.facts.bytes <= aheadBytesMax ? readEarly(readContent(saving, entry)) : readContent(saving, entry);
+      entry.facts.bytes <= aheadBytesMax ? prefetch(readContent(saving, entry)) : readContent(saving, entry);
     ahead.push(() => writeVersion(saving, output, entry, content));
     if (ahead.length >= aheadMax) await ahead.shift()?.();
   }
@@ -72,6 +84,10 @@ export async function writeBackup(saving: Saving, target: Writable): Promise<voi
   output.end();
 }
 
+/**
+ * Yields an entry for each version of each file. If a file's versions do not fit into one `file` record, they are split
+ * over several, and all but the first are marked with `continues`.
+ */
 async function* readEntries({ files, buckets, readParts }: Instant): AsyncGenerator<Entry> {
   let last: string | undefined;
   for (const { name, keep, versions } of files) {
@@ -120,8 +136,8 @@ async function* readContent(
   for (const blob of blobs) yield* heldContent(part, instant, blob, signal);
 }
 
-/** Begins to read at once. An error waits for the reader. */
-function readEarly(content: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+/** Starts reading the content into memory immediately. An error is thrown only when the result is iterated. */
+function prefetch(content: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
   const pieces: Uint8Array[] = [];
   const reading = (async () => {
     for await (const piece of content) pieces.push(piece);
@@ -151,7 +167,8 @@ async function writeVersion(
     }
   } catch (cause) {
     if (!(cause instanceof GrpError) || !lossCodes.includes(cause.code)) throw cause;
-    // If this node is cut off, the content is not lost, and another node must make the backup.
+    // The content may only seem lost because this node is cut off from the others. In that case, this read throws and
+    // fails the backup, so that it can be made through another node.
     await readCurrent(part.group, clock, () => undefined);
     const isDeleted = cause.code === 'DFS_NOT_FOUND';
     const problem = isDeleted ? 'It was deleted during the backup, and no running server has kept it.' : cause.message;
@@ -161,13 +178,14 @@ async function writeVersion(
   await output.room();
 }
 
-/** Encodes a backup into a stream. */
+/** Encodes a backup and writes it to a stream, with batching, backpressure and keepalives. */
 class Output {
   readonly #target: Writable;
   readonly #saving: Saving;
   readonly #encoder = new BackupEncoder();
+  /** Small pieces that are waiting to be written together. */
   #gathered = [this.#encoder.begin()];
-  /** Since the last wait for room. */
+  /** The bytes added since `room` last flushed and checked for backpressure. */
   #bytes = 0;
 
   constructor(target: Writable, saving: Saving) {
@@ -188,14 +206,15 @@ class Output {
     }
   }
 
-  /** Resolves when more may be added. */
+  /** Applies backpressure: resolves when more may be added. Throws if the client has stalled or disconnected. */
   async room(): Promise<void> {
     const { clock, signal, stallMs } = this.#saving;
     if (this.#bytes < gatheredBytes) return;
     this.#bytes = 0;
     this.#flush();
 
-    await turn(); // a fast client would keep the node busy
+    // Yield to the event loop, or a fast client would keep the node from doing anything else.
+    await turn();
     if (this.#target.writableNeedDrain) {
       const drained = once(this.#target, 'drain', { signal }).catch(() => {});
       if (!(await settlesWithin(clock, drained, { ms: stallMs }))) {
@@ -213,7 +232,10 @@ class Output {
 
   #add(bytes: Uint8Array): void {
     this.#bytes += bytes.length;
-    if (bytes.length < gatheredBytes) return void this.#gathered.push(bytes);
+    if (bytes.length < gatheredBytes) {
+      this.#gathered.push(bytes);
+      return;
+    }
     this.#flush();
     this.#target.write(bytes);
   }
@@ -223,7 +245,10 @@ class Output {
     this.#gathered = [];
   }
 
-  /** Content of length 0 may stand anywhere after the first record. */
+  /**
+   * Sends an empty chunk of content every `aliveMs`, unless output is still waiting for the client. The format allows
+   * such a chunk anywhere after the first record.
+   */
   async #keepAlive(): Promise<void> {
     const { clock, signal } = this.#saving;
     for (;;) {
