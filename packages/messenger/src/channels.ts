@@ -51,7 +51,7 @@ export interface Door {
   /** Member `id` has proved its identity on `channel`. This can be called more than once for the same channel. */
   onReady(id: NodeId, channel: Channel): void;
   onFrame(id: NodeId, frame: Frame, over: ChannelKind): void;
-  /** The link's send queue for this member has room again. */
+  /** The link's send queue for member `id` has room again. */
   onWritable(id: NodeId): void;
   /** The channel has ended. */
   onLost(id: NodeId, channel: Channel): void;
@@ -182,7 +182,7 @@ export class Channels {
   forget(group: string, isGone: (member: Pick<Ticket, 'id' | 'view'>) => boolean = () => true): void {
     for (const channel of [...this.#open.direct.values(), ...this.#open.relay.values()]) {
       const known = channel.groups.get(group);
-      // A member that has never responded has no ticket here. It must be forgotten too, or the link would retransmit
+      // A member that has never responded has not sent a ticket. It must be forgotten too, or the link would retransmit
       // the hello forever.
       const member = known?.theirs?.ticket ?? (known?.sought === undefined ? undefined : { id: known.sought, view: 0 });
       if (member === undefined || !isGone(member)) continue;
@@ -241,7 +241,7 @@ export class Channels {
     const { theirs } = known;
     if (theirs === undefined) return;
     if (known.isProven) {
-      // Report the channel again. The group has ignored the first report if its view did not yet contain this member.
+      // Report the channel again. The group ignored the first report if its view did not contain the peer yet.
       door.onReady(theirs.ticket.id, channel);
       return;
     }

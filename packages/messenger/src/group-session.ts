@@ -266,8 +266,8 @@ export function setView(group: GroupState, event?: ViewEvent): void {
     noteAbsence(group, event);
   }
   setPeers(group, members);
-  // Revoke the authentication of members that have left. Keep it for a member whose ticket is from a later view,
-  // because it has joined and this member has not heard of that yet.
+  // Revoke the authentication of peers that have left. A peer whose ticket is from a later view has not left: it has
+  // joined in a view that has not arrived here yet.
   shared.channels.forget(folded, ({ id, view }) => view <= number && !group.peers.has(id));
   agreement.push({ type: 'view', view: { number, members } });
   holdMinority(group);
@@ -304,9 +304,10 @@ function learnMembers({ nicks, speakers, shared, peers, self }: GroupState, memb
 }
 
 /**
- * In a moderated group, only members with a role above `member` may speak. A member that has left keeps its last role.
- * Some members deliver its final message before they learn that it has left, and others during the view change, and all
- * of them should make the same decision.
+ * In a moderated group, only members with a role above `member` may speak.
+ *
+ * A sender that has left is judged by its last role, so that all receivers make the same decision. Some of them deliver
+ * its final message before they learn that it has left, and others only during the view change.
  */
 function maySpeak(group: GroupState, id: NodeId): boolean {
   const joined = joinedOf(group);
@@ -377,8 +378,9 @@ function onDelivery(group: GroupState, { view, sender, sequence, position, paylo
 }
 
 /**
- * Handles a view that the ordering has installed. `isFresh` means that this member enters it as a new member, and
- * `isMerged` that it is on the side of a split that continues, and lacks the other side's messages.
+ * Handles a view that the ordering has installed. `isFresh` means that this member enters the view as a new member.
+ * `isMerged` means that a split has healed and the group continues from this member's side, so this member lacks the
+ * other side's messages.
  */
 function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: InstalledView): void {
   const { shared, nicks, came: joined, went: left, self } = group;

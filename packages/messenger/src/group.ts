@@ -2,7 +2,8 @@
 // functions here, in group-session.ts and in history.ts take this `GroupState` as their first argument.
 //
 // A "path" is an authenticated channel (channels.ts) to a peer. It is either direct or relayed by the tracker, and the
-// direct one is preferred. A timer runs `checkPaths`, which moves each peer through these stages:
+// direct one is preferred. To "seek" a peer is to look for a path to it. A timer runs `checkPaths`, which moves each
+// peer through these stages:
 //
 // 1. Not sought. In a group of more than 17, a member at first seeks only the oldest members, because handshakes
 //    between all pairs are expensive (docs/adr/0019). It seeks the others on demand, or gradually in the background.
@@ -190,7 +191,7 @@ export interface Asking {
 /** A ping that has not been answered yet. */
 interface OpenPing {
   readonly askedAt: Millis;
-  /** Whether the link has yet to get an acknowledgement for the ping. */
+  /** Returns true until the peer's link has acknowledged the ping. */
   readonly isUnderWay: () => boolean;
   /** The byte counters of the ping's channel at the last check. */
   progress: LinkProgress;
@@ -421,7 +422,8 @@ export function setPeers(group: GroupState, members: readonly TrackerMember[]): 
       if (isMoved) known.greeting.direct = { count: 0, at: 0 };
     }
   }
-  // Remove the peers that have left. `count` includes this member, so with fewer than `count` peers there are none.
+  // Remove the peers that have left. `count` normally includes this member, so once there are fewer than `count` peers,
+  // all of them are in the view.
   const here = new Set(peers.size < count ? [] : members.map(({ id }) => id));
   for (const [id, { inbound }] of peers) {
     if (peers.size < count) break;
@@ -494,8 +496,8 @@ export function sendFrame(group: GroupState, id: NodeId, kind: FrameKind, body: 
 }
 
 /**
- * Sends a frame for `@grp/ordering`. Returns false only if the link's queue is full, because the ordering then stops
- * sending new messages to all members. If there is no path, the frame is treated as sent and lost, so that one
+ * Sends a frame for `@grp/ordering`. Returns false if the link's queue is full, which stops the ordering from sending
+ * new messages to any member. A frame for a peer without a path is instead treated as sent and lost, so that one
  * unreachable peer does not stall the others. `announcePathChange` triggers the retransmission once there is a path.
  */
 export function sendOrdering(group: GroupState, id: NodeId, bytes: Uint8Array): boolean {
@@ -638,7 +640,7 @@ const searchesMax = 2;
  * Gradually seeks the remaining peers of a large group. It begins once nobody has joined for one ping interval, which
  * by default is n/16 seconds with n peers. Each member starts with its successor in the view, which spreads the load.
  *
- * A new search starts only while fewer than `searchesMax` are open, so busy peers slow the process down. A search that
+ * A new search starts only while fewer than `searchesMax` are open, so the pace adapts to busy peers. A search that
  * gets no response frees its slot after `silentMs`.
  */
 function seekInTurn(group: GroupState, now: Millis): void {

@@ -206,7 +206,7 @@ class MessengerNode implements Messenger<unknown> {
   readonly #formerMetrics: GroupMetricsReport[] = [];
   /**
    * True once the application has called `close`. It stays false if the messenger ends because the tracker client has
-   * failed, so that `start` and `join` throw that client's error instead of MESSENGER_STOPPED.
+   * failed, so that `start` and `join` then fail in the tracker client, and not with MESSENGER_STOPPED.
    */
   #isStopped = false;
 
@@ -500,8 +500,8 @@ class MessengerNode implements Messenger<unknown> {
   }
 
   /**
-   * If the tracker sees this member on a different host from the one it registered, announces that host with this
-   * member's own port. This is a guess at the public address, which serves until a peer reports the real one.
+   * Guesses this member's public address if the host that the tracker sees differs from the registered one. The guess
+   * combines the observed host with the registered port, and is used until a peer reports the real address.
    */
   #announceObserved(observed: Address): void {
     const [own, seen] = [tryParseAddress(this.#address), tryParseAddress(observed)];
