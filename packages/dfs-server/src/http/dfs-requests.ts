@@ -1,3 +1,13 @@
+// Handles the file store's JSON requests, such as `ls`, `stat` and `repair`. routes.ts declares the routes, and each of
+// them calls one method of `DfsRequests`. Uploads and downloads are in file-routes.ts.
+//
+// Most methods send a request to the metadata (the replicated table of names, versions and replicas), and turn the
+// reply into a JSON document. The leader of the metadata's Raft group, the "master", also directs the repair of
+// replicas.
+//
+// A file is a name with a list of versions. The content of a version is a "blob", and the file servers that store a
+// replica of it are its "holders". A version without a blob is a deletion marker. An S3 object can be stored in
+// "parts", each of which is an internal file with its own blob.
 import { defined, type Clock } from '@grp/core';
 import { assertName, type MetaReply, type MetaRequest } from '@grp/dfs/portable';
 import { isRemovalFinal, listRemoved } from '@grp/dfs/internal';
@@ -23,35 +33,45 @@ export type StatDocument = Awaited<ReturnType<DfsRequests['stat']>>;
 /** Response to `GET /v1/dfs/repair`. */
 export type RepairDocument = Awaited<ReturnType<DfsRequests['repair']>>;
 
-/** Which file servers have begun to read their replicas. */
+/** The progress of a check, in which file servers read all their replicas to find the corrupt ones. */
 export interface CheckReach {
+  /** The servers that have started the check, including those that have finished it. */
   readonly checking: readonly string[];
+  /** The servers on which the check could not be started, each with the reason. */
   readonly notAsked: readonly { readonly node: string; readonly problem: NotAsked }[];
-  /** Those of `checking` that have finished. Absent if the check has no id. */
+  /** The results of the servers that have finished. Absent if the request gave no id for the check. */
   readonly checked?: readonly ({ readonly node: string } & Checked)[];
 }
 
-/** The result of one file server. */
+/** The result of a check on one file server. */
 export interface Checked extends CheckResult {
-  /** Up to 20 versions whose last replica is among the damaged ones. Absent if there are none, or a file server is down. */
+  /**
+   * Up to 20 versions that have no good replica left, because this server's replica is corrupt. Absent if there are
+   * none, or if that cannot be confirmed because a file server is down.
+   */
   readonly unrepairable?: readonly GoneVersion[];
 }
 
-/** `silent`: it has not responded. `older`: its release, or that of the asked node, cannot pass a check on. */
+/**
+ * Why a check was not started on a server:
+ * - `down`: the server is not running, as far as this node knows.
+ * - `silent`: it did not respond.
+ * - `older`: it, or the node that received the HTTP request, runs a release that does not support forwarded checks.
+ */
 type NotAsked = 'down' | 'silent' | 'older';
 
-/** How far the check of one file server is. */
 type CheckProgress =
   | { readonly state: 'not-started'; readonly problem: NotAsked }
   | { readonly state: 'running' }
   | { readonly state: 'finished'; readonly result: Checked };
 
 interface Asking {
-  /** Use this node's own replica of the metadata. This needs no majority, but the last changes may be missing. */
+  /** Read this node's own replica of the metadata. That needs no majority, but may miss the latest changes. */
   readonly local?: boolean;
   readonly signal: AbortSignal;
 }
 
+/** Selects a page of a listing. `after` is a name or a blob id, and `before` is a version number. */
 interface Page {
   readonly limit?: number;
   readonly after?: string;
@@ -70,13 +90,14 @@ interface SetrepInput extends Pick<Asking, 'signal'> {
   readonly afterVersion?: number;
 }
 
+// The default page sizes. They equal the largest `limit` that each route accepts.
 const filesMax = 10_000;
 const versionsMax = 1_000;
 const blobsMax = 100_000;
 
 /**
- * The requests of the HTTP API to the file store. Every node responds for the whole store, except for `store`, which is
- * about this node.
+ * Answers the requests of `dfsApi`. Any node can answer for the whole store. The exceptions are `store`, which
+ * describes this node's disk, and `checkAll`, which by default checks only this node.
  */
 export class DfsRequests {
   readonly #part: DfsPart;
@@ -89,6 +110,11 @@ export class DfsRequests {
     this.#clock = clock;
   }
 
+  /**
+   * Lists a page of the files whose names start with `prefix`. With `removed`, it lists the removed files that can
+   * still be restored. That list comes from this node's replica of the metadata, which first catches up unless `local`
+   * is set.
+   */
   async list(input: Asking & Page & { prefix: string | undefined; removed?: boolean }) {
     const { prefix = '', after, limit = filesMax, removed = false, ...asking } = input;
     const { meta, group } = this.#part;
@@ -114,11 +140,13 @@ export class DfsRequests {
     });
   }
 
+  /** Lists a page of a file's versions, newest first, including deletion markers. */
   async versions({ name, limit = versionsMax, before, ...asking }: Asking & Page & Named) {
     assertStoredName(name);
     const { versions } = await this.#ask({ kind: 'versions', name, limit, before }, 'versions-listed', asking);
-    // `order` numbers the versions with content, from the oldest. If this page is full, older versions may follow, and
-    // this node's own replica of the metadata counts them.
+    // `order` numbers the versions that have content, starting at 1 for the oldest. If this page is full, there may be
+    // older versions beyond it. Count those in this node's own replica of the metadata, which also shows whether there
+    // is a next page.
     let order = versions.filter(({ blob }) => blob !== undefined).length;
     let next: number | undefined;
     if (versions.length === limit) {
@@ -145,6 +173,9 @@ export class DfsRequests {
     });
   }
 
+  /**
+   * Describes a file's newest version and the state of its replicas. With `verify`, the holders read their replicas.
+   */
   async stat({ name, verify = false, ...asking }: Asking & Named & { readonly verify?: boolean }) {
     assertName(name);
     const [{ manifest }, { versions }] = await Promise.all([
@@ -171,14 +202,18 @@ export class DfsRequests {
     });
   }
 
-  /** The content on this node's disk. The names, and the replicas of the whole store, come from its replica of the metadata. */
+  /**
+   * Lists a page of the blobs on this node's disk. Their file names, and the summary of the whole store in
+   * `replication`, come from this node's replica of the metadata. `others` counts the listed blobs that belong to no
+   * version there.
+   */
   store({ limit = blobsMax, after = '' }: Page) {
     const { store, meta, registration, peers } = this.#part;
     const { bytes, freeBytes, blobs } = store.status();
     const listed = store.list(limit, after);
-    const files = listed.flatMap(({ blob, bytes: its }) => {
+    const files = listed.flatMap(({ blob, bytes: blobBytes }) => {
       const record = meta.state.blobs.get(blob);
-      return record === undefined ? [] : [{ name: record.name, version: record.version, bytes: its, blob }];
+      return record === undefined ? [] : [{ name: record.name, version: record.version, bytes: blobBytes, blob }];
     });
     const last = listed.length === limit ? listed.at(-1)?.blob : undefined;
     return asDocument('dfs.store', {
@@ -194,6 +229,10 @@ export class DfsRequests {
     });
   }
 
+  /**
+   * Returns the master's repair status. If versions are lost, it also names those that are confirmed to be gone. With
+   * `local` the request fails, because a replica of the metadata cannot answer it without the master.
+   */
   async repair(asking: Asking) {
     const reply = await this.#ask({ kind: 'repair-status' }, 'repair-status-reply', asking);
     const { unrepairable, ...status } = reply.status;
@@ -203,7 +242,7 @@ export class DfsRequests {
       ...status,
       ...(gone.length > 0 && { gone }),
       servers: status.servers.map(({ id, up, incarnation, address, zone, freeBytes }) => {
-        // The value is infinite until the server has reported its free space.
+        // `freeBytes` is `MAX_SAFE_INTEGER` until the server has reported its free space.
         const known = freeBytes < Number.MAX_SAFE_INTEGER ? freeBytes : null;
         return { node: id, up, incarnation, address, zone, freeBytes: known };
       }),
@@ -212,8 +251,9 @@ export class DfsRequests {
   }
 
   /**
-   * Begins the check of this node's replicas; with `everywhere`, also of all other file servers that it knows. If the id `check`
-   * is repeated, nothing begins again, and the response has the results so far.
+   * Starts a check of this node's replicas, or with `everywhere` of the replicas on all known file servers. It does not
+   * wait for the result. To get that, the client chooses an id, passes it as `check`, and polls by repeating the
+   * request. A repeated id does not start another check.
    */
   async checkAll(body: { readonly everywhere?: boolean; readonly check?: string | undefined } | null | undefined) {
     const { meta, peers, scrubber } = this.#part;
@@ -235,9 +275,10 @@ export class DfsRequests {
     };
   }
 
-  /** Starts the check on one file server, or polls it if the id `check` is known there. */
+  /** Starts the check on one file server, or polls it if that server already knows the id `check`. */
   async #checkAt(node: string, check: string | undefined): Promise<CheckProgress> {
     if (node === this.#node) {
+      // Without an id, `checkAll` has already started this node's check, and there is no result to poll.
       return check === undefined ? { state: 'running' } : checkProgressOf(await this.#part.check(check));
     }
     const address = this.#part.peers.address(node, 'dfs');
@@ -252,7 +293,8 @@ export class DfsRequests {
   /** Changes the replication factor of one page of versions. */
   async setrep({ replicas, prefix = '', lower = false, after, afterVersion, signal }: SetrepInput) {
     const ask: Ask = async (request, kind) => {
-      // A server of an older release cannot say why it refuses, so this one checks the format level before another is asked.
+      // `set-replicas` needs a format level that all servers support. A server of an older release would refuse it
+      // without saying why, so try this node's own service first, which checks the level and gives a clear error.
       const own = request.kind === 'set-replicas' ? await this.#part.service.answer(request) : undefined;
       throwIfFinal(own);
       return own?.kind === kind
@@ -263,7 +305,11 @@ export class DfsRequests {
     return asDocument('dfs.setrep-page', page);
   }
 
-  /** `loweredFrom`: too few file servers run for this replication factor, so the new version has the default one. */
+  /**
+   * Makes an earlier version the newest one, by reading its content and putting it again. The new version keeps the
+   * earlier one's replication factor, unless too few file servers are running for that. It then gets the default
+   * factor, and `loweredFrom` reports the earlier one.
+   */
   async restoreVersion({
     name,
     version,
@@ -296,6 +342,7 @@ export function putDocument({ name, version, bytes, sha256, replicas }: PutFileR
   return asDocument('dfs.put', { name, version, bytes, sha256, replicas });
 }
 
+/** Interprets the reply to `check-copies`. Here, `done` means that the check was accepted and is still running. */
 function checkProgressOf(reply: MetaReply | undefined): CheckProgress {
   if (reply?.kind === 'done') return { state: 'running' };
   if (reply?.kind !== 'copies-checked') return { state: 'not-started', problem: 'older' };

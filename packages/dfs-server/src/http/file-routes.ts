@@ -1,3 +1,18 @@
+// Uploads, downloads and deletes files over HTTP: PUT, GET, HEAD and DELETE on `/v1/dfs/files/NAME`. The handlers
+// stream the content between the HTTP connection and the node's `DfsClient`, which talks to the file servers and to the
+// metadata (the replicated log of names and versions).
+//
+// The routes serve two kinds of client. Operators use them through the node's HTTP API, usually with `grp dfs`. Users
+// with an account use them through the web front end, which supplies `userOf`.
+//
+// - A download looks up the version's "manifest" (its number, size, SHA-256 and the servers that hold it), evaluates
+//   the conditional headers, and then streams the content. The response starts only once content is available, so that
+//   most failures still get a proper status code.
+// - An upload or a deletion with conditional headers is a compare-and-swap on the version number: see `changeIf`.
+// - `Transfers` limits the number of concurrent uploads and downloads, and disconnects clients that stall.
+//
+// Files and S3 objects share one namespace. An object can have a name that is not a valid path, and can be stored in
+// "parts", in which case the SHA-256 of its content is unknown. See `takesObjects`.
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
@@ -29,13 +44,13 @@ import { evaluate, hasConditions, isRangeWanted, parseRange } from './http-condi
 import { fileQuery, goneHint } from './routes.ts';
 import { bucketNameOf, parseDetails, wholeFactsOf } from '../version-facts.ts';
 
-/** The mean over `transferStallMs`. Even the slowest mobile networks are ten times as fast. */
+/**
+ * The lowest accepted upload rate, averaged over `transferStallMs`. Even the slowest mobile networks are ten times as
+ * fast.
+ */
 const uploadBytesPerSecondMin = 500;
 
-/**
- * The running uploads and downloads of this node's HTTP API. Their number is limited, and those without progress are
- * ended.
- */
+/** Limits the number of concurrent uploads and downloads, and ends those that make no progress. */
 export class Transfers {
   readonly #max: number;
   readonly #stallMs: number;
@@ -51,9 +66,9 @@ export class Transfers {
   }
 
   /**
-   * Counts a transfer until its response was sent. Disconnects the client if there is no progress, or if its upload is
-   * too slow.
-   * @throws GrpError DFS_BUSY
+   * Admits a transfer, which occupies a slot until its response closes. Disconnects the client if the transfer stalls,
+   * or if its upload is too slow.
+   * @throws GrpError DFS_BUSY if all slots are taken
    */
   begin({ raw }: FastifyRequest, reply: FastifyReply, clock: Clock): void {
     if (this.#count >= this.#max) {
@@ -71,8 +86,8 @@ export class Transfers {
 }
 
 /**
- * Bytes in both directions count. If the store itself is slow, it reaches its own timeout before the client is
- * disconnected.
+ * Destroys the socket if no bytes move in either direction for `stallMs`. By default that is longer than the file
+ * store's own timeout, so if the store is to blame, its error comes first.
  */
 function cutWhenStalled(socket: Socket, stallMs: number): Cancel {
   const cut = (): void => void socket.destroy();
@@ -84,7 +99,10 @@ function cutWhenStalled(socket: Socket, stallMs: number): Cancel {
   };
 }
 
-/** A client that sends a byte from time to time would otherwise never be disconnected. */
+/**
+ * Rejects an upload with status 408 if it is slower than `uploadBytesPerSecondMin`. Otherwise, a client could keep its
+ * slot forever by sending a byte now and then.
+ */
 function cutWhenSlow(request: IncomingMessage, clock: Clock, stallMs: number): Cancel {
   const { socket } = request;
   const bytesMin = (uploadBytesPerSecondMin * stallMs) / 1_000;
@@ -92,9 +110,9 @@ function cutWhenSlow(request: IncomingMessage, clock: Clock, stallMs: number): C
   let cancel = clock.wakeAt(clock.now() + stallMs, check);
   function check(): void {
     if (request.complete) return;
-    // If there are unread bytes, the store is slower than the client.
-    const isAwaited = request.readableLength === 0;
-    if (isAwaited && socket.bytesRead - seen < bytesMin) {
+    // Unread bytes mean that the store is applying backpressure, so the low rate is not the client's fault.
+    const isWaitingForClient = request.readableLength === 0;
+    if (isWaitingForClient && socket.bytesRead - seen < bytesMin) {
       refuseSlow(socket, clock);
       return;
     }
@@ -105,54 +123,65 @@ function cutWhenSlow(request: IncomingMessage, clock: Clock, stallMs: number): C
 }
 
 /**
- * Bodies up to this length are first read completely, so that they can be sent to another server if the first one
- * fails.
+ * An upload of up to this length is read into memory first. Unlike a stream, it can then be sent again if a server
+ * fails or a conditional put has to be retried.
  */
-const gatheredBytesMax = 1_048_576;
+const bufferedBytesMax = 1_048_576;
 const highWaterMark = 2_097_152;
 /**
- * Newer versions can push out the one that a get has looked up, before its first byte. The get then takes the newest
- * one. After this time, the client is asked to try again.
+ * A file keeps a limited number of versions, so rapid puts can delete the version that a download has looked up before
+ * its first byte is read. The download then starts over with the newest version. It does so for up to this long, and
+ * then fails.
  */
 const replacedMsMax = 10_000;
 
+/** Tells Fastify the type of a method's query parameters. */
 interface Taking<Method extends keyof typeof fileQuery> {
   readonly Querystring: Input<{}, (typeof fileQuery)[Method]>;
 }
 
-/** The parts that all requests need. */
+/** The dependencies that all handlers share. */
 interface FileParts {
+  /** This node's part of the file store, including its clients and its replica of the metadata. */
   readonly part: DfsPart;
   readonly transfers: Transfers;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly recorder: Recorder | undefined;
-  /** Returns the author of a file that is stored. Undefined: clients have no accounts. */
+  /**
+   * Returns the account behind a request, which is stored as the author of an upload. Undefined on the routes for
+   * operators, who have no accounts.
+   */
   readonly userOf: ((request: FastifyRequest) => string) | undefined;
 }
 
-/** One request about one file. */
+/** The context of one HTTP request for one file. */
 interface Ask<Method extends keyof typeof fileQuery> extends FileParts {
   readonly request: FastifyRequest<Taking<Method>>;
   readonly reply: FastifyReply;
   readonly name: string;
-  /** Whether the client can handle all that S3 clients store. */
+  /** The result of `takesObjects` for this request. */
   readonly takesObjects: boolean;
   readonly timeout: ClientTimeout;
 }
 
 /**
- * The header of clients that do not use names as paths, and know that a file in parts has no SHA-256. Only operators can
- * read all objects so.
+ * Whether the client has declared, with the header `grp-objects`, that it can handle any S3 object. Such a client does
+ * not use names as paths, and knows that an object in parts has no SHA-256. It may also access the store's internal
+ * files, so the header is ignored for users with an account (if `userOf` is given).
  */
 export function takesObjects(request: FastifyRequest, userOf?: unknown): boolean {
   return userOf === undefined && headerOf(request, 'grp-objects') === 'true';
 }
 
-/** The files of the chat's rooms. Each room has a directory with its id, such as `.rooms/general/`. */
+/** The folder for files that are shared in chat rooms. Each room has a subfolder, such as `.rooms/general/`. */
 export const roomsFolder = '.rooms/';
 
-/** Files of rooms are private messages, and objects can have the secrets of S3 keys. So may a name that is invalid. */
+/**
+ * Whether a download needs a token with all rights, instead of just the right to read. The files of chat rooms are
+ * private messages, and `takesObjects` gives access to the secrets of S3 keys. To be safe, a request with an invalid
+ * name is treated as confidential too.
+ */
 function isConfidential(request: FastifyRequest): boolean {
   try {
     return takesObjects(request) || nameInUrl(request.url).startsWith(roomsFolder);
@@ -161,7 +190,7 @@ function isConfidential(request: FastifyRequest): boolean {
   }
 }
 
-/** `/v1/dfs/files/NAME`: reads and writes files as streams. */
+/** Registers the routes for `/v1/dfs/files/NAME`. */
 export function fileRoutes(app: FastifyInstance, parts: FileParts): void {
   const { transfers, clock } = parts;
   const askOf = <Method extends keyof typeof fileQuery>(
@@ -180,7 +209,7 @@ export function fileRoutes(app: FastifyInstance, parts: FileParts): void {
     };
   };
   app.register(async (scope) => {
-    // All content types are passed on as a stream of bytes of any length.
+    // Keep Fastify from parsing or limiting the body. Whatever its content type, `putFile` reads it as a raw stream.
     scope.removeAllContentTypeParsers();
     scope.addContentTypeParser('*', (_request, _payload, done) => done(null));
     const path = `${filesPath}*`;
@@ -202,7 +231,7 @@ export function fileRoutes(app: FastifyInstance, parts: FileParts): void {
     scope.head<Taking<'get'>>(path, reads, async (request, reply) => {
       const { manifest } = await lookUp(askOf(request, reply));
       const verdict = checkConditions(conditionalOf(request, clock), manifest);
-      describe(reply, manifest, undefined);
+      setContentHeaders(reply, manifest, undefined);
       return reply.code(verdict === 'not-modified' ? 304 : 200).send();
     });
     scope.delete<Taking<'delete'>>(path, deletes, async (request, reply) => removeFile(askOf(request, reply)));
@@ -220,41 +249,51 @@ async function putFile(ask: Ask<'put'>): Promise<object> {
   const length = headerOf(request, 'content-length');
   const bytesHint = length === undefined ? undefined : Number(length);
   const sha256 = headerOf(request, 'grp-sha256');
-  // It can be cancelled without closing the connection, so that the client still gets its response.
+  // `destroyOnReturn: false` keeps the connection open if the put stops reading, so that the client still gets the
+  // error response.
   const body = request.raw.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
-  let wrong: string | undefined;
+  // If one of the checks on the body fails, the put only sees that its source has failed. These variables keep the real
+  // reason for the response.
+  let digestProblem: string | undefined;
   let refusal: unknown;
-  const pieces = sha256 === undefined ? body : checked(body, sha256.toLowerCase(), (problem) => (wrong = problem));
+  const pieces =
+    sha256 === undefined ? body : verifyDigest(body, sha256.toLowerCase(), (problem) => (digestProblem = problem));
   const source = Readable.from(
-    userOf === undefined ? pieces : confirmed(pieces, request, (cause) => (refusal = cause)),
+    userOf === undefined ? pieces : confirmAtEnd(pieces, request, (cause) => (refusal = cause)),
     {
       objectMode: false,
       highWaterMark,
     },
   );
   try {
-    const isRepeatable = (bytesHint ?? Infinity) <= gatheredBytesMax;
-    const content = isRepeatable ? await gathered(source) : source;
+    const isRepeatable = (bytesHint ?? Infinity) <= bufferedBytesMax;
+    const content = isRepeatable ? await readWhole(source) : source;
     const details = { author: userOf?.(request), ...detailsOf(ask) };
     const options = { replicas, keep, requestId, bytesHint, signal: timeout.signal, ...details };
     const { client } = ask.takesObjects ? part.objects : part;
     const run = (when: LogCondition) =>
       client.put(name, content, { ...options, ...when, ifAbsent: ifAbsent || when.ifAbsent === true });
     const done = await withinQuota(ask, bytesHint, () =>
-      changed(ask, { f: 'put', value: sha256 ?? null, isRepeatable, run }),
+      changeFile(ask, { f: 'put', value: sha256 ?? null, isRepeatable, run }),
     );
     reply.code(201).headers({ etag: `"${done.sha256}"`, 'grp-version': String(done.version) });
     return putDocument(done);
   } catch (cause) {
     source.destroy();
-    // Reads and drops the rest of the body, so that a client that is still sending receives the error.
+    // Read and discard the rest of the body, so that a client that is still sending receives the error.
     request.raw.resume();
     if (refusal !== undefined) throw refusal;
-    throw wrong === undefined ? cause : dfsError('DFS_REQUEST_INVALID', { context: { problem: wrong } });
+    throw digestProblem === undefined
+      ? cause
+      : dfsError('DFS_REQUEST_INVALID', { context: { problem: digestProblem } });
   }
 }
 
-/** The quota of a bucket limits people with an account, as it limits S3 clients. @throws GrpError DFS_FULL */
+/**
+ * Calls `put`, provided that the quota of the file's bucket has room for it. Quotas apply to users with an account, as
+ * they do to S3 clients, but not to operators.
+ * @throws GrpError DFS_FULL
+ */
 async function withinQuota<Result>(
   { part, name, userOf }: Ask<'put'>,
   bytes: number | undefined,
@@ -269,31 +308,40 @@ async function withinQuota<Result>(
   });
 }
 
-/** Only operators can set them. @throws GrpError DFS_REQUEST_INVALID */
+/**
+ * Reads the attributes, author and time that a restore from a backup sends in its headers. They are ignored without
+ * `takesObjects`, so only operators can set them.
+ * @throws GrpError DFS_REQUEST_INVALID
+ */
 function detailsOf({ request, name, takesObjects }: Ask<'put'> | Ask<'delete'>): ReturnType<typeof parseDetails> {
   return takesObjects ? parseDetails(name, (header) => headerOf(request, header)) : {};
 }
 
+/** Removes a file by adding a deletion marker as its newest version, or with `erase` deletes all its versions. */
 async function removeFile(ask: Ask<'delete'>): Promise<object> {
   const { part, request, name, timeout } = ask;
-  // The marker of an object stays for ever. That of another file gets the present time: with an old one, a master of 0.1.0 would
-  // delete the file before its later versions are restored.
+  // A restore sends `grp-keeps-all` for a file that keeps all its versions. Such a file is not purged after its
+  // removal, so its marker can keep the time from the backup. Any other marker gets the current time, because a leader
+  // of release 0.1.0 would purge a file with an old marker before its later versions are restored.
   const { attributes, at } = detailsOf(ask);
   const isKept = ask.takesObjects && headerOf(request, 'grp-keeps-all') === 'true';
   const marker = isKept ? { attributes, at, keep: keepsAll } : {};
   const { 'request-id': requestId, erase = false } = request.query;
+  // `erase: 0` stands for all versions.
   const options = defined({ signal: timeout.signal, requestId, ...(erase ? { erase: 0 } : marker) });
-  // If the file does not exist, the log reports this, unless the file was created meanwhile.
   const { client } = ask.takesObjects ? part.objects : part;
+  // A removal has no `ifAbsent`, so use `ifVersion: 0`. The log then reports that the file does not exist, or a
+  // conflict if it was created in the meantime.
   const run = (when: LogCondition) => client.remove(name, { ...options, ...(when.ifAbsent ? { ifVersion: 0 } : when) });
-  const { version } = await changed(ask, { f: 'remove', value: null, isRepeatable: true, run });
+  const { version } = await changeFile(ask, { f: 'remove', value: null, isRepeatable: true, run });
   return asDocument('dfs.rm', { name, version });
 }
 
+/** A put or a removal. `f` and `value` are the operation and its argument, as they appear in a recording. */
 type Change<Result> = Pick<RecordedRequest, 'f' | 'value'> & Pick<ConditionalChange<Result>, 'isRepeatable' | 'run'>;
 
-/** Changes a file under the conditions of the request. */
-function changed<Result extends object>(
+/** Runs a put or a removal under the request's conditions and timeout, and records it. */
+function changeFile<Result extends object>(
   ask: Ask<'put'> | Ask<'delete'>,
   { f, value, isRepeatable, run }: Change<Result>,
 ): Promise<Result> {
@@ -307,27 +355,30 @@ function changed<Result extends object>(
     lookUp: () => fetchNewest(ask),
     run,
   };
-  return noted(ask, { f, value }, () => withClientTimeout(ask, () => changeIf(change)));
+  return recordOperation(ask, { f, value }, () => withClientTimeout(ask, () => changeIf(change)));
 }
 
-/** Records an operation of a client with the file's version and digest. Recordings contain no content. */
-async function noted<Result extends object>(
+/**
+ * Calls `run`. If the node is recording its operations for a later consistency check, this adds the operation with the
+ * resulting version number and SHA-256. The content of a file is never recorded.
+ */
+async function recordOperation<Result extends object>(
   { recorder, request, name }: Ask<keyof typeof fileQuery>,
   what: Pick<RecordedRequest, 'f' | 'value'>,
   run: () => Promise<Result>,
 ): Promise<Result> {
   if (recorder === undefined) return run();
-  // Files and the keys of the role `raft` share one history, so names need a prefix.
+  // Files share one history with the keys of the role `raft`. The prefix keeps their names apart.
   return recorder.operation({ process: request.id, key: `dfs/${name}`, ...what }, run, (result) => {
-    const noted: { readonly version?: number; readonly sha256?: string } =
+    const outcome: { readonly version?: number; readonly sha256?: string } =
       'manifest' in result ? (result.manifest as Manifest) : result;
-    const { version = null, sha256 = null } = noted;
+    const { version = null, sha256 = null } = outcome;
     return sha256 === null ? { version } : { version, sha256 };
   });
 }
 
-/** @throws GrpError DFS_SOURCE_CHANGED */
-function gathered(source: Readable): Promise<Buffer> {
+/** Reads the whole body into memory. @throws GrpError DFS_SOURCE_CHANGED if the stream fails */
+function readWhole(source: Readable): Promise<Buffer> {
   return buffer(source).catch((cause: unknown) => {
     throw dfsError('DFS_SOURCE_CHANGED', { cause, context: { problem: causeText(cause) } });
   });
@@ -337,7 +388,8 @@ async function getFile(ask: Ask<'get'>): Promise<unknown> {
   const { part, request, reply, name, logger, timeout, clock } = ask;
   const { signal } = timeout;
   const source = sourceOf(ask);
-  const isChecked = headerOf(request, 'grp-verify') === 'frames';
+  // With this header, the client compares the SHA-256 itself, so the node only checks the CRC of each 1 MiB frame.
+  const clientVerifies = headerOf(request, 'grp-verify') === 'frames';
   const until = clock.now() + replacedMsMax;
   for (;;) {
     const known = await lookUp(ask, inlineBytesMax);
@@ -346,12 +398,13 @@ async function getFile(ask: Ask<'get'>): Promise<unknown> {
       reply.headers(validatorHeaders(manifest));
       return reply.code(304).send();
     }
-    if (manifest.parts !== undefined && isChecked && !ask.takesObjects) throw hasParts(name);
+    if (manifest.parts !== undefined && clientVerifies && !ask.takesObjects) throw partsError(name);
     await refuseGone(ask, known);
     const range = rangeWanted(conditionalOf(request, clock), manifest, reply);
-    const verify = isChecked && manifest.parts === undefined ? 'frames' : 'whole';
+    const verify = clientVerifies && manifest.parts === undefined ? 'frames' : 'whole';
     const { stream, found } = source.client.get(name, { known, range, verify, signal });
-    // Before the response starts, `found` reports errors. Afterwards, only the connection can be closed.
+    // Until the response starts, `found` rejects with any error. After that, the client only sees the connection close,
+    // so log the reason here.
     stream.on('error', (cause) => {
       if (!signal.aborted) logger.log('warn', 'dfs.get-failed', { bytes: manifest.bytes, problem: problemIn(cause) });
     });
@@ -366,36 +419,44 @@ async function getFile(ask: Ask<'get'>): Promise<unknown> {
     }
     timeout.end();
     if (ask.takesObjects && headerOf(request, 'grp-facts') === 'true') await addFacts(ask, manifest);
-    describe(reply, manifest, range);
+    setContentHeaders(reply, manifest, range);
     if (source !== part) reply.header('grp-local', 'true');
     return reply.send(stream);
   }
 }
 
-/** Without this, a get would wait for a server that has the content. @throws GrpError DFS_UNREADABLE */
+/**
+ * Fails early if all file servers confirm that they do not have the version's content. Otherwise, the download would
+ * wait for a server to turn up with it.
+ * @throws GrpError DFS_UNREADABLE
+ */
 async function refuseGone(
   { part, request, name, clock }: Ask<'get'>,
   { manifest, holders }: FoundReply,
 ): Promise<void> {
   const { blob, version, bytes, parts } = manifest;
-  // If no replica counts, a lookup names all running servers.
+  // If the metadata lists no holder, a lookup offers all running servers in `holders`. That list is empty if the reply
+  // already includes the content.
   const hasNoCopy = manifest.holders.length === 0 && holders.length > 0 && bytes > 0 && parts === undefined;
   if (!hasNoCopy || blob === undefined || request.query.local === true || !(await isGone(part, blob, clock))) return;
   const problem = 'its content is gone: all file servers run, and none has it';
   throw dfsError('DFS_UNREADABLE', { context: { name, version, problem }, hint: goneHint });
 }
 
-/** Node.js accepts 16 KiB of headers. */
+/** The longest `grp-facts` header that is sent. A Node.js client accepts only 16 KiB of headers in total. */
 const factsLengthMax = 15_000;
 
-/** A backup needs them for a version that is newer than its inventory. */
+/**
+ * Adds the header `grp-facts`, which describes the version as the inventory (inventory.ts) does. A backup needs it if
+ * the version that it downloads is newer than its inventory.
+ */
 async function addFacts({ part, name, reply }: Ask<'get'>, manifest: Manifest): Promise<void> {
   const bucket = await part.access.bucket(bucketNameOf(name)).catch(() => undefined);
   const facts = encodeURIComponent(JSON.stringify(wholeFactsOf(manifest, bucket, part.meta)));
   if (facts.length <= factsLengthMax) reply.header('grp-facts', facts);
 }
 
-/** Returns the newest version; undefined: the file does not exist. */
+/** Returns the file's newest version, or undefined if the file does not exist. */
 async function fetchNewest({ part, name, clock, timeout }: Ask<keyof typeof fileQuery>): Promise<Manifest | undefined> {
   const request = { kind: 'lookup', name, readsParts: true } as const;
   return (await orUndefined(asked(part, { request, kind: 'found', clock, signal: timeout.signal })))?.manifest;
@@ -405,14 +466,18 @@ function problemIn(cause: Error): string {
   return cause instanceof GrpError ? `${cause.code}: ${cause.message}` : cause.message;
 }
 
-/** @param inlineMax the response may contain the content of a file up to this size */
+/**
+ * Looks up the version that the query asks for, or else the newest one.
+ * @param inlineMax the reply may include the content of a file of up to this size
+ */
 async function lookUp(ask: Ask<'get'>, inlineMax?: number): Promise<FoundReply> {
   const { clock, request, name, timeout } = ask;
   const { version } = request.query;
   const lookup = { kind: 'lookup', name, version, inlineMax, readsParts: true } as const;
   const check = () => asked(sourceOf(ask), { request: lookup, kind: 'found', clock, signal: timeout.signal });
-  // Only the number of the newest version can be outdated. The content of a version is checked by its digest.
-  if (version === undefined) return noted(ask, { f: 'get', value: null }, check);
+  // Record only lookups of the newest version, because only they can be stale. A given version's content never changes,
+  // and is verified by its checksum.
+  if (version === undefined) return recordOperation(ask, { f: 'get', value: null }, check);
   const found = await orUndefined(check());
   if (found === undefined) throw await missingVersion(ask, version);
   return found;
@@ -420,7 +485,9 @@ async function lookUp(ask: Ask<'get'>, inlineMax?: number): Promise<FoundReply> 
 
 const versionsNamedMax = 10;
 
-/** The error says whether the file is missing, or only this version. */
+/**
+ * Builds the error for a version that was not found. If the file has other versions, the hint lists the newest of them.
+ */
 async function missingVersion(ask: Ask<'get'>, version: number): Promise<GrpError> {
   const { clock, name, timeout } = ask;
   const request = { kind: 'versions', name, limit: versionsNamedMax } as const;
@@ -434,23 +501,30 @@ async function missingVersion(ask: Ask<'get'>, version: number): Promise<GrpErro
   return dfsError('DFS_NOT_FOUND', { context: { name, version }, hint });
 }
 
-/** Commands of older releases compare every file with its SHA-256. */
-function hasParts(name: string): GrpError {
+/**
+ * The error for a `grp` command of an older release that downloads an object in parts. Such a command compares every
+ * download with its SHA-256, which the object does not have.
+ */
+function partsError(name: string): GrpError {
   const problem = 'it was stored in parts, so it has no SHA-256 with which this client can compare it';
   return dfsError('DFS_REQUEST_INVALID', { context: { name, problem }, hint: 'Use the command grp of this release.' });
 }
 
-/** The store, or this node's own replica of its metadata. */
+/**
+ * Chooses the client to read with. The local one uses this node's own replica of the metadata, and the one in `objects`
+ * accepts the names of all S3 objects.
+ */
 function sourceOf({ part, request, takesObjects }: Ask<'get'>): DfsSource {
   if (request.query.local === true) return part.local;
   return takesObjects ? part.objects : part;
 }
 
+/** Calls `run`, but rejects as soon as the HTTP client has disconnected or its timeout is about to expire. */
 async function withClientTimeout<Value>(
   { part, timeout }: Ask<keyof typeof fileQuery>,
   run: () => Promise<Value>,
 ): Promise<Value> {
-  // The store also has a timeout, but it may be in a pause between two attempts.
+  // Do not rely on `run` to notice the signal in time, because it may be pausing between two attempts.
   const givenUp = withResolvers<never>();
   const giveUp = (): void => givenUp.reject(dfsError('DFS_ABORTED'));
   timeout.signal.addEventListener('abort', giveUp);
@@ -464,12 +538,15 @@ async function withClientTimeout<Value>(
   }
 }
 
-/** Whether the request was cancelled because its time was over. */
+/** Whether `cause` is an abort due to the client's timeout, as opposed to a disconnect or another error. */
 function isLate(cause: unknown, { ranOut }: ClientTimeout): boolean {
   return cause instanceof GrpError && cause.code === 'DFS_ABORTED' && ranOut();
 }
 
-/** If the metadata has no leader, or no room on its disk, returns this as the reason for the missing response. */
+/**
+ * Makes the error DFS_META_UNREACHABLE more specific if the reason is known: the metadata has no leader, or its disk is
+ * full. Returns any other error unchanged.
+ */
 function noQuorumOr({ group }: DfsPart, cause: unknown): unknown {
   if (!(cause instanceof GrpError) || cause.code !== 'DFS_META_UNREACHABLE') return cause;
   if (!hasLeader(group)) return noQuorum(group, cause);
@@ -478,14 +555,13 @@ function noQuorumOr({ group }: DfsPart, cause: unknown): unknown {
   return isFull ? dfsError('DFS_META_UNREACHABLE', { context, cause, hint: fullDiskHint }) : cause;
 }
 
-/** The data with which the conditions of a request are evaluated. */
 function conditionalOf({ method, headers }: FastifyRequest, clock: Clock): ConditionalRequest {
   return { method, headers, nowMs: clock.wallMs() };
 }
 
 /**
- * The error for a put whose headers say that the body is not simply the new content of the file. If they were ignored,
- * the store would replace the file by something else.
+ * Returns an error if the headers of an upload say that the body is not the file's plain, complete content: it is a
+ * range, is encoded, or is a form. Ignoring such a header would overwrite the file with the wrong bytes.
  */
 function unsupportedIn(headers: IncomingHttpHeaders): GrpError | undefined {
   const refusal = (problem: string, hint: string): GrpError =>
@@ -510,14 +586,14 @@ function unsupportedIn(headers: IncomingHttpHeaders): GrpError | undefined {
   return undefined;
 }
 
-/** @throws GrpError DFS_CONFLICT if a condition is not met */
+/** Evaluates the conditional headers of a GET or HEAD. @throws GrpError DFS_CONFLICT if a condition is not met */
 function checkConditions(asked: ConditionalRequest, manifest: Manifest): 'holds' | 'not-modified' {
   const verdict = evaluate(asked, validatorsOf(manifest));
   if (verdict === 'failed') throw preconditionFailed(manifest);
   return verdict;
 }
 
-/** The requested part; undefined: the whole file. @throws GrpError NODE_RANGE_INVALID */
+/** Returns the range to send, or undefined for the whole file. @throws GrpError NODE_RANGE_INVALID */
 function rangeWanted(asked: ConditionalRequest, manifest: Manifest, reply: FastifyReply): ByteRange | undefined {
   if (!isRangeWanted(asked, validatorsOf(manifest))) return undefined;
   try {
@@ -528,8 +604,8 @@ function rangeWanted(asked: ConditionalRequest, manifest: Manifest, reply: Fasti
   }
 }
 
-/** Sets the headers for a file, or for a part of it with status 206. */
-function describe(reply: FastifyReply, manifest: Manifest, range: ByteRange | undefined): void {
+/** Sets the response headers for the whole file or for a range. For a range, it also sets the status 206. */
+function setContentHeaders(reply: FastifyReply, manifest: Manifest, range: ByteRange | undefined): void {
   const { bytes } = manifest;
   reply.headers({
     'content-type': 'application/octet-stream',
@@ -550,34 +626,43 @@ function validatorHeaders(manifest: Manifest) {
   };
 }
 
-/** The condition that the log checks when it applies the change. */
+/** A condition that the metadata's log checks atomically when it applies a put or a removal. */
 export interface LogCondition {
   readonly ifVersion?: number;
   readonly ifAbsent?: boolean;
 }
 
+/** A put or a removal, as `changeIf` needs it. */
 export interface ConditionalChange<Result> {
   readonly request: ConditionalRequest;
-  /** Returns the newest version; undefined: the file does not exist. */
+  /** Returns the file's newest version, or undefined if the file does not exist. */
   readonly lookUp: () => Promise<Manifest | undefined>;
+  /** Makes the change. Rejects with DFS_CONFLICT if the condition does not hold. */
   readonly run: (condition: LogCondition) => Promise<Result>;
-  /** The version that must be the newest, from the query. */
+  /** The query parameter `if-version`. It must hold in addition to the headers. */
   readonly ifVersion: number | undefined;
-  /** Whether `run` can be called again, because the content is still available. */
+  /** Whether `run` can be called again. False for a streamed upload, whose body can be read only once. */
   readonly isRepeatable: boolean;
-  /** Whether the request has an id. Then it may already have been executed, which only the log knows. */
+  /** Whether the request has a `request-id`. If so, it may be a retry of a change that was already applied. */
   readonly isNamed: boolean;
 }
 
 const triesMax = 10;
-/** No version has this number. */
+/** No version has this number, so a condition on it never holds. */
 const neverVersion = Number.MAX_SAFE_INTEGER;
 
 /**
- * Executes a change under the conditions of its HTTP headers. They are evaluated against the newest version, and the
- * log accepts the change only if that version is still the newest. Otherwise they are evaluated again.
- * @throws GrpError DFS_CONFLICT with `precondition` if they are not met; without it if they are met but the file has
- * changed meanwhile and the change cannot be repeated
+ * Makes a change only if the request's conditional headers, such as `If-Match`, hold.
+ *
+ * The log knows nothing of ETags or dates. So this function evaluates the headers against the newest version, and has
+ * the log apply the change only if that version is still the newest. If another change gets in between, it evaluates
+ * the headers again, and retries if it can.
+ *
+ * A request with an id may be a retry whose first attempt succeeded, and thereby made its own headers false. It is
+ * therefore sent to the log even if the headers do not hold, but with `neverVersion`. The log then returns the result
+ * that it remembers for the id, or else reports a conflict without changing anything.
+ * @throws GrpError DFS_CONFLICT. Its context has `precondition` if the headers do not hold. It lacks that field if they
+ * hold, but the log has rejected the change and no retry is possible.
  */
 export async function changeIf<Result>(change: ConditionalChange<Result>): Promise<Result> {
   const { request, lookUp, run, ifVersion, isNamed } = change;
@@ -586,13 +671,13 @@ export async function changeIf<Result>(change: ConditionalChange<Result>): Promi
   let conflict: GrpError | undefined;
   for (let tries = 1; ; tries++) {
     const current = await lookUp();
-    // Without conditions, the response would be that the file does not exist, so they are ignored (RFC 9110 §13.2.1).
-    const isNothing = request.method === 'DELETE' && current === undefined;
-    const holds = isNothing || evaluate(request, validatorsOf(current)) === 'holds';
+    // Deleting a missing file fails with "not found" anyway, so the conditions are ignored (RFC 9110 §13.2.1).
+    const isNothingToDelete = request.method === 'DELETE' && current === undefined;
+    const holds = isNothingToDelete || evaluate(request, validatorsOf(current)) === 'holds';
     if (!holds && (!isNamed || conflict !== undefined)) throw preconditionFailed(current);
     if (holds && conflict !== undefined && (!isRepeatable || tries > triesMax)) throw conflict;
     try {
-      return await run(holds ? stillIs(current, ifVersion) : { ifVersion: neverVersion });
+      return await run(holds ? unchangedCondition(current, ifVersion) : { ifVersion: neverVersion });
     } catch (cause) {
       if (!(cause instanceof GrpError) || cause.code !== 'DFS_CONFLICT') throw cause;
       conflict = cause;
@@ -600,49 +685,55 @@ export async function changeIf<Result>(change: ConditionalChange<Result>): Promi
   }
 }
 
-/** The values of a version that HTTP conditions compare. */
+/** Returns a version's ETag and modification time, which the conditional headers are compared with. */
 function validatorsOf(manifest: Manifest): Validators;
 function validatorsOf(manifest: Manifest | undefined): Validators | undefined;
 function validatorsOf(manifest: Manifest | undefined): Validators | undefined {
-  // The digest of the parts is not that of the content.
+  // For an object in parts, `sha256` is not the hash of the content. The suffix keeps clients from taking it for that.
   return manifest && { tag: manifest.sha256 + (manifest.parts ? '-parts' : ''), modifiedAtMs: manifest.at };
 }
 
-/** The error if a condition in a header is not met: status 412. */
+/** The error for a conditional header that does not hold. It is sent with status 412. */
 function preconditionFailed(current: Manifest | undefined): GrpError {
   const hint = 'Read the file again, and decide anew with its ETag.';
   return dfsError('DFS_CONFLICT', { context: { version: current?.version ?? 0, precondition: true }, hint });
 }
 
-function stillIs(current: Manifest | undefined, ifVersion: number | undefined): LogCondition {
+/**
+ * Returns the condition that the file is still in the state `current`, combined with the query's `ifVersion`. If the
+ * two name different versions, the condition can never hold.
+ */
+function unchangedCondition(current: Manifest | undefined, ifVersion: number | undefined): LogCondition {
   if (current === undefined) return { ifAbsent: true, ...(ifVersion !== undefined && { ifVersion }) };
   const { version } = current;
   return { ifVersion: ifVersion === undefined || ifVersion === version ? version : neverVersion };
 }
 
-/** The path of files. The URL-encoded name follows. */
+/** The start of a file's URL path. The URL-encoded name follows it. */
 export const filesPath = '/v1/dfs/files/';
 
 /**
- * Reads the name from the bytes of a URL. They must be valid UTF-8.
- * @param isObject all names that objects can have are valid
+ * Extracts the file name from a URL. After percent-decoding, it must be valid UTF-8.
+ * @param isObject whether to accept any name that an S3 object or an internal file can have
  * @throws GrpError DFS_NAME_INVALID
  */
 export function nameInUrl(url: string, isObject = false): string {
-  // By segments, because the router also accepts escapes in the route's own part of the path.
+  // Skip `filesPath` by segments and not by length, because the router also accepts percent-escapes in that part.
   const segments = (url.split('?', 1)[0] ?? '').split('/');
   const text = segments.slice(filesPath.split('/').length - 1).join('/');
   return nameFromBytes(percentDecoded(text), isObject);
 }
 
-/** The file, or the beginning of the names, that a request is about. */
+/** Returns the file name or the prefix that a request refers to, or '' if it has neither. Access checks use this. */
 export function fileIn({ url, query, body, routeOptions }: FastifyRequest): string {
   if (routeOptions.url === `${filesPath}*`) return nameInUrl(url);
   const { name: file, prefix } = { ...(query as Query), ...(body as Query | undefined) };
   return file ?? prefix ?? '';
 }
 
+/** Decodes percent-escapes into raw bytes, so that the caller can reject invalid UTF-8. A stray `%` is kept. */
 function percentDecoded(text: string): Uint8Array {
+  // Because of the capturing group, the runs of escapes end up at the odd indexes.
   const pieces = text.split(/((?:%[0-9A-Fa-f]{2})+)/);
   const bytesOf = (piece: string, at: number): Buffer =>
     at % 2 === 0 ? Buffer.from(piece) : Buffer.from(piece.replaceAll('%', ''), 'hex');
@@ -650,10 +741,10 @@ function percentDecoded(text: string): Uint8Array {
 }
 
 /**
- * Reads the body of a request, and its digest. The last piece is passed on only if the digest is correct, so that wrong
- * content is never stored.
+ * Passes the body through while computing its SHA-256. The last chunk is held back until the digest has matched, so
+ * that the put cannot complete with the wrong content.
  */
-async function* checked(
+async function* verifyDigest(
   body: AsyncIterable<Buffer>,
   sha256: string,
   onWrong: (problem: string) => unknown,
@@ -674,8 +765,11 @@ async function* checked(
   if (held !== undefined) yield held;
 }
 
-/** A front end can check the user's rights again when the body has arrived, which can take hours. */
-async function* confirmed(
+/**
+ * Passes the body through, and calls the request's `confirmUpload` hook, if any, before ending the stream. An upload
+ * can take hours, so the web front end uses the hook to check that the user still has the right to store the file.
+ */
+async function* confirmAtEnd(
   body: AsyncIterable<Buffer>,
   request: FastifyRequest,
   onRefused: (cause: unknown) => unknown,

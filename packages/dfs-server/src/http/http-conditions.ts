@@ -1,4 +1,6 @@
-// What the HTTP API makes of ranges and conditions. `core/src/edge/http-conditions.ts` has the rules.
+// Applies `Range` and conditional headers to the file routes (file-routes.ts). The rules of RFC 9110 are implemented in
+// core/src/edge/http-conditions.ts, which the S3 server shares. This file turns their results into the HTTP API's
+// errors.
 import {
   evaluateConditions,
   ifRangeHolds,
@@ -11,9 +13,10 @@ import { httpError } from '@grp/host/api';
 import { invalid } from '@grp/host/internal';
 
 /**
- * The part that a `Range` header asks for: `bytes=0-99`, `bytes=100-` or `bytes=-100`. Undefined: the whole resource,
- * also for other units, several parts, and an empty resource (RFC 9110 §14.2).
- * @throws GrpError NODE_RANGE_INVALID if the range is outside the resource, or the header is invalid
+ * Parses a `Range` header, such as `bytes=0-99`, `bytes=100-` or `bytes=-100`, for a resource of size `bytes`. Returns
+ * undefined if the whole resource should be sent: there is no header, it has a different unit or several ranges, or the
+ * resource is empty (RFC 9110 §14.2).
+ * @throws GrpError NODE_RANGE_INVALID if the header is malformed, or all its ranges are outside the resource
  */
 export function parseRange(header: string | undefined, bytes: number): ByteRange | undefined {
   if (header === undefined || bytes === 0) return undefined;
@@ -28,22 +31,27 @@ export function parseRange(header: string | undefined, bytes: number): ByteRange
   return wanted.length === 1 ? (inside[0] as ByteRange) : undefined;
 }
 
-/** The result of the conditions of a request. */
+/** The outcome of a request's conditional headers: proceed, respond with 304, or respond with 412. */
 export type Verdict = 'holds' | 'not-modified' | 'failed';
 
-/** Whether a change depends on the current state. `If-Modified-Since` is only for reads. */
+/**
+ * Whether a PUT or DELETE has conditional headers. `If-Modified-Since` is left out because it applies only to reads.
+ */
 export function hasConditions(headers: ConditionalRequest['headers']): boolean {
   return ['if-match', 'if-none-match', 'if-unmodified-since'].some((name) => headers[name] !== undefined);
 }
 
-/** @throws GrpError NODE_REQUEST_INVALID for an invalid list of tags */
+/**
+ * Evaluates the conditional headers against the current version, which is undefined if the file does not exist.
+ * @throws GrpError NODE_REQUEST_INVALID if a list of entity tags is malformed
+ */
 export function evaluate(request: ConditionalRequest, current: Validators | undefined): Verdict {
   const verdict = evaluateConditions(request, current);
   if (typeof verdict === 'string') return verdict;
   throw invalid(`${verdict.invalid} takes * or tags in double quotes, as ETag has them, with commas between them`);
 }
 
-/** Only a GET has a range. */
+/** Whether the request has a `Range` header that applies. It must be a GET, and its `If-Range`, if any, must hold. */
 export function isRangeWanted(request: ConditionalRequest, current: Validators): boolean {
   return request.method === 'GET' && request.headers['range'] !== undefined && ifRangeHolds(request, current);
 }

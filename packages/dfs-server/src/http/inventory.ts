@@ -1,3 +1,8 @@
+// `GET /v1/dfs/inventory` lists all versions of all files, for backups. The list is a consistent snapshot that includes
+// every change committed before the request.
+//
+// A store can have millions of versions, so the response is streamed as newline-delimited JSON. The first line has the
+// totals, and each further line describes one file: `{"name":…,"keep":…,"versions":[…]}`.
 import { Readable } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { Clock } from '@grp/core';
@@ -12,10 +17,6 @@ import type { DfsPart } from '../dfs-part.ts';
 import { takesObjects } from './file-routes.ts';
 import { bucketNameOf, factsOf, wholeFactsOf } from '../version-facts.ts';
 
-/**
- * `GET /v1/dfs/inventory`: all versions of all files at one moment after the request. The response is one document and
- * then one line for each file, so it is never in memory as a whole.
- */
 export function inventoryRoute(app: FastifyInstance, { group, meta, access }: DfsPart, clock: Clock): void {
   const options = { ...inQuery({}), config: { summary: 'List all versions of all files' } };
   app.get('/v1/dfs/inventory', options, async (request, reply) => {
@@ -40,11 +41,14 @@ export function inventoryRoute(app: FastifyInstance, { group, meta, access }: Df
 
 type Describe = (name: string, version: Parameters<typeof factsOf>[0]) => object;
 
+/** Output is collected until it has this many characters, and is then sent as one chunk. */
 const flushLength = 65_536;
 
 /**
- * A file can have 100,000 versions, which come in several records. So its line stays open until the next name.
- * @param hasObjects also what S3 clients need: keys, buckets, and the attributes of objects
+ * Yields the response in chunks. A file can have 100,000 versions, which arrive in several consecutive records of
+ * `files`. Its line therefore stays open until a record with a different name follows.
+ * @param hasObjects whether to include the internal files that hold S3 keys and buckets. Other internal files, such as
+ * the parts of objects, are always left out.
  */
 async function* generateLines(
   head: object,
@@ -52,20 +56,20 @@ async function* generateLines(
   hasObjects: boolean,
   describe: Describe,
 ): AsyncGenerator<string> {
-  let held = JSON.stringify(head);
+  let pending = JSON.stringify(head);
   let openName: string | undefined;
   const endLine = (): string => (openName === undefined ? '\n' : ']}\n');
 
   for (const { name, keep, versions } of files) {
     if (name.startsWith(ownPrefix) && !(hasObjects && /^\/s3\/(?:key|bucket)\//.test(name))) continue;
-    held += name === openName ? ',' : `${endLine()}{"name":${JSON.stringify(name)},"keep":${keep},"versions":[`;
-    held += versions.map((version) => JSON.stringify(describe(name, version))).join(',');
+    pending += name === openName ? ',' : `${endLine()}{"name":${JSON.stringify(name)},"keep":${keep},"versions":[`;
+    pending += versions.map((version) => JSON.stringify(describe(name, version))).join(',');
     openName = name;
 
-    if (held.length < flushLength) continue;
-    yield held;
-    held = '';
-    await turn(); // a fast reader would keep the node busy
+    if (pending.length < flushLength) continue;
+    yield pending;
+    pending = '';
+    await turn(); // yield to the event loop, which a fast reader would otherwise starve
   }
-  yield held + endLine();
+  yield pending + endLine();
 }

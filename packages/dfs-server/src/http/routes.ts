@@ -1,9 +1,18 @@
+// Declares the file store's JSON routes, `/v1/dfs/…`, and formats their responses as text.
+//
+// Both the node and the command line use each declaration. The node validates the arguments and calls `answer`, which
+// delegates to `DfsRequests` (dfs-requests.ts). The command line derives a `grp dfs` command and its help from it, and
+// prints the response with `text`. Routes without `text` have hand-written commands in @grp/cli.
+//
+// The second half of the file builds the report of `grp dfs repair`. It distinguishes three kinds of trouble. A version
+// is "lost" if the metadata knows of no good replica, which may just mean that a server is down. It is "gone" if all
+// servers have confirmed that they do not have it, and "corrupt" if only corrupt replicas are left.
 import { plural, sanitizeText, shellWord } from '@grp/core';
 import { anyText, bytesText, get, optional, post, text, toggle, whole, type Terminal } from '@grp/host/api';
 import type { CheckReach, DfsRequests, RepairDocument } from './dfs-requests.ts';
 import type { GoneVersion } from '../replicas/gone.ts';
 
-/** What helps when content is gone. */
+/** Tells the user what to do about a version whose content no server has any more. */
 export const goneHint =
   'Restore it from a backup with "grp dfs restore", or put the file again. Or give it up: "grp dfs rm --erase NAME" deletes all its versions.';
 
@@ -13,7 +22,7 @@ const local = toggle(
   "use this node's own metadata replica: works without a majority, but the latest changes may be missing",
 );
 
-/** The query parameters of `/v1/dfs/files/NAME`, by method. The body is the content of the file. */
+/** The query parameters of `/v1/dfs/files/NAME`, by HTTP method. file-routes.ts implements those routes. */
 export const fileQuery = {
   get: { version: whole('version to read (default: the newest)', 1, Number.MAX_SAFE_INTEGER), local },
   put: {
@@ -36,7 +45,7 @@ function unmatchedText(prefix: string): string {
   return isPath ? `${found} Names have no leading "/" or "./"; "grp dfs ls" lists all files.` : found;
 }
 
-/** `/v1/dfs/…`, except the content of files and the inventory, which are streams. */
+/** The file store's JSON routes. The content of files and the inventory are streamed, and have separate routes. */
 export const dfsApi = {
   ls: get('/v1/dfs/ls', {
     right: 'read',
@@ -180,7 +189,7 @@ Removing a file also creates a version. To save several: grp dfs get-versions NA
 
 const endings: Readonly<Record<string, string>> = { one: 'st', two: 'nd', few: 'rd' };
 
-/** `1st`, `2nd`, `11th`. */
+/** Formats a number as an English ordinal, such as `1st`, `2nd` or `11th`. */
 export function ordinal(number: number): string {
   return `${number}${endings[new Intl.PluralRules('en', { type: 'ordinal' }).select(number)] ?? 'th'}`;
 }
@@ -199,6 +208,7 @@ function resultLine({ node, copies, damaged, lostFiles, problem }: NonNullable<C
   return `Checked ${sanitizeText(node)}: ${plural(copies, 'replica')}, ${damaged} corrupt${lost}.`;
 }
 
+/** Describes the progress of a check of the replicas, server by server. Returns no lines if there is no check. */
 function reachLines({ checking, notAsked = [], checked = [] }: Partial<CheckReach>): readonly string[] {
   if (checking === undefined) return [];
   const running = checking.filter((one) => !checked.some(({ node }) => node === one));
@@ -217,22 +227,28 @@ function reachLines({ checking, notAsked = [], checked = [] }: Partial<CheckReac
   ];
 }
 
-/** The counts leave out replicas for which no server runs, because the repair cannot make them. */
+/**
+ * Mentions the number of running servers, because the repair is also idle if a version wants more replicas than there
+ * are servers to hold them.
+ */
 function idleText({ servers }: RepairDocument): string {
   const running = plural(servers.filter(({ up }) => up).length, 'running file server');
   return `Idle: each version has its replicas, as far as ${running} can hold them.`;
 }
 
+/** Describes the work of the balancer, which moves replicas from fuller servers to emptier ones. */
 function movingLines({ movesRemaining }: RepairDocument): readonly string[] {
   if (!movesRemaining) return [];
   return [`Moving: about ${plural(movesRemaining, 'more replica')}, to spread the files evenly over the servers.`];
 }
 
 function lossLine(word: string, { name, version }: GoneVersion): string {
+  // Only the store's internal files have names that start with a slash.
   const part = name.startsWith('/') ? ' (a part of an S3 object, or a record of the store)' : '';
   return `${word} ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}${part}`;
 }
 
+/** Lists the problems other than missing replicas that the repair has not resolved yet. */
 function pendingLines({ overReplicated, corrupt, misplaced, blocked }: RepairDocument): readonly string[] {
   return [
     overReplicated && `Surplus replicas remain for ${plural(overReplicated, 'version')}.`,
@@ -243,6 +259,10 @@ function pendingLines({ overReplicated, corrupt, misplaced, blocked }: RepairDoc
   ].filter((line) => typeof line === 'string');
 }
 
+/**
+ * Names the versions that are gone or corrupt, with advice on what to do. If there are none, says whether the repair is
+ * blocked, working or idle.
+ */
 function stateLines(status: RepairDocument & Partial<CheckReach>): readonly string[] {
   const { idle, lost, blocked = 0, copying, gone: named = [], checked = [] } = status;
   const gone = named.filter(({ isCorrupt }) => isCorrupt !== true);
@@ -252,7 +272,8 @@ function stateLines(status: RepairDocument & Partial<CheckReach>): readonly stri
   ];
   const moving = movingLines(status);
   if (gone.length + corrupt.length === 0) {
-    // While replicas move, all copies belong to the balancer.
+    // `copying` includes the balancer's moves. While it is moving replicas, all copies are its own, so they do not mean
+    // that the repair is making progress.
     if (blocked > 0 && (copying === 0 || moving.length > 0)) return ['Blocked.', ...moving, ...pendingLines(status)];
     if (!idle) return ['At work.', ...moving, ...pendingLines(status)];
     return [...(moving.length > 0 ? moving : [idleText(status)]), ...pendingLines(status)];
@@ -266,7 +287,8 @@ function stateLines(status: RepairDocument & Partial<CheckReach>): readonly stri
     'The last replica of these versions is corrupt (each node names up to 20):',
     ...new Set(corrupt.map((one) => lossLine('CORRUPT', one))),
   ];
-  // `lost` counts each part of an object.
+  // Count the lost versions that are not named above. `lost` counts each part of an S3 object, and so does `named`,
+  // whereas the lines show an object only once. The `- 1` is for the heading in `corruptLines`.
   const more = lost - Math.max(named.length, gone.length + corruptLines.length - 1);
   return [
     ...(gone.length > 0 ? goneLines : []),
@@ -280,7 +302,7 @@ function stateLines(status: RepairDocument & Partial<CheckReach>): readonly stri
   ];
 }
 
-/** How many replicas of files are still missing, and which servers were asked to check theirs. */
+/** Formats the output of `grp dfs repair`: the progress of a check, the state of the repair, and the file servers. */
 export function repairText(status: RepairDocument & Partial<CheckReach>, { table }: Terminal): string {
   const { underReplicated, lost, copying, copiesDone, copyBytesDone, deletionsPending, rotReported } = status;
   return [

@@ -1,3 +1,13 @@
+// Declares the routes with which operators manage S3 access keys and buckets: `grp dfs keys`, `key`, `revoke`,
+// `buckets` and `bucket`. They are part of the node's HTTP API. The S3 protocol itself is served by @grp/s3, on a
+// separate port.
+//
+// As in routes.ts, each declaration serves both sides. The node calls `answer` with its `Access`, which keeps keys and
+// buckets as internal files of the store. The command line builds a command from the declaration, and prints the
+// response with `text`.
+//
+// A key belongs to a "user", which is just a name, and a bucket grants rights to users. The user `@NAME` stands for the
+// chat account NAME.
 import { GrpError, type Right } from '@grp/core';
 import { asDocument, bytesText, choice, get, isoTime, pairs, post, text, toggle, type Terminal } from '@grp/host/api';
 import type { Access, Bucket, BucketSpace, KeyLimits } from '@grp/s3';
@@ -20,7 +30,10 @@ function limitsDocument({ readOnly = false, createsBuckets = true }: KeyLimits) 
   return { readOnly, createsBuckets };
 }
 
-/** `500MB`, `1.5GiB` or a number of bytes. Undefined: `none`. @throws GrpError NODE_REQUEST_INVALID */
+/**
+ * Parses a quota such as `500MB`, `1.5GiB` or a plain number into bytes. Returns undefined for `none`.
+ * @throws GrpError NODE_REQUEST_INVALID
+ */
 function parseSize(size: string): number | undefined {
   if (size === 'none') return undefined;
   const [, digits, unit = ' ', binary] = /^(\d{1,15}(?:\.\d{1,3})?) ?(?:([KMGTP])(i)?)?B?$/i.exec(size) ?? [];
@@ -62,7 +75,11 @@ function bucketsText(buckets: readonly (BucketDocument & Partial<BucketSpace>)[]
   ]);
 }
 
-/** `RO=none` or `bob=none` must not look like a success while `ro` or `@bob` keeps the right. */
+/**
+ * Catches a misspelled name when a right is revoked. For example, `--allow bob=none` would appear to succeed while
+ * `Bob` or `@bob` keeps the right. Throws if the named user has no right, but a user whose name differs only in case or
+ * a leading `@` has one and is not mentioned in `allow`.
+ */
 function checkTakenBack({ name, rights = {} }: Bucket, allow: Readonly<Record<string, string>>): void {
   const plain = (user: string): string => user.toLowerCase().replace(/^@/, '');
   for (const [user, right] of Object.entries(allow)) {
@@ -78,14 +95,14 @@ function checkTakenBack({ name, rights = {} }: Bucket, allow: Readonly<Record<st
   }
 }
 
-/** Removes the keys of closed accounts of the chat, whose user is `@NAME`. Resolves with their ids. */
+/** Revokes the keys of all closed chat accounts, and returns the ids of those keys. */
 export async function endKeys(access: Access, isClosed: (account: string) => boolean): Promise<readonly string[]> {
   const ids = (await access.keys())
     .filter(({ user }) => user.startsWith('@') && isClosed(user.slice(1)))
     .map(({ id }) => id);
   for (const id of ids) {
     await access.removeKey(id).catch((cause: unknown) => {
-      // Another node was faster.
+      // An unknown key means that another node has already removed it.
       if (!(cause instanceof GrpError) || cause.code !== 'S3_KEY_UNKNOWN') throw cause;
     });
   }
@@ -95,7 +112,7 @@ export async function endKeys(access: Access, isClosed: (account: string) => boo
 const right = { type: 'string', enum: ['read', 'write', 'owner', 'none'] };
 const rightsSchema = { type: 'object', maxProperties: 64, additionalProperties: right } as const;
 
-/** The requests about keys and buckets of S3 clients. Only operators may send them. */
+/** The routes with which operators manage the access keys and buckets of S3 clients. */
 export const s3Api = {
   keys: get('/v1/dfs/keys', {
     summary: 'List the keys of S3 clients',
@@ -199,10 +216,12 @@ After --versions off, existing files keep all versions, also those that "dfs put
     },
     answer: async (access: Access, { name, owner, allow = {}, versions, quota }) => {
       const limit = quota === undefined ? {} : { quota: parseSize(quota) };
-      if (owner !== undefined) await access.createBucket({ name, owner }, true);
+      // This does nothing if the bucket exists. Otherwise, the files already under `name/` become its objects.
+      if (owner !== undefined) await access.createBucket({ name, owner }, /* adopts */ true);
       const bucket = await access.changeBucket(name, (known) => {
         checkTakenBack(known, allow);
         const rights = Object.entries({ ...known.rights, ...allow }).filter(([, right]) => right !== 'none');
+        // As in S3, versioning that was once enabled can only be suspended. If it never was, `off` changes nothing.
         const versioning =
           versions === 'on' ? 'Enabled' : known.versioning && versions === 'off' ? 'Suspended' : undefined;
         return {
@@ -218,10 +237,10 @@ After --versions off, existing files keep all versions, also those that "dfs put
   }),
 };
 
-/** The server for S3 clients, and its responses since the start of the node. */
+/** The URL of a node's S3 server, and how many requests it has answered since the node started. */
 export interface S3Summary {
   readonly url: string;
   readonly requests: number;
-  /** Those that the server could not handle, with a status of 500 or more. */
+  /** How many of the requests got a status of 500 or higher. */
   readonly failed: number;
 }

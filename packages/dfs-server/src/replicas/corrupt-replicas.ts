@@ -1,10 +1,19 @@
+// Remembers which replicas this file server has found corrupt.
+//
+// The replicated log does not record corruption. Only the master (the log's leader, which directs repairs) knows of it,
+// in memory. The server therefore repeats this list in every heartbeat, so that a new master learns of it, and saves it
+// to a file, so that it survives a restart. The list is only a hint, because the master has each replica verified
+// again.
+//
+// A replica is identified by its "blob", the id of a version's content. A "scrub" is a pass that reads and verifies all
+// replicas on the disk (see scrubber.ts).
 import { readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { causeText, type Logger } from '@grp/core';
 import type { BlobStore } from '@grp/dfs/node';
 import { writeAtomically } from '@grp/host/internal';
 
-/** A new master learns of further ones from the next scrub or read. */
+/** The size limit of the list. A new master learns of any further replicas when a scrub or a read finds them again. */
 const replicasMax = 1_000;
 
 interface CorruptReplicasOptions {
@@ -13,17 +22,19 @@ interface CorruptReplicasOptions {
   readonly logger: Logger;
 }
 
-/**
- * The replicas that this server has found corrupt. Its heartbeats name them, because the log does not. A file keeps them for
- * the next start. It is only a hint: the master has each one read again.
- */
 export class CorruptReplicas {
   readonly #options: CorruptReplicasOptions;
-  /** By blob. A replica that is written again has a higher epoch. `scrub`: how many scrubs had ended when it was last found. */
+  /**
+   * The corrupt replicas, by blob. `epoch` is the log position for which the replica was written, so it changes when
+   * the replica is replaced. `scrub` is the value of `#scrubCount` when the corruption was last seen, or -1 if the
+   * entry was loaded from the file.
+   */
   readonly #found = new Map<string, { readonly epoch: number; readonly scrub: number }>();
+  /** How many scrubs have finished since the process started. */
   #scrubCount = 0;
+  /** The text that was last read from the file or passed to `#save`. Each line has a blob and its epoch. */
   #saved = '';
-  /** The write of the file that is in progress. */
+  /** The write of the file that is in progress, if any. */
   saving: Promise<void> | undefined;
 
   constructor(options: CorruptReplicasOptions) {
@@ -31,7 +42,7 @@ export class CorruptReplicas {
     try {
       this.#saved = readFileSync(options.file, 'utf8');
     } catch {
-      // Usually there is no file. Without it, the next scrub finds the replicas.
+      // The file usually does not exist. If it is unreadable, the next scrub finds the corrupt replicas again.
     }
     for (const [, blob = '', epoch] of [...this.#saved.matchAll(/^([0-9a-f]{32}) (\d+)$/gm)].slice(0, replicasMax)) {
       this.#found.set(blob, { epoch: Number(epoch), scrub: -1 });
@@ -45,19 +56,25 @@ export class CorruptReplicas {
     }
   }
 
-  /** False after the replica was deleted or written again. */
+  /** Whether the replica is known to be corrupt. Becomes false once the replica is deleted or replaced. */
   has(blob: string): boolean {
     const found = this.#found.get(blob);
     return found !== undefined && found.epoch === this.#options.store.find(blob)?.epoch;
   }
 
-  /** A scrub has read everything. Replicas that nobody has found corrupt since the one before are intact again. */
+  /**
+   * Call this when a scrub has read all replicas. Drops the entries that were not found corrupt again since the
+   * previous scrub ended, because this scrub must have found them intact.
+   */
   scrubbed(): void {
     for (const [blob, { scrub }] of this.#found) if (scrub < this.#scrubCount) this.#found.delete(blob);
     this.#scrubCount++;
   }
 
-  /** Forgets the replicas that were deleted or replaced, saves the others, and returns their blobs. */
+  /**
+   * Drops the replicas that were deleted or replaced, and returns the blobs of the rest. If the list has changed, it
+   * starts to save it. If a write is still in progress, a later call does that.
+   */
   refresh(): readonly string[] {
     for (const [blob, { epoch }] of this.#found) {
       if (this.#options.store.find(blob)?.epoch !== epoch) this.#found.delete(blob);

@@ -1,11 +1,16 @@
+// A fast path for S3 reads of small files. If this node has a replica, the content is read straight from its disk and
+// checked against its CRC-32.
+//
+// The fast path makes a single attempt. If the replica is missing or corrupt, or the disk is slow, the caller
+// (object-store.ts) falls back to a normal get, which reports corruption and tries the other servers.
 import { Readable } from 'node:stream';
 import { GrpError, type Clock, type Millis } from '@grp/core';
 import type { BlobStore } from '@grp/dfs/node';
 import type { FoundReply } from '@grp/dfs/protocol';
 
-/** The content of one frame. */
+/** The size limit for the fast path. It is the size of one frame, the unit in which content is checksummed. */
 const bytesMax = 1_048_576;
-/** After the disk has not responded in time, all reads take the usual way for this time. */
+/** After a read from the disk has timed out, the fast path is skipped for this long. */
 const pauseMs = 10_000;
 
 interface OwnReplicasOptions {
@@ -16,10 +21,6 @@ interface OwnReplicasOptions {
   readonly stallMs: Millis;
 }
 
-/**
- * Reads files of one frame from the disk of this node, and compares their CRC-32. This is only a shortcut: it has one
- * attempt, and leaves every problem to the usual get, which reports a corrupt replica and asks the other holders.
- */
 export class OwnReplicas {
   readonly #options: OwnReplicasOptions;
   #pausedUntil: Millis = -Infinity;
@@ -28,7 +29,10 @@ export class OwnReplicas {
     this.#options = options;
   }
 
-  /** The whole content, in one piece that the reader may free. Undefined: use the usual get. */
+  /**
+   * Returns the whole content as a stream of one chunk, whose memory the consumer may free. Returns undefined if the
+   * caller should use a normal get.
+   */
   async read({ manifest: { blob, bytes, parts }, holders }: FoundReply): Promise<Readable | undefined> {
     const { node, clock, stallMs } = this.#options;
     if (blob === undefined || parts !== undefined || bytes === 0 || bytes > bytesMax) return undefined;
@@ -38,16 +42,16 @@ export class OwnReplicas {
         this.#pausedUntil = clock.now() + pauseMs;
         resolve(undefined);
       });
-      this.#verified(blob, bytes).finally(cancel).then(resolve, reject);
+      this.#readVerified(blob, bytes).finally(cancel).then(resolve, reject);
     });
   }
 
-  async #verified(blob: string, bytes: number): Promise<Readable | undefined> {
+  async #readVerified(blob: string, bytes: number): Promise<Readable | undefined> {
     let reader: Awaited<ReturnType<BlobStore['open']>> | undefined;
     try {
-      reader = await this.#options.store.open(blob, true);
+      reader = await this.#options.store.open(blob, /* isAwaited */ true);
       if (reader.bytes !== bytes) return undefined;
-      const frame = await reader.verified(0, undefined, true);
+      const frame = await reader.verified(0, undefined, /* isAwaited */ true);
       const stream = new Readable();
       stream.push(frame.bytes);
       stream.push(null);

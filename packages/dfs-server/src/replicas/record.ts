@@ -1,9 +1,13 @@
 import type { FileServerOrders } from '@grp/dfs';
 import type { Recorder } from '@grp/host/internal';
 
+/** Blob ids are shortened to this many hex digits in the recording. */
 const blobDigits = 8;
 
-/** Records the orders of the file store's master to file servers (copy and delete), and their results. */
+/**
+ * Wraps the orders that the file store's master sends to file servers (copy, verify or delete a replica), so that the
+ * orders and their outcomes appear in the node's recording.
+ */
 export function tapOrders(orders: FileServerOrders, recorder: Recorder): FileServerOrders {
   return {
     async copy(order) {

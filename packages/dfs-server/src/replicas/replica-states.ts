@@ -1,11 +1,19 @@
-// The replicas of one version, with those of all its parts.
+// Determines the state of a version's replicas for `grp dfs stat`.
+//
+// The content of a version is a "blob", and the servers that store it are its "holders". An S3 object that was uploaded
+// in parts has a further blob for each part, and these can have different holders. The result has one entry per server,
+// which sums up all of the version's blobs on that server.
 import type { Manifest } from '@grp/dfs';
 import type { DfsPart } from '../dfs-part.ts';
 
-/** The state of one replica: `live`, `down`, `missing` or `altered`. Of an object in parts, the worst one on this node. */
+/**
+ * The state of a version's replica on one server. `altered` means corrupt. For an object in parts, it is the state of
+ * the first blob on that server that is not `live`, if there is one.
+ */
 export interface ReplicaState {
   readonly node: string;
   readonly state: 'live' | 'down' | 'missing' | 'altered';
+  /** The digest that the server has computed, if it was asked to read the replica. */
   readonly sha256?: string;
 }
 
@@ -14,8 +22,10 @@ type StoredBlob = Pick<Manifest, 'sha256' | 'holders'> & { readonly blob: string
 const blobsPerRequest = 10_000;
 
 /**
- * The state on each holder, and the number of live replicas of the blob with the fewest.
- * @param verify the holders read their replicas. Otherwise, those that the master knows to be bad count as `altered`.
+ * Returns the state on each holder, and as `replicasLive` the lowest number of live replicas that any of the blobs has.
+ * @param blobs the version's own blob, followed by those of its parts
+ * @param verify whether the holders read their replicas. If not, a replica on a running server is `live` unless the
+ * master (the metadata's leader) knows that it is corrupt.
  */
 export async function replicaStates(
   part: DfsPart,
@@ -26,19 +36,20 @@ export async function replicaStates(
   const liveCounts = new Map(blobs.map(({ blob }) => [blob, 0]));
 
   const stateOn = async (node: string): Promise<ReplicaState> => {
-    // Swim detects failed servers earlier than the log.
+    // Ask SWIM (`peers`) whether the server is up, because it detects a failure before the metadata records it.
     const address = part.meta.state.servers.get(node)?.address ?? part.peers.address(node, 'dfs');
     if (address === undefined || !part.peers.up().includes(node)) return { node, state: 'down' };
 
     const found: Omit<ReplicaState, 'node'>[] = [];
     for (const one of blobs.filter(({ holders }) => holders.includes(node))) {
       const known = corrupt.has(`${one.blob} ${node}`) ? 'altered' : 'live';
-      const replica = verify ? await read(part, address, one) : ({ state: known } as const);
+      const replica = verify ? await verifyReplica(part, address, one) : ({ state: known } as const);
       found.push(replica);
       if (replica.state === 'live') liveCounts.set(one.blob, (liveCounts.get(one.blob) ?? 0) + 1);
       if (replica.state === 'down') break;
     }
-    // The digest of a part would not match that of the version.
+    // If all replicas here are live, show only the digest of the version's own blob. That of a part would look wrong
+    // next to the version's SHA-256.
     const own = blobs[0]?.holders.includes(node) === true ? found[0] : undefined;
     return { node, state: 'live', ...(found.find(({ state }) => state !== 'live') ?? own) };
   };
@@ -46,7 +57,10 @@ export async function replicaStates(
   return { replicas, replicasLive: Math.min(...liveCounts.values()) };
 }
 
-/** Each replica as its blob and its node. A master up to 0.5.0 names none. */
+/**
+ * Asks the master which replicas of these blobs are corrupt, and returns them as strings of the form `BLOB NODE`.
+ * Masters up to release 0.5.0 report none.
+ */
 async function findCorrupt({ client }: DfsPart, all: readonly StoredBlob[], signal: AbortSignal) {
   const corrupt = new Set<string>();
   for (let from = 0; from < all.length; from += blobsPerRequest) {
@@ -57,7 +71,8 @@ async function findCorrupt({ client }: DfsPart, all: readonly StoredBlob[], sign
   return corrupt;
 }
 
-async function read(part: DfsPart, address: string, wanted: StoredBlob): Promise<Omit<ReplicaState, 'node'>> {
+/** Has the server at `address` read its replica, and compares the digest with the expected one. */
+async function verifyReplica(part: DfsPart, address: string, wanted: StoredBlob): Promise<Omit<ReplicaState, 'node'>> {
   try {
     const sha256 = await part.digest(address, wanted.blob);
     return { state: sha256 === wanted.sha256 ? 'live' : 'altered', sha256 };

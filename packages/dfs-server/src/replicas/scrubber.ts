@@ -1,3 +1,13 @@
+// The scrubber reads all replicas on this node's disk and verifies their checksums, to find silent corruption while
+// other servers still have a good replica. It only reports what it finds. The master (the metadata's leader) then has
+// the replicas replaced.
+//
+// It runs two loops:
+// - `run` makes one "pass" over all replicas after each pause of `intervalMs`, slowly enough not to disturb clients. An
+//   operator can request a "check" with `grp dfs repair`, which is a pass that starts immediately and runs at full
+//   speed. If the request has an id, the result is kept under that id, so that the command can poll for it.
+// - `watchFiles` looks for "lost files": files that the blob store has open, but that somebody has removed or replaced.
+//   The store writes their content again.
 import { causeText, sleep, type Clock, type Logger, type Millis } from '@grp/core';
 import type { Registration } from '@grp/dfs/internal';
 import { scrub, type BlobStore } from '@grp/dfs/node';
@@ -5,7 +15,7 @@ import { scrub, type BlobStore } from '@grp/dfs/node';
 interface ScrubberOptions {
   readonly store: BlobStore;
   readonly registration: Registration;
-  /** Whether it is known that no stored file lacks a replica which this server could have. */
+  /** Returns true only if it is certain that no version lacks a replica that could be on this server's disk. */
   readonly isComplete?: () => boolean;
   readonly intervalMs: number;
   readonly bytesPerSecond: number;
@@ -13,43 +23,49 @@ interface ScrubberOptions {
   readonly logger: Logger;
 }
 
-/** What one file server has found when it read all its replicas. */
+/** What a file server found when it read all its replicas. */
 export interface CheckResult {
+  /** How many replicas were read. */
   readonly copies: number;
-  /** Replicas that are altered, or whose file is missing. */
+  /** How many of them are corrupt, or have lost their file. */
   readonly damaged: number;
-  /** Files that were removed or replaced while they were open, since the last check. The server has written them again. */
+  /**
+   * How many of the server's open files were removed or replaced since the last check that had an id. The server writes
+   * their content again.
+   */
   readonly lostFiles: number;
-  /** Why it could not read everything. */
+  /** Set if the check ended early, and says why. */
   readonly problem?: string | undefined;
 }
 
-/** `blobs`: the ids of the damaged blobs, up to `damagedBlobsMax`. */
+/** A result with the ids of the damaged replicas in `blobs`, up to `damagedBlobsMax` of them. */
 type Findings = CheckResult & { readonly blobs: readonly string[] };
 
+/** Totals since the process started, for the metrics. */
 type Counts = Record<'passes' | 'errors' | 'bytes', number>;
 
-/** The speed of a check that a user has requested. */
+/** The read rate of a requested check. */
 const askedBytesPerSecond = 1_073_741_824;
-/** New content in a removed file would be gone after a restart, so files are looked for much more often than they are read. */
-const checkIntervalMs: Millis = 10_000;
-/** So many requested checks are remembered. One that is forgotten begins again. */
+/**
+ * How often to look for lost files. This is much more frequent than a pass, because anything that is written to a
+ * removed file would be gone after a restart.
+ */
+const watchIntervalMs: Millis = 10_000;
+/** How many requested checks are remembered. Polling for one that has been forgotten starts it again. */
 const checksMax = 64;
-/** A check remembers so many damaged blobs. It only counts further ones, so their versions get no name. */
+/** How many ids of damaged replicas a result keeps. Any others are counted, but their versions cannot be named. */
 const damagedBlobsMax = 1_000;
 
-/**
- * Regularly and slowly reads all content of a node, and reports it to the metadata, which then knows what is missing.
- */
 export function createScrubber(options: ScrubberOptions) {
   const { store, registration, intervalMs, bytesPerSecond, clock, logger } = options;
   const counts: Counts = { passes: 0, errors: 0, bytes: 0 };
   const stopping = new AbortController();
+  /** Aborted to request a check, or to stop. This ends the pause or the slow pass that is in progress. */
   let next = new AbortController();
   let running: Promise<unknown> | undefined;
-  /** Requested checks by id, the oldest first. Undefined: it has not ended. */
+  /** The results of requested checks by id, oldest first. The value is undefined until the check has finished. */
   const checks = new Map<string, Findings | undefined>();
-  /** Lost files that a warning, and the result of a requested check, have reported. */
+  /** How many lost files have been reported so far, in the health warning and in the results of checks. */
   const reported = { warning: 0, result: 0 };
 
   async function run(): Promise<void> {
@@ -58,10 +74,11 @@ export function createScrubber(options: ScrubberOptions) {
       if (stopping.signal.aborted) return;
       const isAsked = next.signal.aborted;
       if (isAsked) next = new AbortController();
+      // This pass answers only the checks requested before it starts. A later request gets another full pass.
       const waiting = [...checks].flatMap(([id, result]) => (result === undefined ? id : []));
-      // A slow pass makes way for a requested one.
+      // A request interrupts a slow pass, but not another requested one.
       const signal = isAsked ? stopping.signal : next.signal;
-      const found = await pass(options, counts, isAsked ? askedBytesPerSecond : bytesPerSecond, signal).catch(
+      const found = await runPass(options, counts, isAsked ? askedBytesPerSecond : bytesPerSecond, signal).catch(
         (cause: unknown) => {
           logger.log('warn', 'dfs.scrub-failed', { problem: causeText(cause) });
           return { copies: 0, damaged: 0, blobs: [], problem: causeText(cause) };
@@ -75,13 +92,14 @@ export function createScrubber(options: ScrubberOptions) {
 
   async function watchFiles(): Promise<void> {
     for (;;) {
-      await sleep(clock, checkIntervalMs, stopping.signal);
+      await sleep(clock, watchIntervalMs, stopping.signal);
       if (stopping.signal.aborted) return;
       await store.checkFiles().catch(() => {}); // the store logs why, and the next check tries again
       noteLostFiles();
     }
   }
 
+  /** Raises the health warning if more files have been lost. Returns their total since the store was opened. */
   function noteLostFiles(): number {
     const { lostFiles = 0 } = store.status();
     if (lostFiles > reported.warning) registration.filesLost(lostFiles);
@@ -92,9 +110,9 @@ export function createScrubber(options: ScrubberOptions) {
   return {
     counts,
     start: () => void (running ??= Promise.all([run(), watchFiles()])),
-    /** Starts the next check now and at full speed. */
+    /** Requests a check without keeping its result. */
     hurry: () => next.abort(),
-    /** Like `hurry` if the id is new. Undefined: this check has not ended. */
+    /** Requests a check if the id is new. Returns its result, or undefined if it has not finished yet. */
     check(id: string): Findings | undefined {
       if (checks.has(id)) return checks.get(id);
       checks.set(id, undefined);
@@ -110,7 +128,11 @@ export function createScrubber(options: ScrubberOptions) {
   };
 }
 
-async function pass(
+/**
+ * Reads all replicas at up to `speed` bytes per second, and reports each damaged one. After a complete pass, it also
+ * sends the master the list of all replicas, from which the master learns which ones are missing.
+ */
+async function runPass(
   { store, registration, isComplete, logger }: ScrubberOptions,
   counts: Counts,
   speed: number,
@@ -129,6 +151,8 @@ async function pass(
 
   registration.scrubbed();
   await registration.report();
+  // Delete the files on disk that the blob store has no record of. If anything is damaged or missing, keep them,
+  // because one of them may hold the content of a record that was lost.
   if (damaged === 0 && isComplete?.() === true) await store.removeUnnamed();
   counts.passes++;
   logger.log(damaged > 0 ? 'warn' : 'debug', 'dfs.scrubbed', { blobs, bytes, damaged });

@@ -1,13 +1,15 @@
-// Changes the replication factor of stored files, one page of versions at a time. The master then makes the replicas.
+// Implements `grp dfs setrep`, which changes the replication factor of stored versions. Each request handles one page
+// of versions, and the client repeats it for the next page. Only the metadata changes here. The master (the metadata's
+// leader) then adds or drops replicas in the background.
 import { dfsError, type Manifest, type MetaReply, type MetaRequest } from '@grp/dfs/portable';
 
-/** Sends a request to the metadata, until the response has this kind. @throws GrpError */
+/** Sends a request to the metadata, and retries until it gets a reply of the given kind. @throws GrpError */
 export type Ask = <Kind extends MetaReply['kind']>(
   request: MetaRequest,
   kind: Kind,
 ) => Promise<Extract<MetaReply, { kind: Kind }>>;
 
-/** Where a page begins: after this version of this file. */
+/** A cursor for paging. The page starts after the version `afterVersion` of the file `after`. */
 interface Place {
   readonly after?: string | undefined;
   readonly afterVersion?: number | undefined;
@@ -16,31 +18,35 @@ interface Place {
 export interface ReplicasChange extends Place {
   readonly replicas: number;
   readonly prefix: string;
-  /** Also changes the versions with a higher factor. */
+  /** Whether to lower the factor of versions that have a higher one. Otherwise, factors are only raised. */
   readonly lower: boolean;
 }
 
-/** What one page has changed. */
+/** The result for one page. */
 export interface ChangedPage {
-  /** The versions with the prefix. Each part of a large object counts as a version. */
+  /** How many versions the page has. Each part of an S3 object is counted as a further version. */
   readonly found: number;
   readonly changed: number;
-  /** Versions that keep their higher factor. */
+  /** How many versions keep a higher factor, because `lower` was not set. */
   readonly higher: number;
-  /** Absent: this was the last page. */
+  /** Where the next page starts. Absent after the last page. */
   readonly next?: Required<Place>;
 }
 
-/** The versions in one page, and in one log entry. */
+/** The maximum number of versions in a page. They are changed with a single log entry. */
 const pageVersions = 1_000;
-/** The default for new files, which a store may also have with fewer servers. */
+/** The default factor of new files. A factor up to this is accepted even if the store has fewer servers. */
 const usualReplicas = 3;
 
-/** Idempotent. @throws GrpError DFS_REQUEST_INVALID, and as `ask` */
+/**
+ * Changes one page of versions. It is idempotent, so a failed request can be repeated.
+ * @throws GrpError DFS_REQUEST_INVALID if too few servers are running for the factor, and the errors of `ask`
+ */
 export async function setReplicas(ask: Ask, change: ReplicasChange): Promise<ChangedPage> {
   const { replicas } = change;
   const serverCount = (await ask({ kind: 'servers' }, 'servers-listed')).view.servers.filter(({ up }) => up).length;
-  // With files that can never have their replicas, no server may stop or retire.
+  // Refuse a factor that cannot be reached. The versions would stay short of replicas, which can prevent servers from
+  // stopping or retiring.
   if (replicas > Math.max(usualReplicas, serverCount)) {
     throw dfsError('DFS_REQUEST_INVALID', {
       context: { problem: `${replicas} replicas need as many file servers, and the store has ${serverCount}` },
@@ -62,7 +68,8 @@ async function changePage(ask: Ask, change: ReplicasChange): Promise<ChangedPage
     changed: blobs.length,
     higher: lower ? 0 : versions.filter((one) => one.replicas > replicas).length,
   };
-  // The parts of an object are files with other names.
+  // The parts of an S3 object are internal files under a different prefix. Change them along with their object, unless
+  // the request's prefix covers them anyway.
   for (const { parts } of versions) {
     if (parts === undefined || parts.prefix.startsWith(prefix)) continue;
     for (let place: Place | undefined = {}; place !== undefined;) {

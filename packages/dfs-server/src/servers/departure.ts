@@ -1,5 +1,10 @@
-// Decommissioning of a file server: whether it may stop or lose its disk, how far its retirement is, and the removal of its
-// record. The master of the store counts the affected versions (`dfs/src/master/departure.ts`); this file puts them into words.
+// Takes a file server out of service. The host calls these functions through the role's hooks (role.ts):
+// - `obstaclesTo` says whether a server can safely stop, or have its disk discarded.
+// - `retire` has this server's replicas moved to other servers, and reports the progress.
+// - `forget` removes a dead server's record from the metadata.
+//
+// The master (the leader of the metadata's Raft group) works out which versions would have too few replicas without the
+// server, in dfs/src/master/departure.ts. This file asks it, and turns its answer into messages for operators.
 import { plural, sanitizeText } from '@grp/core';
 import type { DfsMeta } from '@grp/dfs';
 import type { Registration } from '@grp/dfs/internal';
@@ -13,7 +18,10 @@ type Client = Pick<DfsClient, 'request'>;
 const silentLeader = 'the leader of the file store does not respond';
 const olderLeader = 'the leader of the file store has an older release, which cannot say where replicas are missing';
 
-/** `older`: the leader does not know the request. Undefined: no leader has responded. */
+/**
+ * Asks the master what would happen if `node` left. Returns `older` if the master's release does not support the
+ * question, and undefined if no master has answered.
+ */
 async function askMaster(client: Client, node: string, intent: Intent): Promise<Departure | 'older' | undefined> {
   const reply = await client.request({ kind: 'repair-status', node, intent });
   return reply?.kind === 'repair-status-reply' ? (reply.departure ?? 'older') : undefined;
@@ -27,7 +35,10 @@ function corruptText({ corrupt = 0, names }: Departure): string {
   return `all replicas of ${plural(corrupt, 'file version')} are corrupt (such as ${namesText(names)}); restore them with "grp dfs restore", or give them up with "grp dfs rm --erase"`;
 }
 
-/** Why the node `name` may not stop now, or lose its disk. The list is empty if every version keeps enough replicas. */
+/**
+ * Returns the reasons why the node `name` must not stop or discard its disk now. The list is empty if every version
+ * would keep enough replicas.
+ */
 export async function obstaclesTo(
   { client, meta }: { readonly client: Client; readonly meta: DfsMeta },
   name: string,
@@ -46,6 +57,7 @@ export async function obstaclesTo(
       : []),
   ];
   const reason = `without ${name}, ${parts.join(', and ')} (${bytesText(bytes)}, such as ${namesText(names)})`;
+  // `waitMs` is set if the repair will resolve this by itself. Otherwise, tell the operator what to do.
   if (waitMs !== undefined) return [{ reason, waitMs }];
   const hasSingle = meta.state.blobs.groups().some(({ replicas, holders }) => replicas === 1 && holders.includes(name));
   const wayOut = hasSingle
@@ -54,7 +66,7 @@ export async function obstaclesTo(
   return [{ reason: `${reason}; ${wayOut}` }];
 }
 
-/** Removes the record of a dead file server from the metadata. It is still there after the Raft group has removed the node. */
+/** Removes a dead file server's record from the metadata. Removing the node from the Raft group does not do that. */
 export async function forget(client: Client, { state }: DfsMeta, node: string): Promise<Forgetting> {
   if (!state.servers.has(node)) return { isRemoved: false };
   const reply = await client.request({ kind: 'forget-server', node });
@@ -63,18 +75,23 @@ export async function forget(client: Client, { state }: DfsMeta, node: string): 
   return { isRemoved: false, obstacle: `the list of file servers still has ${node}: ${why}` };
 }
 
-/** The limit for servers that are down and have left the metadata's Raft group. Each client gets their records every few seconds. */
+/**
+ * How many records of "replaced" servers are kept: servers that are down and no longer in the metadata's Raft group.
+ * They need a limit because every client fetches the list of all servers every few seconds.
+ */
 const replacedMax = 100;
 
 /**
- * Forgets the replaced file servers that are too many, the oldest first. One that returns joins again with its replicas.
- * @param members the nodes of the servers of the metadata's Raft group. Their records show that they must not begin with an empty log
+ * Forgets all replaced servers except the `replacedMax` that joined last. A node calls this after it has joined. If a
+ * forgotten server returns, it joins again and reports its replicas.
+ * @param members the nodes in the metadata's Raft group. Their records must stay, because a node that has lost its
+ * directory learns from its record that it must not start over as a voter with an empty log.
  */
 export async function forgetReplaced(client: Client, meta: DfsMeta, members: readonly string[]): Promise<void> {
   const nodes = new Set(members);
   const replaced = [...meta.state.servers.values()].filter(({ id, up }) => !up && !nodes.has(id));
   for (const { id } of replaced.toSorted((a, b) => a.incarnation - b.incarnation).slice(0, -replacedMax)) {
-    // The leader refuses while a server has an older release. The next node that joins tries again.
+    // The leader refuses while any server runs an older release. Give up, as the next node to join will try again.
     if ((await forget(client, meta, id)).obstacle !== undefined) return;
   }
 }
@@ -85,12 +102,18 @@ interface RetiringServer {
   readonly node: string;
 }
 
-/** The host takes 0 files as the end of a retirement. So until the master has confirmed the end, at least one file is left. */
+/**
+ * Returns the progress of a retirement whose end the master has not confirmed. It has at least one file left, because
+ * the host takes 0 to mean that the retirement is complete.
+ */
 function unconfirmed({ filesLeft = 0, bytesLeft = 0 } = {}): RetireProgress {
   return { filesLeft: Math.max(1, filesLeft), bytesLeft };
 }
 
-/** Begins, continues or cancels the move of this server's replicas, and returns what is left. The host calls it each second. */
+/**
+ * Starts, continues or cancels the retirement of this server, and returns how much is left to move. The host calls it
+ * every second. `name` is the node to retire, which must be this one.
+ */
 export async function retire(
   { client, registration, node }: RetiringServer,
   name: string,
@@ -105,15 +128,17 @@ export async function retire(
   if (departure === undefined) return { ...unconfirmed(), obstacle: silentLeader };
   if (departure === 'older') return { ...unconfirmed(), obstacle: olderLeader };
   const { versions, bytes, serversMissing, isClosed } = departure;
-  // Without enough other servers, puts need this one.
+  // A retiring server gets no new content. So retire only while the other servers are enough for puts to succeed.
   registration.setRetiring(serversMissing === 0);
   const counted = { filesLeft: versions, bytesLeft: bytes };
-  // Until the server is closed, a put can still add a replica.
+  // A put in flight can still add a replica here until the server is "closed", which means that the master ignores its
+  // acknowledgements. Only then is a count of 0 final.
   const left = isClosed && serversMissing === 0 ? counted : unconfirmed(counted);
   const obstacle = obstacleToRetiring(departure);
   return obstacle === undefined ? left : { ...left, obstacle };
 }
 
+/** Returns why the retirement cannot finish without an operator's help, or undefined if it can. */
 function obstacleToRetiring(departure: Departure): string | undefined {
   const { serversMissing, corrupt, waitMs } = departure;
   if (serversMissing > 0) {

@@ -1,3 +1,13 @@
+// Keeps a node with a new, empty disk "not ready" until the repair has restored the replicas that its old disk may have
+// had. Operators and platforms replace disks one at a time, and move on as soon as the node is ready. If it were ready
+// too early, a rolling replacement could destroy all replicas of a file.
+//
+// `markNewDisk` writes a marker file when the node starts without any content. While that file exists, `NewDisk` polls
+// the metadata for versions that lack a replica that this node could hold. When there are none, it deletes the file.
+// The marker makes the wait continue after a restart, when the disk is no longer empty.
+//
+// A "lost" version has no good replica on any running server, so it cannot be copied. Such versions delay readiness
+// only for a limited time.
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { causeText, plural, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
@@ -7,14 +17,15 @@ import type { Unready } from '@grp/host';
 import { writeAtomically } from '@grp/host/internal';
 
 const checkIntervalMs: Millis = 100;
+/** The minimum time between two requests for the repair status. */
 const pollMs: Millis = 2_000;
 /**
- * Versions without any replica are waited for until their number has not changed for this time. Their servers may still
- * be reporting them. After that, a new disk cannot help them.
+ * The node waits for lost versions until their number has not changed for this long, because servers that have just
+ * restarted may still be reporting their replicas. After that, waiting would not help.
  */
 const lostTimeoutMs: Millis = 30_000;
 
-/** Call it before an empty store joins. The file stays until the disk has its replicas, also after a restart. */
+/** Writes the marker file. Call this before a server with an empty disk joins the store. */
 export function markNewDisk(file: string): Promise<void> {
   return writeAtomically(
     file,
@@ -23,26 +34,29 @@ export function markNewDisk(file: string): Promise<void> {
 }
 
 interface NewDiskPorts {
+  /** The path of the marker file. */
   readonly file: string;
-  /** Undefined: this is not known yet. */
+  /** Counts the versions that this node is waiting for. Returns undefined until its metadata includes its own join. */
   readonly missing: () => MissingCopies | undefined;
-  /** Asks the master. Never rejects. */
+  /**
+   * Asks the master, which directs the repair, for its status. Resolves with undefined on failure, and never rejects.
+   */
   readonly status?: () => Promise<RepairStatus | undefined>;
+  /** Called once, when the wait is over. */
   readonly onFilled: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/**
- * Keeps a node with a new disk from being ready while files miss a replica that it could store. Operators and platforms
- * replace the next disk when this one is ready.
- */
 export class NewDisk {
   readonly #ports: NewDiskPorts;
   #isNew: boolean;
   #missing: MissingCopies | undefined;
   #lostChangedAt: Millis = 0;
-  /** The master has said that only lost versions miss replicas, when this many had a holder. */
+  /**
+   * The value of `missing.versions` when the master last said that all under-replicated versions are lost. While the
+   * count has this value, those versions are taken to have only corrupt replicas.
+   */
   #corruptCount = 0;
   #pollAt: Millis = 0;
   #cancel: Cancel = () => {};
@@ -68,7 +82,11 @@ export class NewDisk {
     return { code: 'behind', reason };
   }
 
-  /** The log counts corrupt replicas, too. Only the master knows that a version with holders cannot be copied. */
+  /**
+   * Counts versions that have only corrupt replicas as lost, so that the node does not wait for them forever. The
+   * metadata lists a corrupt replica like any other, so this polls the master in the background, and a later call uses
+   * the answer.
+   */
   #withCorruptAsLost(missing: MissingCopies | undefined): MissingCopies | undefined {
     const { status, clock } = this.#ports;
     if (missing === undefined || missing.versions === 0) return missing;
@@ -100,7 +118,7 @@ export class NewDisk {
       const hint = 'No running server has these versions. Start the servers that are down, or restore a backup.';
       logger.log('warn', 'dfs.versions-lost', { versions: missing.lost, hint });
     }
-    // If the file stays, the node only checks again at its next start.
+    // A failure is harmless. The node then just repeats the check at its next start.
     rm(file, { force: true }).catch((cause: unknown) =>
       logger.log('debug', 'dfs.mark-kept', { problem: causeText(cause) }),
     );

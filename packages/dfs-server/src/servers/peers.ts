@@ -5,10 +5,13 @@ import { addressOfRole, livingMembers } from '@grp/host/internal';
 import type { RunningServer } from '@grp/raft/protocol';
 import type { Swim } from '@grp/swim';
 
-/** The tag with the node's server id in the metadata's Raft group. */
+/** The SWIM tag in which a node announces its server id in the metadata's Raft group. */
 const idTag = 'dfs';
 
-/** The other nodes with the role dfs, as swim knows them. */
+/**
+ * Tells the file store which nodes with the role dfs are running, and at which addresses, according to the SWIM
+ * membership protocol. A node that SWIM only suspects is still treated as running.
+ */
 export class DfsPeers implements DfsMembership {
   readonly #swim: Swim;
 
@@ -16,6 +19,7 @@ export class DfsPeers implements DfsMembership {
     this.#swim = swim;
   }
 
+  /** Returns the names of the running nodes, including this one. */
   up(): readonly string[] {
     return this.#living().map(({ name }) => name);
   }
@@ -26,12 +30,12 @@ export class DfsPeers implements DfsMembership {
     });
   }
 
-  /** Announces the server id of this node. */
+  /** Publishes this node's Raft server id to the other nodes. */
   announce(id: string): void {
     this.#swim.setTags({ ...this.#swim.self.tags, [idTag]: id });
   }
 
-  /** The nodes that have announced their server id, including this one. */
+  /** Returns the running nodes that have announced their server id, including this one, with their Raft addresses. */
   servers(): readonly RunningServer[] {
     return this.#living().flatMap((member) => {
       const id = member.tags[idTag];
@@ -40,13 +44,15 @@ export class DfsPeers implements DfsMembership {
     });
   }
 
-  /** The address of a role of a live node. */
+  /**
+   * Returns the address at which a node serves `role`, or undefined if it is not running or does not have that role.
+   */
   address(name: string, role: string): string | undefined {
     const member = this.#living().find((one) => one.name === name);
     return member === undefined ? undefined : addressOfRole(member, role);
   }
 
-  /** The addresses of the role dfs on all other live nodes. */
+  /** Returns the dfs addresses of all running nodes except this one. */
   others(): readonly string[] {
     const { self } = this.#swim;
     return this.#living().flatMap((member) => (member.id === self.id ? [] : (addressOfRole(member, 'dfs') ?? [])));

@@ -1,48 +1,68 @@
-// Detects a slow file server: one that keeps missing the puts that the others store. Raft does not notice it, because the log
-// entries of these puts are small. The master checks every 3 s which server has none of the late versions.
+// Detects a slow file server: one that keeps missing the puts that the others store. A put needs only a majority of its
+// replicas, so it succeeds without that server. Raft does not notice the problem either, because the content bypasses
+// the log and the log entries are small.
 //
-// | State     | It begins when                                                                    | Health warning |
-// | --------- | --------------------------------------------------------------------------------- | -------------- |
-// | none      | the servers change, or over `clearChecksMax` checks in a row clear the suspect    | no             |
-// | suspected | exactly one server has no late version, and it is neither full nor being refilled | no             |
-// | reported  | it is suspected for `checksMin` checks, and has stored much less than the others  | `slow-peer`    |
+// Every 3 s, the master (the metadata's leader) looks at the "late" versions, which already existed at the previous
+// check and still lack a replica. If exactly one running server has none of them, that server is the suspect.
+//
+// | State     | Entered when                                                                         | Health warning |
+// | --------- | ------------------------------------------------------------------------------------ | -------------- |
+// | none      | the servers change, or more than `clearChecksMax` checks in a row clear the suspect  | no             |
+// | suspected | exactly one server has no late version, and it is neither full nor being refilled    | no             |
+// | reported  | it has been suspected for `checksMin` checks, and has stored far less than the rest  | `slow-peer`    |
 import type { Cancel, Clock, Logger, Millis } from '@grp/core';
 import type { DfsMeta, RepairStatus } from '@grp/dfs';
 import type { Impaired } from '@grp/host';
 
-/** A version is late if it lacks a replica for this time. The repair begins after a third of it. */
+/**
+ * The time between checks, and therefore the minimum age of a late version. By default, the repair starts to copy a
+ * missing replica after a third of this time.
+ */
 const checkIntervalMs: Millis = 3_000;
-/** If all links are saturated, any server can stand still for 15 s. A warning needs three times as long. */
+/**
+ * How many checks a server must be suspected for before it is reported. If all links are saturated, any server can
+ * stall for 15 s, so a warning takes three times as long.
+ */
 const checksMin = 15;
-/** If the repair can use other servers, some checks find no late version. So many in a row change nothing. */
+/**
+ * A suspicion survives this many consecutive checks that do not confirm it. If the repair can copy to other servers,
+ * some checks find no late version even though the suspect is still slow.
+ */
 const clearChecksMax = 9;
-/** Versions that are read of a group, which can have millions. */
+/** How many versions are examined in each group (see `oldestDeficient`). A group can have millions. */
 const sampleMax = 10;
-/** If all links are slow, one server is the last, too. But it misses less than this share of what the others store. */
+/**
+ * A suspect is reported only if it has stored less than the others' average by more than this share. Even if all links
+ * are equally slow, one server comes last, but it misses less than this.
+ */
 const missedShareMin = 0.4;
 
 interface SlowServerParts {
   readonly meta: DfsMeta;
-  /** Undefined: this node is not the master. */
+  /** Returns the status of the repair, or undefined if this node is not the master. */
   readonly status: () => Promise<RepairStatus | undefined>;
+  /** The free space that each server keeps in reserve. */
   readonly reserveBytes: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The only server that has none of the late versions. */
 interface Suspect {
   readonly id: string;
-  /** What each server held when the suspicion began. */
+  /** How many bytes each running server held when the suspicion began. */
   readonly heldBytes: ReadonlyMap<string, number>;
+  /** The number of checks from the start of the suspicion to the last one that confirmed it. */
   checks: number;
+  /** The number of checks since then, none of which has confirmed it. */
   clearChecks: number;
   isReported: boolean;
 }
 
 export class SlowServer {
   readonly #parts: SlowServerParts;
-  /** The position of the log at the last check. */
+  /**
+   * The log position at the previous check. Version numbers are log positions, so versions up to this one existed then.
+   */
   #position = 0;
   #suspect: Suspect | undefined;
   #cancel: Cancel = () => {};
@@ -93,6 +113,7 @@ export class SlowServer {
     logger.log('warn', 'dfs.slow-server', { server: id, message, hint: 'Check its network and its disk.' });
   }
 
+  /** Returns the only running server that has none of the late versions, unless it has a reason to lack them. */
   #findSuspect({ servers, unrepairable }: RepairStatus): string | undefined {
     const { meta, reserveBytes } = this.#parts;
     const running = servers.filter(({ up }) => up);
@@ -102,13 +123,15 @@ export class SlowServer {
     const [server, other] = running.filter(({ id }) => !late.some(({ holders }) => holders.includes(id)));
     if (late.length === 0 || server === undefined || other !== undefined) return undefined;
 
+    // `incarnation` is the log position at which the server joined. It cannot be blamed for versions from before that.
     const isBeingRefilled = late.some(({ version }) => version <= server.incarnation);
-    // A server that retires has no free space.
+    // This also covers a retiring server, whose free space is given as 0.
     const isFull = late.some(({ bytes }) => bytes + reserveBytes >= server.freeBytes);
     return isBeingRefilled || isFull ? undefined : server.id;
   }
 }
 
+/** Whether the suspect's stored bytes have grown far less than the others' average since the suspicion began. */
 function storesLess({ id, heldBytes: before }: Suspect, now: Suspect['heldBytes']): boolean {
   const gainOf = (server: string): number => (now.get(server) ?? 0) - (before.get(server) ?? 0);
   const others = [...now.keys()].filter((server) => server !== id);
@@ -116,7 +139,11 @@ function storesLess({ id, heldBytes: before }: Suspect, now: Suspect['heldBytes'
   return meanGain - gainOf(id) > missedShareMin * Math.abs(meanGain);
 }
 
-/** The first versions of each group that lacks a replica, if there is a source and a further server. */
+/**
+ * Yields the first few versions of each group that lacks a replica. A "group" is the set of versions with the same
+ * replication factor and the same servers holding them. Groups that no server holds, or that all running servers hold,
+ * are skipped, because the repair cannot add a replica to them.
+ */
 function* oldestDeficient({ state: { blobs } }: DfsMeta, serverCount: number) {
   for (const group of blobs.groups()) {
     if (group.holders.length === 0 || group.holders.length >= Math.min(group.replicas, serverCount)) continue;
