@@ -1,4 +1,5 @@
-// The routes of the role, and how the reports of nodes are judged. The command line and the page use this, too.
+// The parts of the console that the command line and the web page share with the server: the definitions of its HTTP
+// routes, and the functions that turn the nodes' reports into a diagnosis of the cluster.
 export { parseBlockedGroup, withoutGroupAdvice } from './cluster/blocked-group.ts';
 export {
   alerts,

@@ -1,35 +1,41 @@
+// Defines the console's HTTP routes, which routes.ts registers with the server. A route in `clusterApi` answers for the
+// whole cluster. To do so, the node calls the matching route in `peerApi` on the other nodes and adds its own data.
+//
+// A "document" is the JSON response of an API route, such as `node.status`. A "recording" is the file that a node
+// writes when it runs with `--record`, and that the lab can replay.
 import { anyText, asDocument, choice, get } from '@grp/host/api';
 import { charts, histograms } from './history/charts.ts';
 import type { ClusterView } from './cluster/cluster.ts';
 import type { Overview } from './overview.ts';
 
-/** The console, as one request of the HTTP API uses it. */
+/** What a route's handler needs from the console to answer one request. */
 export interface ConsoleRequest {
   /** The name of this node. */
   readonly name: string;
-  /** The token with which other nodes are asked: that of the request, or else that of this node. */
+  /** The token for requests to other nodes: the one that the client sent, or else this node's own. */
   readonly token: string | undefined;
   readonly cluster: ClusterView;
   readonly overview: Overview;
-  /** Collects the documents of this node, with or without the list of members. */
+  /** Collects this node's documents. The SWIM member list is included only if `members` is true. */
   readonly ownDocuments: (members: boolean) => Promise<Readonly<Record<string, unknown>>>;
-  /** Reads this node's recording between two times in Unix ms. Empty if there is none. */
+  /** Reads this node's recording between two times in Unix ms. Returns `{ recording }`, or `{}` if there is none. */
   readonly ownRecording: (from: number, to: number) => Promise<object>;
 }
 
-/** Reading a recording takes longer than reading a status. */
+/** The timeout for fetching another node's recording, which takes longer than fetching its status. */
 const recordingMs = 5_000;
 
+/** A query parameter that holds a time in Unix ms. */
 const wallMs = anyText('', { pattern: '^\\d{1,15}$' });
-const stretch = { from: wallMs, to: wallMs };
+const timeRange = { from: wallMs, to: wallMs };
 const historyFlags = {
   kind: choice('', ['events', 'figures', 'log']),
   since: wallMs,
-  /** Only this node is asked. */
+  /** Limits the result to the node with this name. */
   node: anyText('', { maxLength: 255 }),
 };
 
-/** `/v1/cluster/…`: any node responds for the whole cluster. The responses are compressed. */
+/** The routes on which any node answers for the whole cluster. Responses are gzipped if the client accepts that. */
 export const clusterApi = {
   overview: get('/v1/cluster/overview', {
     summary: 'Show the problems, nodes and services of the cluster',
@@ -55,7 +61,7 @@ export const clusterApi = {
   recordings: get('/v1/cluster/recordings', {
     summary: 'Collect a part of the recordings of all nodes that run with --record',
     right: 'read',
-    flags: stretch,
+    flags: timeRange,
     async answer({ name, token, cluster, ownRecording }: ConsoleRequest, { from = '0', to = '0' }) {
       const others = cluster.others(() => `/v1/cluster/self/recording?from=${from}&to=${to}`, token, recordingMs);
       const all = [{ name, documents: await ownRecording(Number(from), Number(to)) }, ...(await others)];
@@ -67,7 +73,10 @@ export const clusterApi = {
   }),
 };
 
-/** `/v1/cluster/self…`: what the other nodes read of this one. They may send a proof instead of a token. */
+/**
+ * The routes on which this node reports its own data to other nodes. Instead of a token, the caller may send a proof
+ * that it knows the token (see `provePeer`).
+ */
 export const peerApi = {
   self: get('/v1/cluster/self', {
     summary: 'For other nodes: the documents of this node',
@@ -86,7 +95,7 @@ export const peerApi = {
   recording: get('/v1/cluster/self/recording', {
     summary: 'For other nodes: a part of the recording of this node',
     right: 'read',
-    flags: stretch,
+    flags: timeRange,
     answer: async ({ ownRecording }: ConsoleRequest, { from = '0', to = '0' }) =>
       asDocument('cluster.self', { documents: await ownRecording(Number(from), Number(to)) }),
   }),

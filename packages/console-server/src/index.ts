@@ -13,7 +13,10 @@ import type { ConsoleOptions } from './options.ts';
 export type { ConsoleOptions } from './options.ts';
 export { provePeer, type PeerRequest } from './cluster/peers.ts';
 
-/** The console: puts the reports of all nodes together, and says what is wrong with the cluster, at `/v1/cluster/`. */
+/**
+ * The role `console`. It collects the reports of all nodes, and serves the state of the cluster and its problems under
+ * `/v1/cluster/` of the HTTP API. A node without this role does not report its status to the consoles of other nodes.
+ */
 export const webConsole = defineRole<ConsoleOptions>({
   name: 'console',
   summary: 'The state of the whole cluster',

@@ -1,7 +1,13 @@
 /** The options of the console. */
 export interface ConsoleOptions {
-  /** The directory of the built page, which is then served at `/` (default: only the routes, as `grp top` needs them). */
+  /**
+   * The directory that contains the built web page, which is then served at `/`. By default, the node serves only the
+   * API routes, which are enough for `grp top`.
+   */
   readonly page?: string | undefined;
-  /** The option `replicas` of the role dfs, so that the console knows how many file servers must run (default 3). */
+  /**
+   * The value of the dfs role's option `replicas`, which tells the console how many file servers must be running
+   * (default 3).
+   */
   readonly dfsReplicas?: number | undefined;
 }

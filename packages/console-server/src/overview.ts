@@ -1,3 +1,9 @@
+// Builds the response to `/v1/cluster/overview`: the cluster's current state, and its incidents of the last hours.
+//
+// There is no central store for the cluster's history, because it would be unavailable during the outages that matter.
+// Each node keeps its own events instead. For each request, the node that was asked collects the status of all nodes,
+// fetches the events that it has not seen yet, and feeds them to its `IncidentLog`. See
+// docs/adr/0017-nodes-judge-the-cluster.md.
 import { parseRecord, type Clock } from '@grp/core';
 import { settlesWithin } from '@grp/core/edge';
 import type { History, HistoryKind } from '@grp/host/internal';
@@ -13,7 +19,7 @@ import { timelineOf, type Timeline } from './history/timeline.ts';
 export interface ClusterOverview extends ClusterSummary {
   /** The failures of the last hours, the newest first. */
   readonly incidents: readonly Incident[];
-  /** When services, nodes and jobs did not work. Older releases do not report it. */
+  /** The periods in which services, nodes and jobs did not work. Older releases do not report it. */
   readonly timeline?: Timeline;
   /** The events of the node that was asked, the newest first. */
   readonly events: readonly EventLine[];
@@ -21,6 +27,9 @@ export interface ClusterOverview extends ClusterSummary {
 
 const incidentsMax = 20;
 const eventsMax = 200;
+/** The maximum size of the history that this node returns in one response. The oldest lines are left out. */
+const ownBytesMax = 262_144;
+/** How long to wait for the list of a job's runs before continuing without it. */
 const runsMs = 500;
 
 interface OverviewParts {
@@ -28,14 +37,14 @@ interface OverviewParts {
   readonly clock: Clock;
   readonly history: History;
   readonly name: () => string;
-  /** Responds to a GET of this node's HTTP API. */
+  /** Performs a GET on this node's own HTTP API, within the process. */
   readonly get: (path: string) => Promise<{ readonly body: string }>;
 }
 
-/** The state and the history of the cluster. */
+/** Provides the state and the history of the cluster. */
 export type Overview = ReturnType<typeof createOverview>;
 
-/** Puts the reports of all nodes together, with what has happened in the last hours. */
+/** Creates a node's `Overview`, which remembers responses and incidents from one request to the next. */
 export function createOverview({ cluster, clock, history, get, name: ownName }: OverviewParts) {
   const responses = new LastResponses();
   const incidents = new IncidentLog();
@@ -45,28 +54,32 @@ export function createOverview({ cluster, clock, history, get, name: ownName }: 
       ? parseRecord((await response).body)?.['runs']
       : undefined;
   });
-  /** For each node: the time of its newest event that is known here. */
-  const known = new Map<string, number>();
+  /** For each node, the time of the newest event fetched from it so far, by that node's clock. */
+  const newestSeenAt = new Map<string, number>();
   const ownHistory = (kind: HistoryKind, since: number): string => history.since(kind, since, ownBytesMax);
 
-  /** Reads the new events of all nodes. */
+  /** Fetches the events of each node whose status shows that it has new ones, and adds them to `incidents`. */
   async function readEvents(rows: readonly NodeRow[], token: string | undefined): Promise<void> {
     const reported = await read('events', token, (name) => {
-      const since = known.get(name) ?? 0;
+      const since = newestSeenAt.get(name) ?? 0;
       return (rows.find((row) => row.name === name)?.newestEventAt ?? 0) > since ? since : undefined;
     });
     const now = clock.wallMs();
     const all = reported.flatMap(({ name, lines }) => {
       const aheadMs = rows.find((row) => row.name === name)?.clock?.aheadMs ?? 0;
-      known.set(name, Math.max(known.get(name) ?? 0, number(lines.at(-1)?.['at'])));
-      // Less than a few seconds can come from the time of the response.
+      newestSeenAt.set(name, Math.max(newestSeenAt.get(name) ?? 0, number(lines.at(-1)?.['at'])));
+      // Convert the times to this node's clock, so that the events of all nodes can be sorted together. Ignore an
+      // offset of less than 5 s, which may be just the delay of the response.
       const shift = Math.abs(aheadMs) < 5_000 ? 0 : aheadMs;
       return lines.map((event) => ({ name, event, at: number(event['at']) - shift }));
     });
     for (const { name, event, at } of all.toSorted((a, b) => a.at - b.at)) incidents.take(name, event, { at, now });
   }
 
-  /** Reads the history of all nodes for which `sinceOf` has a time. */
+  /**
+   * Reads one kind of history from all nodes. Nodes that do not respond are left out.
+   * @param sinceOf returns the time after which a node's lines are wanted, or undefined to skip that node
+   */
   async function read(
     kind: HistoryKind,
     token: string | undefined,
@@ -108,8 +121,7 @@ export function createOverview({ cluster, clock, history, get, name: ownName }: 
   };
 }
 
-const ownBytesMax = 262_144;
-
+/** Parses a history, which has one JSON object per line. Invalid lines are skipped. */
 function parseLines(history: unknown): readonly Json[] {
   if (typeof history !== 'string') return [];
   const entries = history.split('\n').map((line) => parseRecord(line));

@@ -2,14 +2,14 @@
 // findings must not present an outage on its own side as an outage of the whole cluster.
 import { hasEnded, isRunning, nodeIn, shownState, type ClusterModel, type NodeRow } from './cluster/cluster-state.ts';
 
-/** Whether a node gives no sign of life here, although it is not known to have ended. */
+/** Whether the node that was asked hears nothing from this node, but does not know that its process has ended. */
 function isOutOfReach(row: NodeRow): boolean {
   return row.reach !== 'ok' && !hasEnded(row) && ['down', 'silent', 'suspect'].includes(shownState(row));
 }
 
 /**
- * Returns a sentence of caution if the node that was asked may be on the smaller side of a partition. That is so if at
- * least as many nodes are out of its reach as within it, or if those out of reach are a majority of a log's voters.
+ * Returns a caveat if the node that was asked may be on the smaller side of a partition. That is the case if at least
+ * as many nodes are out of its reach as within it, or if those out of reach are a majority of a Raft group's voters.
  */
 export function ownViewText({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>): string | undefined {
   const self = rows.find(({ isSelf }) => isSelf);

@@ -1,3 +1,14 @@
+// Assembles the console when a node opens the role. index.ts loads this file on demand.
+//
+// The console has four main parts:
+// - `ClusterView` asks all nodes for their "documents", the JSON responses of their status routes.
+// - `ClusterEvents` merges the live events of all nodes into one stream.
+// - The peer channel carries such requests over a port that the cluster uses anyway, because another node's HTTP API is
+//   often not reachable.
+// - The `Overview` derives the cluster's problems and incidents from the documents.
+//
+// The role also supplies the host's stop check with the other nodes' reports (`groupReports` and `diskOf`). See
+// docs/adr/0017-nodes-judge-the-cluster.md.
 import { resolve } from 'node:path';
 import { defined, invariant } from '@grp/core';
 import type { RoleContext, RunningRole } from '@grp/host';
@@ -23,7 +34,7 @@ import {
 import { positionsOf, watchPositions } from './health/progress.ts';
 import { clusterEventRoutes, clusterRoutes, localDocuments } from './routes.ts';
 
-/** Opens the console of a node: its page, and the routes with data of the whole cluster. */
+/** Starts a node's console. Its routes and web page are registered later, when the host calls `routes`. */
 export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: ConsoleOptions): RunningRole<undefined> {
   const { options, clock, token, host } = context;
   const { tokens } = context.clients;
@@ -39,22 +50,23 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
   const peers = (): readonly PeerAddress[] => peersOf(context);
   const groups = (): readonly string[] => host.groups().map((group) => group.name);
   const isSealed = options.tls !== undefined;
-  // Other nodes may require a client certificate.
+  // Present this node's certificate to other nodes, which may require a client certificate.
   const tls = defined({ cert: options.tls?.cert, key: options.tls?.key, ca: options.trust });
   const client = peerClient(tls);
-  // The console needs them to judge the file store, and for the commands that it offers.
+  // These settings become the document `node.settings`. The commands that the console suggests need the two paths, and
+  // the health check of the file store needs `dfsReplicas`.
   const { keyFile, tokenFile } = given;
   const settings = { keyFile: keyFile && resolve(keyFile), tokenFile: tokenFile && resolve(tokenFile), dfsReplicas };
   const get = (url: string) => app.inject({ url, headers: defined({ authorization: token() && `Bearer ${token()}` }) });
   const [ports, label] = [host.statusStreams, given.label];
   const channel = openPeerChannel({ ...admission, ports, label, keyring, handshakes, tokens, get, hub });
-  const local = async (shown: string | undefined) => ({
-    ...(await localDocuments(app, { clock, token: shown, groups: groups() })),
+  const local = async (requestToken: string | undefined) => ({
+    ...(await localDocuments(app, { clock, token: requestToken, groups: groups() })),
     'node.settings': settings,
   });
   const cluster = new ClusterView({ clock, ask: client.ask, channel, peers, self, local, isSealed });
   const events = new ClusterEvents({ clock, config, hub, self, peers, listen: peerListener(tls), channel, isSealed });
-  // If this node stops, the page continues at another one.
+  // The page fails over to another node if this one stops, so its content security policy must allow these URLs.
   const others = (): readonly string[] =>
     peers()
       .slice(0, askedMax)
@@ -81,7 +93,10 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
   };
 }
 
-/** The other nodes known from the membership, or else from its roles, and the servers of its Raft groups. */
+/**
+ * Lists the other nodes. They come from the SWIM membership or, on a node without SWIM, from the peers that its roles
+ * know. In both cases, the servers of this node's Raft groups are added.
+ */
 function peersOf({ name: self, membership, options, host }: RoleContext): readonly PeerAddress[] {
   const servers = host.groups().flatMap((group) => peersOfGroup(group));
   const members = membership?.members().filter(({ id }) => id !== membership.self.id);
@@ -93,12 +108,15 @@ function peersOf({ name: self, membership, options, host }: RoleContext): readon
           ?.peers?.()
           .map((peer) => peerOfRole(peer, offset)) ?? [],
     );
-  const further = new Map([...(members === undefined ? ofRoles() : []), ...servers].map((peer) => [peer.name, peer]));
-  // After a restart, the membership does not list a server that has stayed away.
-  for (const name of [self, ...(members ?? []).map((member) => member.name)]) further.delete(name);
+  const nonMembers = new Map(
+    [...(members === undefined ? ofRoles() : []), ...servers].map((peer) => [peer.name, peer]),
+  );
+  // Keep only the nodes that the membership does not list. For example, after this node restarts, the membership does
+  // not know a Raft server that has been down ever since.
+  for (const name of [self, ...(members ?? []).map((member) => member.name)]) nonMembers.delete(name);
 
-  // Only the first nodes are asked, so former members come last.
+  // Only the first `askedMax` nodes are asked, so members that are down or have left come last.
   const having = (...statuses: readonly string[]): readonly PeerAddress[] =>
     members?.filter(({ status }) => statuses.includes(status)).map(peerOfMember) ?? [];
-  return [...having('alive', 'suspect'), ...further.values(), ...having('down'), ...having('left')];
+  return [...having('alive', 'suspect'), ...nonMembers.values(), ...having('down'), ...having('left')];
 }

@@ -1,3 +1,8 @@
+// Registers the console's routes with the node's HTTP server: those defined in cluster-api.ts, and two event streams.
+//
+// It also collects the node's own "documents". A document is the JSON response of a status route, such as
+// `/v1/node/status`. `localDocuments` calls these routes within the process and bundles the results by name, so that
+// another node can fetch them all with one request.
 import { promisify } from 'node:util';
 import { constants, gzip } from 'node:zlib';
 import type { Clock } from '@grp/core';
@@ -13,29 +18,38 @@ import type { Overview } from './overview.ts';
 import { isProvenPeer } from './cluster/peers.ts';
 import { readRecorded } from './history/recording.ts';
 
-// Documents about the whole cluster, which are the same on all nodes. Only one node is asked for them.
+/**
+ * The documents that describe the whole cluster. They are the same on all nodes, so only the node that the client asked
+ * collects them.
+ */
 const sharedPaths: Readonly<Record<string, string>> = {
   'dfs.files': '/v1/dfs/files?limit=100',
   'dfs.repair': '/v1/dfs/repair',
   'job.ls': '/v1/jobs',
 };
-// Shorter than the timeout for other nodes, so that one slow document does not make a whole node look silent.
+/**
+ * How long to wait for one document. This is shorter than `peerTimeoutMs` in cluster.ts, so that one slow document does
+ * not make the whole node look unresponsive.
+ */
 const documentMs = 500;
 
 interface LocalOptions {
   readonly clock: Clock;
   readonly token: string | undefined;
-  /** With the list of members (default true). */
+  /** Whether to include the SWIM member list (default true). */
   readonly members?: boolean;
-  /** Include documents that are the same on all nodes (default true). */
+  /** Whether to include the documents in `sharedPaths` (default true). */
   readonly shared?: boolean;
-  /** The Raft groups of this node, among them those of other roles than grp's. */
+  /** The names of this node's Raft groups. `ownPaths` covers only the built-in groups, not those of custom roles. */
   readonly groups?: readonly string[];
-  /** Reads what its data directory has. */
+  /** Lists the contents of the data directory, for the document `node.disk`. */
   readonly disk?: (() => Promise<object>) | undefined;
 }
 
-/** Collects this node's documents from its own routes. Documents that take longer than half a second are left out. */
+/**
+ * Collects this node's documents by name. A document is left out if the node has no route for it, if the route fails,
+ * or if it takes longer than `documentMs`.
+ */
 export async function localDocuments(
   app: FastifyInstance,
   { clock, token, members = true, shared = true, groups = [], disk }: LocalOptions,
@@ -54,7 +68,8 @@ export async function localDocuments(
   const read = disk?.().then((contents) => void (documents['node.disk'] = contents));
   const asked = [...wanted.map(ask), ...(read === undefined ? [] : [read])];
   await Promise.all(asked.map((one) => settlesWithin(clock, one, { ms: documentMs })));
-  return { ...documents }; // a copy, because late documents are still added to the object
+  // Return a copy, because requests that have timed out may still add their documents to the original.
+  return { ...documents };
 }
 
 interface RouteParts extends Pick<LocalOptions, 'disk'> {
@@ -62,7 +77,7 @@ interface RouteParts extends Pick<LocalOptions, 'disk'> {
   readonly overview: Overview;
   readonly clock: Clock;
   readonly token: () => string | undefined;
-  /** The tokens with which others may read. */
+  /** Returns all tokens that grant the right to read from this node. */
   readonly readers: () => readonly string[];
   readonly name: () => string;
   /** The names of this node's Raft groups. */
@@ -74,11 +89,14 @@ interface RouteParts extends Pick<LocalOptions, 'disk'> {
   readonly recording?: string | undefined;
 }
 
-const stretchMax = 300_000;
+const recordingSpanMsMax = 300_000;
 
-/** The recording in a file between two times in Unix ms, as a document of its node. Empty if it cannot be read. */
+/**
+ * Reads the recording between two times in Unix ms, but no more than the first five minutes of that range. Returns `{
+ * recording }`, or `{}` if the range is empty or there is no readable recording.
+ */
 async function recordingDocuments(file: string | undefined, from: number, wantedTo: number): Promise<object> {
-  const to = Math.min(wantedTo, from + stretchMax);
+  const to = Math.min(wantedTo, from + recordingSpanMsMax);
   if (file === undefined || to <= from) return {};
   const text = await readRecorded(file, { from, to }).catch(() => undefined);
   return text === undefined ? {} : { recording: text };
@@ -86,7 +104,7 @@ async function recordingDocuments(file: string | undefined, from: number, wanted
 
 const gzipAsync = promisify(gzip);
 
-/** Compresses a document if the client accepts this. It saves much, because the data of the nodes is similar. */
+/** Gzips a document if the client accepts that. The nodes' reports are similar, so they compress very well. */
 async function compressed(document: object, { headers }: HttpRequest, reply: HttpReply): Promise<Buffer | object> {
   if (!takesGzip(headers)) return document;
   const bytes = await gzipAsync(JSON.stringify(document), { level: constants.Z_BEST_SPEED });
@@ -94,7 +112,10 @@ async function compressed(document: object, { headers }: HttpRequest, reply: Htt
   return bytes;
 }
 
-/** Another node proves that it knows a token instead of sending it. */
+/**
+ * Returns a check that admits a request without a token, provided that it proves knowledge of a token that may read.
+ * See `provePeer`.
+ */
 function peerAdmission({ readers, name, clock }: RouteParts) {
   return ({ method, url, headers }: FastifyRequest): boolean =>
     readers().some((token) =>
@@ -102,7 +123,7 @@ function peerAdmission({ readers, name, clock }: RouteParts) {
     );
 }
 
-/** Serves the tables of `cluster-api.ts`, and the events of this node. */
+/** Registers the routes of cluster-api.ts, and the stream on which other nodes follow this node's events. */
 export function clusterRoutes(app: FastifyInstance, parts: RouteParts): void {
   const { cluster, overview, clock, disk, hub, eventClientsMax } = parts;
   const consoleOf = ({ headers }: HttpRequest): ConsoleRequest => {
@@ -119,11 +140,14 @@ export function clusterRoutes(app: FastifyInstance, parts: RouteParts): void {
   };
   const forPeers = { admits: peerAdmission(parts) };
 
+  // Two of the cluster-wide routes also accept a proof. `grp top` sends one to `nodes` when it fails over to a node
+  // whose address it has learned from the cluster.
   const { nodes, recordings, ...needingToken } = clusterApi;
   servePerRequest(app, needingToken, consoleOf, { encode: compressed });
   servePerRequest(app, { nodes, recordings }, consoleOf, { encode: compressed, config: forPeers });
 
-  // `localDocuments` concludes from this route that the node records.
+  // Register the recording route only if the node is recording, because the presence of the route's document
+  // (`node.recording`) is what tells the console so.
   const { recording: _recording, ...withoutRecording } = peerApi;
   servePerRequest(app, parts.recording === undefined ? withoutRecording : peerApi, consoleOf, { config: forPeers });
 
@@ -133,7 +157,7 @@ export function clusterRoutes(app: FastifyInstance, parts: RouteParts): void {
   );
 }
 
-/** `/v1/cluster/events`: the events of all nodes, each with the name of its node. */
+/** Registers `/v1/cluster/events`, which streams the events of all nodes, each with the name of its node. */
 export function clusterEventRoutes(app: FastifyInstance, events: ClusterEvents, eventClientsMax: number): void {
   const config = { summary: 'Follow the events of all nodes as server-sent events', right: 'read' } as const;
   app.get('/v1/cluster/events', { config, exposeHeadRoute: false }, async ({ headers }, reply) =>
@@ -145,7 +169,10 @@ export function clusterEventRoutes(app: FastifyInstance, events: ClusterEvents, 
   );
 }
 
-// The token was already checked. Other nodes send a proof instead.
+/**
+ * Extracts the bearer token, which the HTTP server has already checked. Returns undefined if the header is missing or
+ * holds a proof.
+ */
 function parseToken(header: string | undefined): string | undefined {
   return /^Bearer (.*)$/i.exec(header ?? '')?.[1];
 }

@@ -1,21 +1,29 @@
-// A multicast group that has lost its majority. Members of all releases say so in one long sentence, with advice in it.
+// Parses the reason that a member of a multicast group (gms) reports when the group is "blocked", which means that it
+// has lost its majority. Members of all releases report this as prose that includes advice (see `describeLostMajority`
+// in @grp/gms), for example:
+//
+//   1 of 2 members do not respond (n3), and the group needs a majority: REMEDY. If n3 has ended permanently, run …
+//
+// The console takes this text apart so that it can show the problem and the advice separately. It also knows more than
+// the member does, and drops the advice to declare a node dead if that node is known to be running.
 import { listText } from '@grp/core';
 
 /** What a member says about its blocked group. */
 export interface BlockedGroup {
-  /** The first few members that it does not hear. */
+  /** The names of the members that do not respond. If there are many, the reason names only the first few. */
   readonly lost: readonly string[];
   /** For example `n3 does not respond (1 of 2 members)`. */
   readonly problem: string;
-  /** How the group can continue, if it is not enough to start the lost members. */
+  /** How to make the group continue. Undefined if repairing the network or restarting the lost members is enough. */
   readonly remedy: string | undefined;
 }
 
 const lostMajority =
   /(\d+) of (\d+) members do not respond \((.+?)\), and the group needs a majority: (.+?)(?:\. If |; no response |$)/;
+/** Matches the advice that `grp node forget` can unblock the group, together with its warning. */
 const declareDead = /\. If \S+ has ended permanently, run "grp node forget \S+ --declare-dead";[^;]*/;
 
-/** Reads why a member accepts no messages. Returns undefined if it has another reason. */
+/** Parses the reason why a member is not ready. Returns undefined if the reason is not a lost majority. */
 export function parseBlockedGroup(reason: string): BlockedGroup | undefined {
   const [, count, size, names, remedy] = lostMajority.exec(reason) ?? [];
   if (names === undefined || remedy === undefined) {
@@ -33,18 +41,18 @@ export function parseBlockedGroup(reason: string): BlockedGroup | undefined {
   };
 }
 
-/** A reason without the advice of a blocked group. Other reasons stay as they are. */
+/** Shortens the reason of a blocked group to the problem, without the advice. Returns other reasons unchanged. */
 export function withoutGroupAdvice(reason: string): string {
   const blocked = parseBlockedGroup(reason);
   return blocked === undefined ? reason : `${blocked.problem}, and the group needs a majority`;
 }
 
-/** Whether the lost members may be dead. If one of them responds, to declare them dead can give a split brain. */
+/** Whether all the lost members may be dead. If one still responds, declaring them dead could cause a split brain. */
 function mayBeDead({ lost }: BlockedGroup, responding: readonly string[]): boolean {
   return !lost.some((name) => responding.includes(name));
 }
 
-/** A reason without its advice to declare a member dead, if a lost member is known to respond. */
+/** Removes the advice to declare a member dead from `reason`, if any lost member is among the `responding` nodes. */
 export function safeReason(reason: string, responding: readonly string[]): string {
   const blocked = parseBlockedGroup(reason);
   return blocked === undefined || mayBeDead(blocked, responding) ? reason : reason.replace(declareDead, '');
@@ -57,9 +65,9 @@ interface Choice {
 }
 
 /**
- * The choices besides starting the lost members and repairing the network.
+ * Returns what an operator can do for a blocked group, other than restarting the lost members or repairing the network.
  * @param responding the nodes that are known to respond
- * @param member the blocked node, which the commands must ask
+ * @param member the blocked node, to which the suggested commands must be sent
  */
 export function blockedGroupAdvice(
   blocked: BlockedGroup,

@@ -1,3 +1,17 @@
+// Turns the raw reports of all nodes into a typed `ClusterModel`, on which the console and `grp top` base their
+// diagnosis (see ../health).
+//
+// The input is the response of `/v1/cluster/nodes`. For each node, it has the node's "documents" (the JSON responses of
+// its status routes) and its `reach` (the outcome of asking for them). "The node that was asked" is the one that
+// collected this response, and `isSelf` marks it. The documents are untrusted and may come from any release, so they
+// are parsed with the tolerant functions of read.ts.
+//
+// `clusterModel` builds a `NodeRow` for each node, marks the nodes that a partition has cut off (partition.ts), and
+// merges the nodes' views of each Raft group. Callers that poll go through `LastResponses`, which hides brief timeouts.
+//
+// A row has two sources of truth about whether its node is running: its `state` in the SWIM membership of the node that
+// was asked, and its `reach`. They can disagree, for example because SWIM takes a while to notice a crash. Functions
+// such as `isRunning`, `hasEnded` and `shownState` combine the two.
 import { defined } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import {
@@ -14,21 +28,21 @@ import { healthTraits } from '@grp/host/api';
 import { withSides, type Side } from './partition.ts';
 import { number, record, records, text, texts, type Json } from './read.ts';
 
-/** The status in swim. Without swim, a node that does not respond is down. */
+/** A node's status in the SWIM membership. For a node that is not listed there, see `stateWithoutSwim`. */
 export type MemberState = 'alive' | 'suspect' | 'down' | 'left' | 'unknown';
 
-/** A place in a log, or in the messages of a multicast group. Only places of the same era can be compared. */
+/** A position in a Raft log, or in the message sequence of a multicast group. */
 export interface Position {
-  /** The term of a log, or the founding of a multicast group. */
+  /** The Raft term, or the id of the multicast group's founding. Only positions of the same era can be compared. */
   readonly era: string;
   readonly index: number;
 }
 
-/** The replicas of all versions in the file store, as one of its servers counts them. */
+/** How well the file versions in the file store are replicated, as counted by one of its servers. */
 export interface Replication {
-  /** The fewest replicas that a readable version has; undefined: there is none. */
+  /** The lowest number of replicas of any version that has at least one. Undefined if there is no such version. */
   readonly replicasMin: number | undefined;
-  /** Versions with the replication factor 1. */
+  /** The number of versions with a replication factor of 1. */
   readonly single: number;
   readonly underReplicated: number;
   readonly unreadable: number;
@@ -38,173 +52,196 @@ export interface Replication {
 export interface RaftServer {
   readonly group: string;
   readonly node: NodeName;
-  /** A node whose disk was emptied runs a server with another id, which is no voter yet. */
+  /** The server's id. A node whose disk was emptied runs a server with a new id, which is not a voter at first. */
   readonly id: ServerId;
   readonly role: string;
   readonly term: number;
   readonly leader: NodeName | undefined;
-  /** The servers that it knows on another node than their first one. */
+  /** The servers that, as far as this one knows, now run on a different node from the one they were created on. */
   readonly moved?: readonly ServerOnNode[];
   readonly commit: number;
-  /** The last entry that it has both stored and applied. */
+  /** The last entry that the server has both stored durably and applied. */
   readonly position?: Position | undefined;
   readonly voters: readonly ServerId[];
-  /** What the health check needs of this. */
+  /** The server's status in the form that `judgeGroup`, the health check of a Raft group, takes. */
   readonly facts?: Omit<ServerReport, 'node' | 'ageMs'>;
 }
 
+/** A Raft group, merged from the reports of its servers. */
 export interface RaftGroup {
   readonly name: string;
-  /** The newest term that any node reports, and its leader. */
+  /** The newest term that any server reports. `leader` is the leader of that term. */
   readonly term: number;
   readonly leader: NodeName | undefined;
   readonly voters: readonly ServerId[];
   readonly servers: readonly RaftServer[];
 }
 
-/** A node's part in the group of the role gms. */
+/** A node's view of its multicast group (the role gms). */
 interface GroupPart {
   readonly group: string;
   readonly status: string;
+  /** The id of the current view, which is the agreed list of members. */
   readonly view: number;
   readonly leader: string | undefined;
   readonly members: readonly string[];
+  /** An id that is set when the group is created. It distinguishes groups that have the same name. */
   readonly founding?: string;
-  /** With `none`, the group continues down to one member. Releases up to 0.8.0 do not report it. */
+  /** The group's quorum rule. With `none`, even a single member continues. Releases up to 0.8.0 do not report it. */
   readonly quorum?: string;
+  /** The sequence number of the last message that the node has delivered. */
   readonly sequence: number;
+  /** A hash of all messages up to `sequence`, in order. Members with the same `sequence` should have the same hash. */
   readonly orderHash: string;
 }
 
-/** Why a role of a node is not ready, or a problem with which it still works. */
+/** The reason why one of a node's roles is not ready, or a warning about a role that still works. */
 export interface Reason {
-  /** `disk` is the data disk, `node` the process as a whole. */
+  /** The name of a role, or `disk` for the data disk, or `node` for the process as a whole. */
   readonly role: string;
-  /** The kind of the reason; empty if the node has an earlier version. */
+  /** The kind of reason, such as `no-leader`. Empty if the node's release is too old to send a code. */
   readonly code: string;
+  /** The reason as text for the operator. */
   readonly words: string;
-  /** The command that helps, with which `words` end. */
+  /** A command that helps. It also appears in `words`. */
   readonly command?: string;
-  /** Since when, in wall-clock ms. */
+  /** When the condition began, in Unix ms. */
   readonly since: number | undefined;
-  /** It is normal for a short time, for instance after the start of the node. */
+  /** The condition is recent enough to be normal, for example during an election or just after the node's start. */
   readonly isBrief: boolean;
 }
 
-/** What one node of a cluster reports, and what the others know about it. Times are in wall-clock ms. */
+/** What one node reports about itself, and what the other nodes know about it. Times are in Unix ms. */
 export interface NodeRow extends Side {
   readonly name: string;
   readonly isSelf: boolean;
-  /** Its status in the membership. */
+  /** Its status in the membership of the node that was asked. */
   readonly state: MemberState;
+  /** Its SWIM address. Empty if the membership does not list it. */
   readonly address: string;
   /** The addresses of its roles, from the membership. */
   readonly addresses: Readonly<Record<string, string>>;
   readonly rttMs: number | undefined;
+  /** When `state` last changed. For a node that is down without such a time, this is its last response. */
   readonly changedAt: number | undefined;
-  /** `ok`, or the reason why the node gives no response. `late`: it has not responded for a moment only. */
+  /**
+   * The outcome of asking the node for its documents: `ok`, a failure (see `PeerResponse`), `skipped` if it was not
+   * asked, or `late` if it has only just stopped responding (see `LastResponses`).
+   */
   readonly reach: string;
+  /** The failure in `reach`, as text for the operator. */
   readonly reason: string;
-  /** It has responded, but its status was not ready in time. */
+  /** The node has responded, but without the document `node.status`, usually because that took too long. */
   readonly isMute?: boolean;
-  /** Its last response, if it does not respond now and has done so before. */
+  /** When it last responded. Undefined if it is responding now, or has not been seen to respond. */
   readonly silentSince: number | undefined;
-  /** The age of its documents, if they are those of an earlier response. */
+  /** The age of its documents, if it is `late` and they come from an earlier response. */
   readonly ageMs?: number | undefined;
   readonly http: string | undefined;
-  /** Its server for S3 clients, with counts since its start. */
+  /** Its S3 endpoint, with the number of requests and failures since the start. */
   readonly s3: { readonly url: string; readonly requests: number; readonly failed: number } | undefined;
+  /** The roles that it reports or, if it reports none, the names of the ports that it announces. */
   readonly roles: readonly string[];
+  /** Its release, or empty if its status is missing. Callers test `version === ''` to detect a missing status. */
   readonly version: string;
   readonly startedAt: number | undefined;
-  /** It has started a few seconds ago, so all its reasons are brief. */
+  /** It started less than `startMs` ago, so most of its reasons are treated as brief. */
   readonly isNew?: boolean;
   readonly notReady: readonly Reason[];
   readonly warnings: readonly Reason[];
-  /** The disk of its data directory; undefined without one. */
+  /** The disk that holds its data directory. Undefined if it has no data directory. */
   readonly disk: { readonly bytes: number; readonly freeBytes: number; readonly folder: string } | undefined;
   /** The data disk hangs, or has an error other than being full. */
   readonly diskFails?: true;
   readonly memoryBytes: number | undefined;
-  /** CPU cores in use. */
+  /** The number of CPU cores that it is using. */
   readonly cores: number | undefined;
-  /** How far its clock is ahead of that of the reader, and when it was last set, by the reader's clock. */
+  /** How far its clock is ahead of ours, and when its clock last jumped (or else when it started), by our clock. */
   readonly clock: { readonly aheadMs: number; readonly setAt: number } | undefined;
-  /** The fingerprint of its cluster key, or `none`; undefined if it does not report it. */
+  /** The fingerprint of its cluster key, or `none` if it has no key. Undefined if it does not report this. */
   readonly key: string | undefined;
   readonly startCommand: string | undefined;
+  /** The time of the newest event in its history, by its own clock. */
   readonly newestEventAt: number;
   /** It writes a recording that the lab can replay. */
   readonly isRecorded: boolean;
-  /** Network faults that somebody causes on purpose. */
+  /** Descriptions of the network faults that are being injected on purpose. */
   readonly faults: readonly string[];
   readonly group: GroupPart | undefined;
   readonly raft: readonly RaftServer[];
-  /** Where it was five seconds ago, by Raft group, and for `gms`. */
+  /** Its positions about five seconds ago, keyed by the name of the Raft group or by `gms`. See `isLagging`. */
   readonly earlier?: ReadonlyMap<string, Position>;
   readonly replication?: Replication | undefined;
   /** What its roles say about themselves, by role. */
   readonly summaries?: ReadonlyMap<string, string>;
-  /** Its own list of the members; empty if it was not asked or does not respond. */
+  /** Its own view of the membership. Empty if it has not sent its member list. */
   readonly sees: ReadonlyMap<string, MemberState>;
 }
 
-/** A job that runs on a schedule. Times are in wall-clock ms. */
+/** A job that runs on a schedule. Times are in Unix ms. */
 export interface ScheduledJob {
   readonly name: string;
   readonly schedule: string;
   readonly next: number | undefined;
   readonly isPaused: boolean;
   readonly isRunning: boolean;
-  /** The host, start and length of the last run; undefined: it has not run yet. */
+  /** The host, start and duration of the last run. Undefined if the job has not run yet. */
   readonly last: { readonly host: string; readonly startedAt: number; readonly tookMs: number | undefined } | undefined;
   /** How the last run ended. */
   readonly result: string;
   readonly error: string;
-  /** Why it fails although no run has ended. */
+  /** Why the job is failing, if the cause is something other than a run that has ended in failure. */
   readonly problem?: string | undefined;
-  /** The store has no leader, so no run can begin. */
+  /** The key-value store has no leader, so no run can begin. `summarize` sets this. */
   readonly isBlocked?: boolean;
-  /** Since when its runs have failed. */
+  /** When the job began to fail. Undefined if it is not failing. */
   readonly failingSince: number | undefined;
 }
 
-/** The documents of all nodes, put together. */
+/** The state of the whole cluster, merged from the documents of all nodes. */
 export interface ClusterModel {
   readonly rows: readonly NodeRow[];
   readonly raft: readonly RaftGroup[];
   readonly jobs: readonly ScheduledJob[];
-  /** The replicas that dfs still has to make; empty without the role. */
+  /** The document `dfs.repair`, about the replicas that the file store still has to create. Empty if there is none. */
   readonly repair: Json;
-  /** The channels of messengers that trackers keep. */
+  /** The number of messenger channels that the trackers know, summed over all nodes. */
   readonly trackerGroups: number;
-  /** The secret files of the node that was asked. Commands on its host need them, too. */
+  /** The paths of the key file and token file of the node that was asked. Suggested commands include them. */
   readonly files: { readonly key: string | undefined; readonly token: string | undefined };
-  /** The replication factor of a new file. Undefined: it does not report it. */
+  /** The replication factor of new files. Undefined if the node that was asked does not report its settings. */
   readonly dfsReplicas: number | undefined;
 }
 
-/** A node that does not respond for a shorter time is only slow. */
+/** A node that has not responded for less than this long is considered slow, not failed. */
 const slowMs = 3_000;
+/** The maximum number of nodes that `LastResponses` reads from one response. */
 const rememberedMax = 1_000;
 
-/** Remembers the last response of each node, so that one slow response changes nothing. */
+/**
+ * Remembers each node's last response, so that one slow response does not make the diagnosis flap. If a request times
+ * out or fails within three seconds of the node's last response, the node is reported as `late`, with the documents of
+ * that response.
+ */
 export class LastResponses {
   readonly #last = new Map<string, { readonly node: Json; readonly at: number }>();
-  /** Nodes that have not responded yet: since when. */
+  /** For each node that has never responded, the time of the first failed request. */
   readonly #awaited = new Map<string, number>();
 
-  /** Reads `grp.cluster.nodes/1`. Call it with every response. */
+  /**
+   * Builds the model from a response of `/v1/cluster/nodes`. Call it with every response.
+   * @param now the current time in Unix ms
+   */
   take(document: unknown, now: number): ClusterModel {
     const nodes = records(record(document)['nodes']).slice(0, rememberedMax);
     const names = new Set(nodes.map((node) => node['name']));
     for (const known of [this.#last, this.#awaited]) {
       for (const name of known.keys()) if (!names.has(name)) known.delete(name);
     }
-    return clusterModel({ nodes: nodes.map((node) => this.#judged(node, now)) }, now);
+    return clusterModel({ nodes: nodes.map((node) => this.#applyGracePeriod(node, now)) }, now);
   }
 
-  #judged(node: Json, now: number): Json {
+  #applyGracePeriod(node: Json, now: number): Json {
     const name = text(node['name'], '?');
     if (node['reach'] === 'ok') {
       this.#last.set(name, { node, at: now });
@@ -223,9 +260,10 @@ export class LastResponses {
   }
 }
 
+/** The maximum number of Raft groups, positions or role summaries that are read from one node's documents. */
 const logsMax = 64;
 
-/** The Raft groups that a node may have. */
+/** Returns the Raft groups that a node may have: the built-in ones, and any others that it has sent a status for. */
 function logsOf(node: Json | undefined): readonly string[] {
   const reported = Object.keys(record(node?.['documents'])).flatMap(
     (name) => /^raft\.status (.+)$/.exec(name)?.[1] ?? [],
@@ -233,7 +271,7 @@ function logsOf(node: Json | undefined): readonly string[] {
   return [...new Set([...builtInGroups, ...reported.toSorted()])].slice(0, logsMax);
 }
 
-/** Reads `grp.cluster.nodes/1`. The documents are those of other nodes, so they can contain anything. */
+/** Builds the model from a single response of `/v1/cluster/nodes`, without the grace period of `LastResponses`. */
 export function clusterModel(document: unknown, now: number): ClusterModel {
   const nodes = records(record(document)['nodes']);
   const self = nodes.find((node) => node['isSelf'] === true);
@@ -242,8 +280,8 @@ export function clusterModel(document: unknown, now: number): ClusterModel {
   );
   const respondedAt = lastResponsesOfServers(self);
   const settings = documentOf(self, 'node.settings');
-  const silent = [...members.keys()].filter((name) => !nodes.some((node) => node['name'] === name));
-  const reported = [...nodes, ...silent.map((name) => ({ name, reach: 'skipped' }))]
+  const unasked = [...members.keys()].filter((name) => !nodes.some((node) => node['name'] === name));
+  const reported = [...nodes, ...unasked.map((name) => ({ name, reach: 'skipped' }))]
     .map((node) => rowOf(node, { members, respondedAt, now }))
     .toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
   const rows = withSides(reported, hasEnded);
@@ -258,15 +296,20 @@ export function clusterModel(document: unknown, now: number): ClusterModel {
   };
 }
 
-/** When each server of a Raft group has last responded to the node that was asked. */
+/**
+ * Returns when each node's Raft servers last responded to the node that was asked. Without SWIM, this tells since when
+ * a node has been down.
+ */
 function lastResponsesOfServers(self: Json | undefined): ReadonlyMap<string, number> {
   const servers = logsOf(self).flatMap((group) => records(documentOf(self, `raft.status ${group}`)['servers']));
   const times = servers.map(
     (one) => [currentNodeOf(text(one['id']), movedIn([one])), Date.parse(text(one['answeredAt']))] as const,
   );
+  // A node can appear once for each group. Sort by time, so that its latest response overwrites the others.
   return new Map(times.filter(([, at]) => !Number.isNaN(at)).toSorted(([, a], [, b]) => a - b));
 }
 
+/** What the node that was asked knows about the other nodes. */
 interface Known {
   readonly members: ReadonlyMap<string, Json>;
   readonly respondedAt: ReadonlyMap<string, number>;
@@ -362,7 +405,7 @@ function replicationOf(store: Json): Replication | undefined {
   };
 }
 
-/** Without a membership list, a node is down if it has ended, or if it has not responded for some time. */
+/** Derives the state of a node that the membership does not list from the outcome of asking it. */
 function stateWithoutSwim(node: Json): MemberState {
   const reach = text(node['reach']);
   const hasResponded = Object.keys(record(node['documents'])).length > 0;
@@ -370,44 +413,51 @@ function stateWithoutSwim(node: Json): MemberState {
   return isUnheard({ reach, http: httpOf(node['http']) }) ? 'down' : 'unknown';
 }
 
-/** Whether a node runs, as far as the reader knows. */
+/** Whether the node is running as far as we know, on either side of a partition. A suspect node counts as running. */
 export function isRunning(row: NodeRow): boolean {
   return row.isAcross === true || row.state === 'suspect' || (row.state === 'alive' && !isUnheard(row));
 }
 
-/** Whether a node runs, and is not cut off. */
+/** Whether the node is running and is not cut off by a partition. */
 export function isThere(row: NodeRow): boolean {
   return isRunning(row) && row.isCutOff !== true;
 }
 
-/** The names of the nodes that are known to respond. */
+/** Returns the names of the nodes that respond to the node that was asked, or to another node. */
 export function respondingIn(rows: readonly NodeRow[]): readonly string[] {
   return rows.filter(({ reach, isAcross }) => reach === 'ok' || isAcross === true).map(({ name }) => name);
 }
 
 /**
- * Whether the node has certainly ended, because its host refuses connections. Without such a response, it may also be
- * paused or cut off.
+ * Whether the node's process has ended, as shown by a refused connection. A timeout does not show this, because the
+ * node may only be paused or cut off.
  */
 export function hasEnded(row: Pick<NodeRow, 'reach' | 'http'>): boolean {
   return row.reach === 'refused' && !isUnseen(row);
 }
 
 /**
- * When a node went into its present state. The membership still lists a silent node as alive, so its time of change is
- * the time at which the node joined.
+ * Returns when the node entered its current state. For a silent node, this is its last response. The membership still
+ * lists such a node as alive, so `changedAt` would say when it joined.
  */
 export function stateSince(row: NodeRow): number | undefined {
   return localState(row) === 'silent' ? row.silentSince : (row.changedAt ?? row.silentSince);
 }
 
-/** The status of a node that is the same from both sides of a partition: only the smaller side is cut off. */
+/**
+ * Returns the state to show to the operator. Unlike `localState`, it is the same on both sides of a partition: nodes on
+ * the smaller side are `cut`, and nodes on the larger side are not shown as down.
+ */
 export function shownState(row: NodeRow): ReturnType<typeof localState> | 'cut' {
   if (row.isCutOff) return 'cut';
   return localState(row.isAcross ? { ...row, state: 'alive' } : row);
 }
 
-/** The status of a node in the membership of the node that was asked, unless it shows that it does not work. */
+/**
+ * Returns the node's state in the membership of the node that was asked, but refines `alive`. Such a node is `silent`
+ * if it does not respond, `unknown` if we lack its status for another reason, and `unready` if one of its roles has
+ * been unready for more than a moment.
+ */
 export function localState(row: NodeRow): MemberState | 'silent' | 'unready' {
   if (row.state !== 'alive') return row.state;
   if (isUnheard(row)) return 'silent';
@@ -416,8 +466,10 @@ export function localState(row: NodeRow): MemberState | 'silent' | 'unready' {
 }
 
 /**
- * Whether a node lacks what its leader had five seconds ago. The documents of a node that is late are too old to tell.
- * @param of the name of a Raft group, or `gms`
+ * Whether the node has not yet reached the position that its leader had five seconds ago. The leader's current position
+ * would be useless, because under load every follower is slightly behind it. Returns false for a `late` node, whose
+ * documents are too old to tell.
+ * @param of the name of a Raft group, or `gms` for the multicast group
  */
 export function isLagging(row: NodeRow, of: string, leader: NodeRow | undefined): boolean {
   const { reach, raft, group } = row;
@@ -429,47 +481,65 @@ export function isLagging(row: NodeRow, of: string, leader: NodeRow | undefined)
   return reach === 'ok' && wanted !== undefined && own?.era === wanted.era && own.index < wanted.index;
 }
 
-/** The node does not respond, because its process has ended, or it is paused or cut off. */
+/** Whether the node shows no sign of life, because its process has ended or it is paused or cut off. */
 export function isUnheard({ reach, http }: Pick<NodeRow, 'reach' | 'http'>): boolean {
   return reach === 'silent' || (reach === 'refused' && !isUnseen({ reach, http }));
 }
 
-/** The node reports nothing, but may run. On another host, a refused HTTP port usually listens only on its loopback. */
+/**
+ * Whether we cannot get the node's status although it may well be running. This includes a refused HTTP connection to
+ * another host, because the HTTP API often listens only on loopback.
+ */
 export function isUnseen({ reach, http }: Pick<NodeRow, 'reach' | 'http'>): boolean {
   const isFar = http !== undefined && !/^https?:\/\/(?:127(?:\.\d{1,3}){3}|localhost|\[::1\]):/.test(http);
   return reach === 'unseen' || reach === 'failed' || (reach === 'refused' && isFar);
 }
 
-/** A node that has just started needs this long until its roles can work. */
+/** The time that a node is given after its start for its roles to become ready. */
 const startMs = 15_000;
-/** An election or a change of the view is over sooner. A host that is busy for a moment is not slow. */
+/**
+ * How long a reason is considered brief. An election or a view change ends within the first limit. The second prevents
+ * warnings about a host that is only busy for a moment.
+ */
 const briefMs = { notReady: 3_000, warnings: 20_000 };
 
 const isNewNode = (status: Json): boolean => number(status['uptimeMs'], startMs) < startMs;
 
-/** The time of a node's own clock when it wrote its status. The sum, for old releases, is wrong after the clock was set. */
+/**
+ * Returns the time at which the node wrote its status, by its own clock. Old releases do not send it, so it falls back
+ * to start time plus uptime, which is wrong if the clock has been set since the start.
+ */
 function timeOfNode({ process, startedAt, uptimeMs }: Json): number {
   return number(record(process)['wallMs'], Date.parse(text(startedAt)) + number(uptimeMs, startMs));
 }
 
-/** A reason from the future is not brief: the clock was set back since. */
+/**
+ * Reads the reasons why a node is not ready, or its warnings.
+ * @param aheadMs how far the node's clock is ahead of ours
+ */
 function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): readonly Reason[] {
   const now = timeOfNode(status);
   return records(status[kind]).map((one) => {
     const reported = Date.parse(text(one['since'])) || undefined;
     const [role, code] = [text(one['role'], '?'), text(one['code'])];
+    // `Math.abs` prevents a reason from staying brief if its time lies far in the future because the clock was set
+    // back.
     const isNew = isNewNode(status) || (reported !== undefined && Math.abs(now - reported) < briefMs[kind]);
+    // Convert to our clock, but ignore an offset of less than 5 s, which may be just the delay of the response.
     const since = reported && (Math.abs(aheadMs) < 5_000 ? reported : reported - aheadMs);
     const words = text(one['reason'], 'it is not ready');
     const command = text(one['command']) || commandOfOlderNode(code, words, one);
-    // A store does not get emptier by itself, as the heap does.
+    // A store that is near its limit will not shrink by itself, so report it immediately. The heap (role `node`) may.
     const isFilling = role !== 'node' && code.endsWith('-limit');
     const isBrief = isNew && role !== 'disk' && !healthTraits(code).isLasting && !isFilling;
     return { role, code, words, since, isBrief, ...defined({ command }) };
   });
 }
 
-/** Release 0.1.0 has the command only at the end of these two reasons. Newer nodes send it, or advice without one. */
+/**
+ * Extracts the command from the text of a reason, for release 0.1.0, which has no field `command`. Only two kinds of
+ * reason end with a command there. Newer releases send either `command`, or `advice` if no command helps.
+ */
 function commandOfOlderNode(code: string, words: string, reason: Json): string | undefined {
   if ('advice' in reason) return undefined;
   return code === 'not-added' || code === 'other-group' ? /: (grp .+)$/.exec(words)?.[1] : undefined;
@@ -493,13 +563,16 @@ function groupOf(node: Json): GroupPart | undefined {
   };
 }
 
-/** Reads the servers of `grp.raft.status/1`. Releases up to 0.2.0 do not send their nodes. */
+/**
+ * Returns those `servers` of a Raft status that now run on a different node from the one they were created on. Releases
+ * up to 0.2.0 do not send a server's node, so their servers are assumed not to have moved.
+ */
 function movedIn(servers: readonly Json[]): readonly ServerOnNode[] {
   const all = servers.map((one) => ({ id: text(one['id']), node: text(one['node']) }));
   return all.filter(({ id, node }) => node !== '' && node !== firstNodeOf(id));
 }
 
-/** The node that runs a server of the group, or has run it last. */
+/** Returns the node that runs the server `id` of a Raft group, or that last ran it. */
 export function nodeIn({ servers }: Pick<RaftGroup, 'servers'>, id: ServerId): NodeName {
   return currentNodeOf(id, [...servers, ...servers.flatMap(({ moved = [] }) => moved)]);
 }
@@ -530,7 +603,7 @@ function raftOf(node: Json, name: string): readonly RaftServer[] {
   });
 }
 
-/** Reads `grp.raft.status/1`. Release 0.1.0 does not send `leaving` and `full`. */
+/** Converts a server's Raft status for the health check. Release 0.1.0 does not send `leaving` and `full`. */
 function factsIn(status: Json, node: string): NonNullable<RaftServer['facts']> {
   const id = text(status['id'], node);
   const [voters, outgoing, learners] = [texts(status['voters']), texts(status['outgoing']), texts(status['learners'])];
@@ -549,6 +622,7 @@ function factsIn(status: Json, node: string): NonNullable<RaftServer['facts']> {
   };
 }
 
+/** Merges the servers' reports into one entry for each Raft group. */
 function raftGroups(rows: readonly NodeRow[]): readonly RaftGroup[] {
   const groups = groupBy(
     rows.flatMap(({ raft }) => raft),
@@ -558,11 +632,13 @@ function raftGroups(rows: readonly NodeRow[]): readonly RaftGroup[] {
     const term = Math.max(...servers.map((server) => server.term));
     const latest = servers.filter((server) => server.term === term);
     const newest = latest.find(({ role }) => role === 'leader') ?? latest.find(({ leader }) => leader !== undefined);
-    // The leader itself may not respond over HTTP.
+    // If the leader's own report is missing, take the word of a follower.
     const followed = newest?.role === 'leader' ? newest.node : newest?.leader;
-    // Followers notice only later that their leader has stepped down.
-    const hasLeft = latest.some((one) => one.node === followed && one.role !== 'leader' && one.leader === undefined);
-    const leader = hasLeft ? undefined : followed;
+    // A leader that has stepped down knows so before its followers do, so its own report overrides theirs.
+    const hasSteppedDown = latest.some(
+      (one) => one.node === followed && one.role !== 'leader' && one.leader === undefined,
+    );
+    const leader = hasSteppedDown ? undefined : followed;
     const informed = bestInformed(servers.flatMap(({ node, facts }) => (facts ? { ...facts, node, ageMs: 0 } : [])));
     return { name, term, leader, voters: (informed?.servers ?? newest ?? latest[0])?.voters ?? [], servers };
   });
@@ -601,12 +677,15 @@ function stateOf(value: unknown): MemberState {
   return typeof value === 'string' && states.includes(value) ? (value as MemberState) : 'unknown';
 }
 
-// The value becomes a link, so only valid addresses are accepted.
+/** Accepts only a plain HTTP or HTTPS origin, because the page turns this untrusted value into a link. */
 function httpOf(value: unknown): string | undefined {
   return typeof value === 'string' && /^https?:\/\/[\w.:[\]-]{1,260}$/.test(value) ? value : undefined;
 }
 
-/** The addresses that a member announces: `gms:7947,raft:7948,http:7953`. */
+/**
+ * Returns the addresses of a member's roles, from its SWIM address and its tag `ports`, which looks like
+ * `gms:7947,raft:7950,http:7953`. The ports `http` and `web` are left out.
+ */
 function portsOf(address: string, tag: string): Readonly<Record<string, string>> {
   if (address === '') return {};
   const host = address.slice(0, address.lastIndexOf(':'));
@@ -617,6 +696,9 @@ function portsOf(address: string, tag: string): Readonly<Record<string, string>>
   return { swim: address, ...Object.fromEntries(ports) };
 }
 
+/**
+ * Describes each active fault. For example, `delayMs: 50` becomes "delay 50 ms", and `loss: 0.1` becomes "loss 10 %".
+ */
 function faultTexts(faults: Json): readonly string[] {
   return Object.entries(faults).flatMap(([name, value]) => {
     if (typeof value === 'number' && value > 0) {

@@ -1,3 +1,14 @@
+// Gathers data from all nodes on behalf of a client, such as the web page, that can connect only to this node.
+//
+// - `ClusterView` collects the nodes' "documents", which are the JSON responses of their status routes.
+// - `ClusterEvents` merges the nodes' live events into one stream.
+//
+// There are two "ways" to reach another node. One is its HTTP API (peers.ts), which often listens only on that node's
+// loopback interface. The other is the peer channel (peer-channel.ts), which uses the TCP port of a role such as swim
+// or raft, but which older releases do not support. Both classes therefore fall back from one way to the other.
+//
+// A new node can take over the address of a former one, and its data must not be shown under the former name. The
+// channel checks the name in each request. Requests over HTTP need the extra checks in `#checkResponder` and `#follow`.
 import { parseRecord, type Cancel, type Clock } from '@grp/core';
 import { settlesWithin } from '@grp/core/edge';
 import type { HostConfig } from '@grp/host';
@@ -22,8 +33,12 @@ import { record } from './read.ts';
 export interface ClusterNode {
   readonly name: string;
   readonly isSelf: boolean;
-  /** The URL of its HTTP API; null if it is unknown, or if `reach` is about the port of a role. */
+  /**
+   * The URL of its HTTP API. Null if that is unknown or belongs to another node, or if `reach` is the result of asking
+   * over the peer channel.
+   */
   readonly http: string | null;
+  /** The outcome of the request (see `PeerResponse`), or `skipped` if the node was not asked. */
   readonly reach: PeerResponse['reach'] | 'skipped';
   /** Why there was no response. */
   readonly reason?: string;
@@ -33,36 +48,39 @@ export interface ClusterNode {
 
 export interface ClusterParts {
   readonly clock: Clock;
-  /** Asks over HTTP. */
+  /** Sends a request over HTTP. */
   readonly ask: AskPeer;
-  /** Asks over the port of a role. */
+  /** Undefined if this node has no port for the peer channel. */
   readonly channel?: Pick<PeerChannel, 'ask'> | undefined;
-  /** Other nodes, the most reliable addresses first. */
+  /** Returns the other nodes, with those most likely to respond first. */
   readonly peers: () => readonly PeerAddress[];
   readonly self: () => { readonly name: string; readonly http: string };
-  /** This node's own documents. */
+  /** Collects this node's own documents. */
   readonly local: (token: string | undefined) => Promise<Readonly<Record<string, unknown>>>;
   /** Whether the nodes use TLS, so that their certificates can be checked. */
   readonly isSealed: boolean;
 }
 
-/** Most nodes that are asked. The console is for clusters that fit on a screen. */
+/** The maximum number of other nodes that are asked. The console is meant for clusters that fit on a screen. */
 export const askedMax = 64;
 const peerTimeoutMs = 800;
-// Several consoles of one node share a response for this time.
+/** How long the result of `nodes` is reused, so that several open consoles do not multiply the requests. */
 const freshMs = 300;
-/** HTTP may respond this much later than the port of a role. It is preferred, because a browser can use it, too. */
-const httpLaterMs = 100;
+/**
+ * How long to keep waiting for HTTP after the channel has responded. HTTP is preferred, because a browser can use that
+ * address too.
+ */
+const httpGraceMs = 100;
 
-/** The response of a node, and the URL from which it came; null for the port of a role. */
+/** A node's response, and the URL that was asked. `http` is null if the response came over the channel. */
 type Reached = PeerResponse & { readonly http: string | null };
 
-/** Collects the documents of all nodes, for a page that can connect only to this node. */
+/** Collects the documents of all nodes. */
 export class ClusterView {
   readonly #parts: ClusterParts;
-  /** How each node has last responded. */
+  /** The way that last worked for each node on another host. */
   readonly #ways = new Map<string, 'http' | 'channel'>();
-  /** Nodes at whose HTTP address another node responds. */
+  /** The nodes whose HTTP address has been taken over by a node with a different name. */
   readonly #replaced = new Set<string>();
   #last: { readonly at: number; readonly nodes: Promise<readonly ClusterNode[]> } | undefined;
 
@@ -70,14 +88,22 @@ export class ClusterView {
     this.#parts = parts;
   }
 
-  /** Returns this node and all known ones, this one first. Takes about a second at most. */
+  /**
+   * Returns the documents of this node, followed by those of all other known nodes. If a node is unresponsive, this
+   * takes about a second.
+   */
   nodes(token: string | undefined): Promise<readonly ClusterNode[]> {
     const now = this.#parts.clock.now();
-    if (this.#last === undefined || now - this.#last.at > freshMs) this.#last = { at: now, nodes: this.#ask(token) };
+    if (this.#last === undefined || now - this.#last.at > freshMs)
+      this.#last = { at: now, nodes: this.#collect(token) };
     return this.#last.nodes;
   }
 
-  /** Asks other nodes for a path that responds as `/v1/cluster/self` does. Undefined: this node is not asked. */
+  /**
+   * Sends a request to the other nodes concurrently. The route must respond with `{ documents }`, as all routes in
+   * `peerApi` do.
+   * @param pathOf returns the path to request from a node, or undefined to skip that node
+   */
   others(
     pathOf: (name: string) => string | undefined,
     token: string | undefined,
@@ -90,23 +116,24 @@ export class ClusterView {
     }
     const asked = peers.map((peer, index) => {
       const path = index < askedMax ? pathOf(peer.name) : undefined;
-      return this.#one(peer, path, { token, timeoutMs });
+      return this.#askPeer(peer, path, { token, timeoutMs });
     });
     return Promise.all(asked);
   }
 
-  async #ask(token: string | undefined): Promise<readonly ClusterNode[]> {
+  async #collect(token: string | undefined): Promise<readonly ClusterNode[]> {
     const { peers, self, local } = this.#parts;
     const { name, http } = self();
+    // The total size of the member lists grows with the square of the cluster's size, so skip them in large clusters.
     const path = `/v1/cluster/self${peers().length < 32 ? '?members=true' : ''}`;
-    // This node is read last, so that its own state is not old after a wait for a silent one.
+    // Read this node's documents last, so that they do not go stale while we wait for an unresponsive node.
     const others = await this.others(() => path, token);
     const own: ClusterNode = { name, isSelf: true, http, reach: 'ok', documents: await local(token) };
     return [own, ...others];
   }
 
-  /** @param path undefined: this node is not asked */
-  async #one(
+  /** Requests `path` from one node. If `path` is undefined, reports the node as skipped. */
+  async #askPeer(
     peer: PeerAddress,
     path: string | undefined,
     { token, timeoutMs }: { readonly token: string | undefined; readonly timeoutMs: number },
@@ -117,10 +144,13 @@ export class ClusterView {
     if (url === undefined || path === undefined) return { ...node, http: url ?? null, reach: 'skipped' };
     const options = { url, credentials: credentialsFor(peer, token, isSealed), timeoutMs };
     const overHttp = async (): Promise<Reached> =>
-      this.#ifOwn(peer, { ...(await askAnyRelease(ask, path, options)), http: url });
+      this.#checkResponder(peer, { ...(await askAnyRelease(ask, path, options)), http: url });
     const response = await (channel === undefined
       ? overHttp()
-      : this.#eitherWay(peer, overHttp, async () => ({ ...(await channel.ask(peer, path, timeoutMs)), http: null })));
+      : this.#askEitherWay(peer, overHttp, async () => ({
+          ...(await channel.ask(peer, path, timeoutMs)),
+          http: null,
+        })));
     if (response.reach !== 'ok') {
       return { ...node, http: response.http, reach: response.reach, reason: response.reason };
     }
@@ -128,8 +158,12 @@ export class ClusterView {
     return { ...node, http: response.http, reach: 'ok', documents: documents as ClusterNode['documents'] };
   }
 
-  /** A response counts only for the node that it names. One without a status is from the same node as the last one with it. */
-  #ifOwn({ name }: PeerAddress, response: Reached): Reached {
+  /**
+   * Replaces an HTTP response with a failure if it came from a different node than the one that we meant to ask. Only
+   * `node.status` names the responder. A response without that document, such as a history, is assumed to come from the
+   * same node as the last response that had it.
+   */
+  #checkResponder({ name }: PeerAddress, response: Reached): Reached {
     if (response.reach !== 'ok') return response;
     const responder = record(record(response.document['documents'])['node.status'])['name'];
     if (responder === name) this.#replaced.delete(name);
@@ -137,13 +171,16 @@ export class ClusterView {
     return this.#replaced.has(name) ? { ...otherNode, http: null } : response;
   }
 
-  /** Asks the way that has worked last, otherwise both ways. Older releases respond only over HTTP. */
-  async #eitherWay(
+  /**
+   * Asks a node over the way that worked last time. If there is none, or it fails, asks over both ways concurrently.
+   */
+  async #askEitherWay(
     { name, host }: PeerAddress,
     overHttp: () => Promise<Reached>,
     overChannel: () => Promise<Reached>,
   ): Promise<Reached> {
-    // On this machine, every HTTP API can be reached.
+    // A node on this machine can always be reached over HTTP. The channel helps only if the node rejects our token, or
+    // if another node has taken over its HTTP address.
     if (isLoopback(host)) {
       const response = await overHttp();
       const second = response.reach === 'denied' || this.#replaced.has(name) ? await overChannel() : undefined;
@@ -153,19 +190,27 @@ export class ClusterView {
     if (known !== undefined) {
       const response = await (known === 'http' ? overHttp() : overChannel());
       if (response.reach !== 'ok') this.#ways.delete(name);
+      // After a timeout, there is no time left to try again. The next request will try both ways.
       if (response.reach === 'ok' || response.reach === 'silent') return response;
     }
-    const [http, own] = [overHttp(), overChannel()];
-    const first = await Promise.race([http.then((one) => (one.reach === 'ok' ? one : own)), own]);
-    const isEnough = first.reach === 'ok' && !(await settlesWithin(this.#parts.clock, http, { ms: httpLaterMs }));
-    const other = isEnough ? first : await http;
+    const [http, channel] = [overHttp(), overChannel()];
+    // `first` is the HTTP response if that succeeds before the channel responds, and otherwise the channel's response.
+    const first = await Promise.race([http.then((one) => (one.reach === 'ok' ? one : channel)), channel]);
+    // Once the channel has succeeded, wait only briefly for HTTP, whose packets a firewall may be dropping.
+    const isHttpLate = first.reach === 'ok' && !(await settlesWithin(this.#parts.clock, http, { ms: httpGraceMs }));
+    const other = isHttpLate ? first : await http;
+    // If both ways fail, report the channel's failure, because a closed HTTP port says little about the node. The
+    // exception is a node that cannot use the channel and has rejected our token, which is the more useful diagnosis.
     const reply = other.reach === 'ok' || (first.reach === 'unseen' && other.reach === 'denied') ? other : first;
     if (reply.reach === 'ok') this.#ways.set(name, reply.http === null ? 'channel' : 'http');
     return reply;
   }
 }
 
-/** Some older releases respond to `/v1/cluster/self` with an error, although they work. */
+/**
+ * Sends a request over HTTP. Some older releases answer `/v1/cluster/self` with status 404 or 500 although they are
+ * healthy. In that case, this fetches their documents individually.
+ */
 async function askAnyRelease(ask: AskPeer, path: string, options: AskOptions): Promise<PeerResponse> {
   const response = await ask(path, options);
   const isOld = response.reach === 'failed' && (response.status === 404 || response.status === 500);
@@ -178,8 +223,9 @@ async function askAnyRelease(ask: AskPeer, path: string, options: AskOptions): P
 }
 
 /**
- * A member can announce any port. So the token itself is sent only to loopback addresses, or over TLS, which checks the
- * certificate. Other nodes get a proof.
+ * Decides how to authenticate to a node. A member can announce any address, so the token itself is sent only to a
+ * loopback address, or over TLS, where the certificate identifies the receiver. Any other node gets a proof that we
+ * know the token (see `provePeer`).
  */
 function credentialsFor(
   { name: node, host }: PeerAddress,
@@ -195,44 +241,56 @@ interface ClusterEventsParts {
   /** This node's own events. */
   readonly hub: EventHub;
   readonly self: () => { readonly name: string; readonly http?: string };
-  /** Other nodes, the most reliable addresses first. */
+  /** Returns the other nodes, with those most likely to respond first. */
   readonly peers: () => readonly PeerAddress[];
-  /** Listens over HTTP. */
+  /** Opens a node's event stream over HTTP. */
   readonly listen: ListenToPeer;
-  /** Listens over the port of a role. */
+  /** Undefined if this node has no port for the peer channel. */
   readonly channel?: Pick<PeerChannel, 'listen'> | undefined;
   /** Whether the nodes use TLS, so that their certificates can be checked. */
   readonly isSealed: boolean;
 }
 
+/** The event stream from one other node. */
 interface Followed {
   cancel: Cancel;
+  /** Whether the node has accepted the request for the stream. */
   isOpen: boolean;
-  /** Events in the current second, the deliveries among them, and dropped events. */
+  /** The number of events received in the current second. */
   count: number;
+  /** How many of these events report the delivery of a multicast message. */
   deliveries: number;
+  /** How many of these events were dropped because they exceeded a limit. */
   dropped: number;
 }
 
 const pollIntervalMs = 1_000;
-// A page cannot show more events, and an open page must not slow down a busy cluster.
+/**
+ * The maximum number of events per second that are forwarded from one node. A page cannot show more, and an open page
+ * must not slow down a busy cluster.
+ */
 const perPeerMax = 400;
-/** Deliveries of all nodes together. In a large group, one message causes one event for each member. */
+/**
+ * The maximum number of delivery events per second, divided equally among the other nodes. They have a separate limit
+ * because one multicast message causes an event on every member.
+ */
 const deliveriesMax = 1_000;
-/** Quotes in texts are escaped, so this matches only the field itself. */
+/** Identifies a delivery event without parsing it. JSON escapes quotes, so this cannot match inside a string. */
 const delivery = '"type":"message"';
 
 /**
- * Combines the events of all nodes in one stream, for a page that can connect only to this node. Each event contains
- * the name of its node. While there are readers, this node reads the events of at most 64 others: at most 400 per
- * second from each, and 1,000 deliveries per second in total.
+ * Merges the events of all nodes into one stream, and labels each event with the name of its node. It follows the other
+ * nodes only while it has a subscriber. If a node exceeds the rate limits above, the excess events are dropped and
+ * subscribers are told how many.
  */
 export class ClusterEvents {
   readonly #parts: ClusterEventsParts;
   readonly #readers: EventHub;
   readonly #followed = new Map<string, Followed>();
+  /** The subscription to this node's own events. */
   #own: Subscription | undefined;
   #cancelPoll: Cancel | undefined;
+  /** The token of the latest subscriber, which is used to open streams from other nodes. */
   #token: string | undefined;
 
   constructor(parts: ClusterEventsParts) {
@@ -240,7 +298,7 @@ export class ClusterEvents {
     this.#readers = new EventHub(parts.clock, parts.config);
   }
 
-  /** Undefined: there are too many readers. */
+  /** Adds a subscriber. Returns undefined if there are too many already, or after `close`. */
   subscribe(sink: EventSink, token: string | undefined): Subscription | undefined {
     const subscription = this.#readers.subscribe(sink, undefined);
     if (subscription === undefined) return undefined;
@@ -266,11 +324,11 @@ export class ClusterEvents {
     const sink: EventSink = {
       write: (text) => {
         for (const line of text.split('\n')) {
-          if (line.startsWith('data: ')) this.#publish(self().name, line.slice(6), true);
+          if (line.startsWith('data: ')) this.#publish(self().name, line.slice(6), { isSelf: true });
         }
         return true;
       },
-      // The node stops.
+      // The hub ends its subscriptions when the node stops.
       end: () => this.close(),
       destroy: () => this.close(),
     };
@@ -287,15 +345,19 @@ export class ClusterEvents {
     this.#followed.clear();
   }
 
-  /** Opens the event streams of nodes without one. */
+  /** Runs once a second. Resets the rate limits, and connects to each node from which there is no stream. */
   #poll(): void {
     const { clock, peers } = this.#parts;
-    for (const [name, followed] of this.#followed) this.#newSecond(name, followed);
+    for (const [name, followed] of this.#followed) this.#resetCounters(name, followed);
     const known = peers().slice(0, askedMax);
     for (const peer of known) if (!this.#followed.has(peer.name)) this.#follow(peer, known);
     this.#cancelPoll = clock.wakeAt(clock.now() + pollIntervalMs, () => this.#poll());
   }
 
+  /**
+   * Opens a node's event stream, trying the ways in turn. If none works, or the stream ends later, the node is removed
+   * from `#followed`, so that the next poll tries again.
+   */
   #follow(peer: PeerAddress, known: readonly PeerAddress[]): void {
     const { listen, channel, isSealed, self } = this.#parts;
     const { name } = peer;
@@ -304,10 +366,12 @@ export class ClusterEvents {
     const followed: Followed = { cancel: () => {}, isOpen: false, count: 0, deliveries: 0, dropped: 0 };
     this.#followed.set(name, followed);
     const credentials = credentialsFor(peer, this.#token, isSealed);
-    // A new node may have the address of a former one. Only the port of a role checks the name.
+    // A new node, or this node itself, may have taken over the address of a former one. Events over HTTP could then
+    // come from the wrong node, so use only the channel, which checks the name.
     const hasTwin = known.some((other) => other !== peer && other.host === peer.host && other.port === peer.port);
     const needsName = channel !== undefined && (hasTwin || url === self().http);
     const ways = needsName ? [] : [(to: PeerStream) => listen({ url, credentials }, to)];
+    // Try HTTP first for a node on this machine, and the channel first for any other node.
     if (channel !== undefined) ways[isLoopback(peer.host) ? 'push' : 'unshift']((to) => channel.listen(peer, to));
     const tryNext = (): void => {
       const open = followed.isOpen ? undefined : ways.shift();
@@ -335,7 +399,8 @@ export class ClusterEvents {
     tryNext();
   }
 
-  #newSecond(name: string, followed: Followed): void {
+  /** Starts a new second for the rate limits, and tells subscribers how many events were dropped in the last one. */
+  #resetCounters(name: string, followed: Followed): void {
     const { dropped: count } = followed;
     if (count > 0) this.#readers.publish(eventOf(name, { noun: 'node', type: 'dropped', count }));
     followed.count = 0;
@@ -343,7 +408,7 @@ export class ClusterEvents {
     followed.dropped = 0;
   }
 
-  #publish(node: string, json: string, isSelf = false): void {
+  #publish(node: string, json: string, { isSelf = false } = {}): void {
     const event = parseRecord(json);
     if (event !== undefined) this.#readers.publish(eventOf(node, event, isSelf));
   }

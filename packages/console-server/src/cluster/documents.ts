@@ -1,4 +1,7 @@
-/** The paths of a node's own documents, by name. If a role is not running, its route and document are missing. */
+/**
+ * The "documents" that make up a node's report: the name of each, and the HTTP route that returns it. If the node does
+ * not run a role, that role's routes and documents are missing.
+ */
 export const ownPaths: Readonly<Record<string, string>> = {
   'node.status': '/v1/node/status',
   'node.recording': '/v1/cluster/self/recording',
@@ -17,9 +20,9 @@ export const ownPaths: Readonly<Record<string, string>> = {
 };
 
 /**
- * Reads the documents of a node one by one, for older releases that cannot send them together. Undefined: it does not
- * report its status.
- * @param get resolves with undefined if there is no such document
+ * Fetches a node's documents with one request each, for older releases that cannot send them together. Returns
+ * undefined if `node.status` is not among them.
+ * @param get fetches a path, and resolves with undefined if the node has no such document
  */
 export async function documentsOneByOne(
   get: (path: string) => Promise<object | undefined>,

@@ -1,11 +1,12 @@
-// What the documents of all nodes say about each Raft group, in the form that the health check takes.
+// Converts what the console knows about all nodes into the input of `judgeGroup` (@grp/core/judgement), the health
+// check of a Raft group. The console's findings and the host's stop check both use the result. See
+// docs/adr/0027-one-judgement.md.
 import { builtInGroups, filesGroup, roleOfGroup, type GroupReports, type ServerReport } from '@grp/core/judgement';
 import type { DiskContents } from '@grp/host/internal';
 import { nodeIn, isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
 import type { ClusterNode } from './cluster.ts';
 import { record, records, text, texts } from './read.ts';
 
-/** What the replicated logs are for, by the name of their group. */
 const logNames: Readonly<Record<string, string>> = {
   raft: 'the log raft',
   chat: 'the chat',
@@ -13,12 +14,12 @@ const logNames: Readonly<Record<string, string>> = {
   kv: 'the key-value store',
 };
 
-/** What a replicated log is for, by the name of its group. */
+/** Returns how messages to the operator refer to a Raft group, such as "the file store" for `dfs-meta`. */
 export function logName(group: string): string {
   return logNames[group] ?? group;
 }
 
-/** The state of a server, by the code of the reason for which it is not ready. */
+/** The state of a server that reports no Raft status, by the code of the reason why its role is not ready. */
 const states: Readonly<Record<string, ServerReport['state']>> = {
   'other-group': 'apart',
   superseded: 'apart',
@@ -28,7 +29,7 @@ const states: Readonly<Record<string, ServerReport['state']>> = {
   recovering: 'starting',
 };
 
-/** The facts of all nodes about one Raft group. A node that does not run has no report. */
+/** Collects the reports of all nodes about the Raft group `name`. A node that is not running has no report. */
 export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, name: string): GroupReports {
   const group = raft.find((one) => one.name === name);
   const role = roleOfGroup(name);
@@ -39,22 +40,26 @@ export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, n
     const isAside = row.notReady.some((one) => one.role === role && one.code === 'differs');
     const common = { node: row.name, ageMs: row.ageMs ?? 0, isFull, isAside };
     if (own?.facts !== undefined) {
-      // A server that is cut off does not know what it lacks.
+      // A server that is cut off from the leader cannot know which entries it lacks, so ignore its claim to have caught
+      // up.
       const isApart = row.isCutOff === true && own.leader !== group?.leader;
       const isCaughtUp = own.facts.isCaughtUp && !isApart && !isLagging(row, name, leader);
       return [{ ...common, ...own.facts, isFull: isFull || own.facts.isFull, isCaughtUp }];
     }
+    // The node has sent no Raft status for this group, so infer its state from its general status. A row has a
+    // `version` only if the node has sent that status.
     const code = row.notReady.find((one) => one.role === role)?.code ?? '';
     const isAwaited = row.warnings.some((one) => one.role === role && one.code === 'unfounded');
     const isAbsent = row.version !== '' && !row.roles.includes(role);
     const state = Object.hasOwn(states, code) ? states[code] : isAwaited ? 'empty' : isAbsent ? 'absent' : undefined;
     if (state !== undefined) return [{ ...common, id: null, state }];
-    // Only the membership says that it runs. So its vote counts, but no stop relies on it.
+    // The node is running, but we know nothing about its server. If it is a voter, report it without `isCaughtUp`. Its
+    // vote then counts towards the majority, but the stop check does not rely on it to let another node stop.
     const id = group?.voters.find((voter) => nodeIn(group, voter) === row.name);
     if (id === undefined) return [];
     return [{ ...common, id, state: 'member', leader: group?.leader === row.name ? id : undefined }];
   };
-  // A node that is cut off counts only with a report of its own.
+  // Include a node that is cut off only if we have its own status.
   const isKnown = (row: NodeRow): boolean => isThere(row) || (row.isCutOff === true && row.version !== '');
   const awayNodes = rows.flatMap((row) => (!isKnown(row) && row.roles.includes(role) ? row.name : []));
   const moved = group?.servers.flatMap((server) => server.moved ?? []) ?? [];
@@ -62,18 +67,23 @@ export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, n
   return { name, reports, hasContentElsewhere: role === 'dfs', awayNodes, ...(moved.length > 0 && { moved }) };
 }
 
-/** The facts about all groups of the cluster, also about those whose servers cannot report their status. */
+/**
+ * Collects the reports about every Raft group. This includes a built-in group for which no server has sent a Raft
+ * status, as long as some node has the group's role.
+ */
 export function groupReports(model: Pick<ClusterModel, 'rows' | 'raft'>): readonly GroupReports[] {
   const announced = builtInGroups.filter((name) =>
-    // The tag of a member has the port of raft for each replicated role.
+    // If a node has sent no status (its `version` is empty), its roles are inferred from the ports that it announces.
+    // All replicated roles share the port `raft`, so that port does not show that the node has the role `raft`.
     model.rows.some((row) => row.roles.includes(roleOfGroup(name)) && (name !== 'raft' || row.version !== '')),
   );
   return [...new Set([...model.raft.map(({ name }) => name), ...announced])].map((name) => reportsOn(model, name));
 }
 
 /**
- * Reads the document `node.disk` of another node, which can contain anything. Release 0.1.0 does not send it, and is judged
- * by its other facts. Undefined: the node has not responded.
+ * Returns the contents of another node's data directory, from its untrusted document `node.disk`. Returns undefined if
+ * the node has not responded. Release 0.1.0 does not send the document, so such a node gets empty lists and the stop
+ * check relies on its other reports.
  */
 export function diskOf(nodes: readonly ClusterNode[], name: string): DiskContents | undefined {
   const node = nodes.find((one) => one.name === name);

@@ -1,17 +1,23 @@
-// Which nodes are cut off. A node often gets the status of nodes that its protocols do not reach, so both sides of a
-// partition can come to the same result.
+// Decides which nodes a network partition has cut off, so that the console gives the same answer on both sides.
+//
+// The membership of one node is not enough for this. In the partition n1 | n2 n3, n1 lists n2 and n3 as down, although
+// it is n1 that is cut off. However, a node can often still fetch the status of nodes that its protocols do not reach.
+// Two rules then apply: a node that responds to anyone is running, and the nodes outside the largest side are cut off.
+//
+// "Near" nodes are those that the node that was asked lists as alive or suspect. Nodes "across" are those that it
+// considers down although they are running.
 import { roleOfGroup } from '@grp/core/judgement';
 import { parseBlockedGroup } from './blocked-group.ts';
 
 /** How a partition affects a node. */
 export interface Side {
-  /** The membership of the node that was asked calls it down, but it responds to that node or to another one. */
+  /** The node that was asked considers this node down, but it responds to that node or is alive for another node. */
   readonly isAcross?: true;
-  /** It runs, but on the smaller side. */
+  /** The node is running, but on the smaller side of a partition. */
   readonly isCutOff?: true;
 }
 
-/** What the rules need of a node. */
+/** The fields of `NodeRow` (cluster-state.ts) that this file needs. */
 interface Row {
   readonly name: string;
   readonly isSelf: boolean;
@@ -30,8 +36,8 @@ interface Row {
 }
 
 /**
- * Adds its side to each row. Invariant: a node that responds to somebody is never down. For example, in n1 | n2 n3, the
- * membership of n1 calls n2 and n3 down, but the node that is cut off is n1.
+ * Adds `isAcross` and `isCutOff` to the rows to which they apply. If the node that was asked has no SWIM membership,
+ * the sides are unknown. A node is then cut off if it is across, or if it misses nodes that are known to work.
  */
 export function withSides<One extends Row>(rows: readonly One[], hasEnded: (row: One) => boolean): (One & Side)[] {
   const hasMembership = rows.some(({ isSelf, sees }) => isSelf && sees.size > 0);
@@ -44,19 +50,21 @@ export function withSides<One extends Row>(rows: readonly One[], hasEnded: (row:
   }));
 }
 
-/** It has responded now, or a moment ago. */
+/** Whether the node has answered this request, or an earlier one so recently that its answer is still used. */
 function hasResponded({ reach, ageMs }: Row): boolean {
   return reach === 'ok' || ageMs !== undefined;
 }
 
+/** Whether the node has responded itself, or a node that has responded lists it as alive. */
 function isHeard(row: Row, rows: readonly Row[]): boolean {
   return hasResponded(row) || rows.some(({ reach, sees }) => reach === 'ok' && sees.get(row.name) === 'alive');
 }
 
-/** The nodes outside the largest side. Of two equal sides, one with the leader of a log counts as larger. */
+/** Returns the nodes outside the largest side. If two sides have the same size, one with a Raft leader wins. */
 function smallerSide(rows: readonly Row[], across: readonly Row[]): readonly Row[] {
   const near = rows.filter(({ state }) => state === 'alive' || state === 'suspect');
-  // The nodes across may be split, too. In large clusters, they send no lists, and count as one side.
+  // The nodes across may be partitioned among themselves, so derive a side from the member list of each. In large
+  // clusters, the nodes do not send their lists, and all nodes across form one side.
   const farSides = across
     .filter(hasResponded)
     .map(({ sees }) => across.filter(({ name }) => sees.get(name) !== 'down'));
@@ -69,7 +77,10 @@ function leadsLog({ raft }: Row): boolean {
   return raft.some(({ role }) => role === 'leader');
 }
 
-/** Without a membership: for some seconds, a node has missed a leader that leads, or members that continue. */
+/**
+ * Whether the node has been unready for more than a moment because it misses nodes that are in fact working. Either it
+ * has no leader although its Raft group has one, or it has lost multicast members that are still in their group.
+ */
 function missesOthers({ notReady }: Row, rows: readonly Row[]): boolean {
   const leaders = rows.flatMap(({ raft }) => raft).filter(({ role }) => role === 'leader');
   const joined = new Set(rows.filter(({ group }) => group?.status === 'joined').map(({ name }) => name));

@@ -1,6 +1,17 @@
-// A node reads the status of another one over the TCP port of a role. With a cluster key, the stream is encrypted, and
-// the key is the permission. The request is one line of JSON. The response is a line with an HTTP status, then what
-// the route of the HTTP API would send. Only the routes below /v1/cluster/self can be asked, and they change nothing.
+// The peer channel lets one node read the status of another over the TCP port of a role (swim, raft or gms). That port
+// is open to the cluster anyway, whereas the HTTP API often listens only on loopback. See
+// docs/adr/0017-nodes-judge-the-cluster.md.
+//
+// Each request uses a stream of its own:
+//
+//   client -> server   {"node":"n2","label":"","path":"/v1/cluster/self","proof":"…"} and a newline
+//   server -> client   an HTTP status and a newline, followed by the body that the HTTP route would send
+//
+// The server then ends the stream, except for `/v1/cluster/self/events`, where it keeps sending server-sent events.
+// Only the routes under `/v1/cluster/self` are available, and they are all read-only.
+//
+// With a cluster key, the stream is encrypted, and knowing the key is sufficient permission. For clusters without a
+// key, see `refusalOf`.
 import {
   parseRecord,
   type Address,
@@ -27,19 +38,19 @@ import {
 } from './peers.ts';
 
 interface ChannelParts {
-  /** The ports on which this node responds. It asks others from the first one. */
+  /** The ports on which this node accepts requests. It sends its own requests through the first of them. */
   readonly ports: readonly Streams[];
   readonly keyring: Keyring | undefined;
   readonly handshakes?: Pick<SealStreamsOptions, 'oldHandshake' | 'meter'>;
   readonly clock: Clock;
   readonly name: () => string;
-  /** The label of the cluster. A copy of a cluster can have the same node names and keys. */
+  /** The cluster's label. It tells a cluster from a copy of it, which can have the same node names and keys. */
   readonly label?: string | undefined;
   readonly token: () => string | undefined;
-  /** The tokens with which others may read. */
+  /** Returns all tokens that grant the right to read from this node. */
   readonly readers: () => readonly string[];
   readonly tokens: Pick<TokenCheck, 'onWithdrawn'>;
-  /** Responds to a GET of this node's HTTP API. */
+  /** Performs a GET on this node's own HTTP API, within the process. */
   readonly get: (path: string) => Promise<{ readonly statusCode: number; readonly body: string }>;
   readonly hub: EventHub;
 }
@@ -50,22 +61,25 @@ interface Peer {
   readonly address: Address;
 }
 
-/** Asks other nodes over the ports of their roles. */
+/** The client side of the peer channel. */
 export interface PeerChannel {
-  /** Never rejects. */
+  /** Requests a path from a node. Never rejects: a failure is reported in the response's `reach`. */
   ask(peer: Peer, path: string, timeoutMs: number): Promise<PeerResponse>;
   /** Receives the events of a node until its stream ends or is cancelled. */
   listen(peer: Peer, stream: PeerStream): Cancel;
 }
 
 const eventsPath = '/v1/cluster/self/events';
-const readable = /^\/v1\/cluster\/self(?:\/(?:history|recording|events))?(?:\?[\w=&]*)?$/;
-/** Logs and recordings can contain what clients have sent. */
+const allowedPaths = /^\/v1\/cluster\/self(?:\/(?:history|recording|events))?(?:\?[\w=&]*)?$/;
+/** The paths of logs and recordings, which can contain data that clients have sent. */
 const confidential = /\/recording|kind=log/;
-/** A request is at least as long as the hello of an encrypted stream, so that a node with a key refuses it at once. */
+/**
+ * Requests are padded to this length, which is enough for a node with a cluster key to see that they are not a valid
+ * handshake. That node then rejects an unencrypted request immediately, instead of waiting for more bytes.
+ */
 const requestBytesMin = 64;
 const requestBytesMax = 2_048;
-/** The time for a request and its response. */
+/** The server aborts a stream that is still open after this long, unless it is an event stream. */
 const exchangeMs = 10_000;
 
 function parseResponse(text: string): PeerResponse {
@@ -73,7 +87,10 @@ function parseResponse(text: string): PeerResponse {
   return status === undefined ? failureOf('reset') : decodeResponse(Number(status), body);
 }
 
-/** Responds to the requests of other nodes until the ports close. Undefined: this node has no port for them. */
+/**
+ * Serves the requests of other nodes until the ports close, and returns the client for this node's own requests.
+ * Returns undefined if this node has no suitable port.
+ */
 export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
   const { keyring, handshakes, clock, token, label = '' } = parts;
   const encrypt = (streams: Streams) => (keyring ? sealStreams({ streams, keyring, clock, ...handshakes }) : streams);
@@ -83,6 +100,7 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
   if (own === undefined) return undefined;
 
   const dial = ({ name: node, address }: Peer, path: string, handlers: StreamHandlers): ByteStream => {
+    // With a cluster key, the handshake authenticates this node. Without one, prove that we know the token, if any.
     const known = keyring === undefined ? token() : undefined;
     const proof = known && provePeer(known, { method: 'GET', path, node }, clock.wallMs());
     const stream = own.dial(address, handlers);
@@ -99,7 +117,8 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
           resolve(response);
           stream.abort();
         };
-        // A busy process must first read a response that has already arrived.
+        // If this process was busy, the timer may fire although the response has already arrived. `setImmediate` lets
+        // the event loop read it first.
         const cancel = clock.wakeAt(clock.now() + timeoutMs, () => setImmediate(giveUp, failureOf('timeout')));
         const stream = dial(peer, path, {
           onData(bytes) {
@@ -120,6 +139,8 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
     listen(peer, { opened, event, closed }) {
       const decoder = new TextDecoder();
       const read = eventReader(event);
+      // The first four characters of the response, which may arrive in several pieces. They must be `200` and a
+      // newline.
       let head = '';
       let isCancelled = false;
       const watch = (): Cancel => clock.wakeAt(clock.now() + silentMs, () => stream.abort());
@@ -148,17 +169,19 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
   };
 }
 
+/** Explains why a stream ended without a response. */
 function failureOf(end: StreamEnd): PeerResponse {
   if (end === 'refused') return { reach: 'refused', reason: 'its process has ended' };
   if (end === 'timeout' || end === 'unreachable') return { reach: 'silent', reason: 'no response in time' };
   return { reach: 'unseen', reason: 'it has an older release, or another cluster key' };
 }
 
+/** Serves an incoming stream: reads one request, and responds with a document or with this node's events. */
 function serveRequest(stream: ByteStream, parts: ChannelParts): StreamHandlers {
   const { clock, hub, get } = parts;
   const cancelLimit = clock.wakeAt(clock.now() + exchangeMs, () => stream.abort());
-  let asked = Buffer.alloc(0);
-  let isAsked = false;
+  let received = Buffer.alloc(0);
+  let hasRequest = false;
   let events: Subscription | undefined;
   let cancelCheck = (): void => {};
   const write = (text: string): boolean => stream.write(Buffer.from(text));
@@ -168,7 +191,7 @@ function serveRequest(stream: ByteStream, parts: ChannelParts): StreamHandlers {
   };
   const respond = (request: Readonly<Record<string, unknown>> = {}): void => {
     const { path } = request;
-    if (typeof path !== 'string' || !readable.test(path)) return finish(404);
+    if (typeof path !== 'string' || !allowedPaths.test(path)) return finish(404);
     const refusal = refusalOf(path, request, parts);
     if (refusal !== undefined) return finish(refusal);
     if (path !== eventsPath) {
@@ -180,6 +203,7 @@ function serveRequest(stream: ByteStream, parts: ChannelParts): StreamHandlers {
     events = hub.subscribe({ write, end: () => stream.end(), destroy: () => stream.abort() }, undefined);
     if (events === undefined) return finish(429);
     cancelLimit();
+    // An event stream can outlive the token that authorized it, so check the request again when a token is revoked.
     cancelCheck = parts.tokens.onWithdrawn(() => {
       if (refusalOf(path, request, parts) !== undefined) stream.abort();
     });
@@ -187,12 +211,14 @@ function serveRequest(stream: ByteStream, parts: ChannelParts): StreamHandlers {
   };
   return {
     onData(bytes) {
-      asked = Buffer.concat([asked, bytes]);
-      if (isAsked || asked.length > requestBytesMax || !'{'.startsWith(asked.toString('latin1', 0, 1))) {
+      received = Buffer.concat([received, bytes]);
+      // Abort if more data follows the request, if the request is too long, or if it does not start like a JSON object.
+      // The last case includes the handshake of a node that has a cluster key when this node has none.
+      if (hasRequest || received.length > requestBytesMax || !'{'.startsWith(received.toString('latin1', 0, 1))) {
         return stream.abort();
       }
-      isAsked = asked.includes('\n');
-      if (isAsked) respond(parseRecord(asked));
+      hasRequest = received.includes('\n');
+      if (hasRequest) respond(parseRecord(received));
     },
     onEnd: () => (events === undefined ? undefined : stream.abort()),
     onDrain: () => events?.drained(),
@@ -205,15 +231,18 @@ function serveRequest(stream: ByteStream, parts: ChannelParts): StreamHandlers {
 }
 
 /**
- * The status with which a request is refused. Without a cluster key, anybody who reaches the port could also join the
- * cluster. Then a token of the node still protects all responses, and without one only confidential ones are refused.
+ * Returns the HTTP status with which to refuse a request, or undefined to allow it. A request that is meant for another
+ * node or cluster gets 421. Otherwise:
+ * - With a cluster key, everything is allowed, because the handshake has authenticated the sender.
+ * - With a token but no key, the request must prove that its sender knows a token that may read.
+ * - With neither, only logs and recordings are refused. Anyone who can reach the port could join the cluster anyway.
  */
 function refusalOf(
   path: string,
   { node, label, proof }: Readonly<Record<string, unknown>>,
   { keyring, name, label: own = '', token, readers, clock }: ChannelParts,
 ): number | undefined {
-  // Nodes before 0.3.0 name no label.
+  // Releases before 0.3.0 send no label.
   if (node !== name() || (label ?? own) !== own) return 421;
   if (keyring !== undefined) return undefined;
   if (token() === undefined) return confidential.test(path) ? 403 : undefined;

@@ -1,3 +1,12 @@
+// The HTTP client with which the console talks to other nodes ("peers"). cluster.ts is its main caller, and
+// peer-channel.ts shares its proofs and response types. It covers four things:
+//
+// - Addresses: where a peer's HTTP API is expected. A node's ports normally lie at fixed offsets from its base port, so
+//   the HTTP port can be derived from any other port if the peer has not announced it.
+// - Proofs: a member can announce any address, so sending it the token over plain HTTP could hand the token to an
+//   attacker. A node sends a "proof" instead, which is an HMAC of the request and the time, keyed with the token.
+// - Requests (`peerClient`), whose outcome is a `PeerResponse` even if they fail.
+// - Event streams (`peerListener`).
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { Agent, ClientRequest, IncomingMessage } from 'node:http';
 import {
@@ -20,17 +29,20 @@ export interface PeerAddress {
   readonly name: string;
   readonly host: string;
   readonly port: number;
-  /** The address of the role by which this node knows it. */
+  /** The address under which this node knows the peer, such as its SWIM or Raft address. The peer channel uses it. */
   readonly address: Address;
 }
 
-/** The HTTP address of a member: the port from its tag, otherwise base port + 7. */
+/** Returns the address of a SWIM member. Its HTTP port is the one in its tag `ports`, or else the default one. */
 export function peerOfMember({ name, address, tags }: Pick<ClusterMember, 'name' | 'address' | 'tags'>): PeerAddress {
   const { host, port } = parseAddress(address);
   return { name, host, port: portOfRole(tags['ports'], 'http') ?? port + httpOffset, address };
 }
 
-/** The same for a server of a Raft group, for nodes without swim: the port that it has reported, or else the usual one. */
+/**
+ * Returns the address of a Raft server's node, which is needed if SWIM does not list the node. Its HTTP port is the one
+ * that it has reported, or else the default one. Returns undefined if the server's address is invalid.
+ */
 export function peerOfServer({
   node,
   peer,
@@ -47,28 +59,28 @@ export function peerOfServer({
   };
 }
 
-/** The other servers of a group, by the names of their nodes. */
+/** Returns the addresses of the nodes that run the other servers of a Raft group. */
 export function peersOfGroup(group: HostedGroup): readonly PeerAddress[] {
   return group.servers().flatMap((server) => {
     return server.id === group.raft.status().id ? [] : (peerOfServer(server) ?? []);
   });
 }
 
-/** The same for a node that a role knows at its port with this offset. */
+/** Returns the address of a node that a role knows. `offset` is the offset of that role's port from the base port. */
 export function peerOfRole({ name, address }: Peer, offset: number): PeerAddress {
   const { host, port } = parseAddress(address);
   return { name, host, port: port - offset + httpOffset, address };
 }
 
-/** The URL of an address; undefined if the port is invalid. */
+/** Returns the URL of a peer's HTTP API, or undefined if the port is out of range. */
 export function urlOf({ host, port }: Omit<PeerAddress, 'address'>, scheme: 'http' | 'https'): string | undefined {
   return port > 0 && port <= 65_535 ? `${scheme}://${formatAddress(host, port)}` : undefined;
 }
 
-/** One request from one node to another. */
+/** The request for which a proof is valid. See {@link provePeer}. */
 export interface PeerRequest {
   readonly method: string;
-  /** With the query. */
+  /** The path, including the query string. */
   readonly path: string;
   /** The name of the receiving node. Other nodes refuse the proof. */
   readonly node: string;
@@ -76,15 +88,16 @@ export interface PeerRequest {
 
 const scheme = 'grp-peer';
 /**
- * How long a proof is valid. Somebody who reads it on the network can repeat the request for this time, but also sees
- * the response anyway.
+ * How far the time in a proof may be from the receiver's clock. An eavesdropper can replay the request for this long,
+ * but can read the original response anyway.
  */
 const validMs = 300_000;
 
 /**
- * The header `authorization` for a request to another node of the cluster. It proves that this node has the common
- * token without sending it, because a member can announce any address.
- * @param theirMs the time of the receiving node's clock
+ * Returns an `authorization` header for a request to a node of the cluster. The header proves that the sender knows the
+ * token without revealing it, so it is safe to send to an address that a member has announced. It is valid only for
+ * this request, and for five minutes. Only some of the console's read-only routes accept it.
+ * @param theirMs the current time by the receiving node's clock, in Unix ms
  */
 export function provePeer(token: string, request: PeerRequest, theirMs: number): string {
   checkValue('provePeer', 'token', token, secret(is.string));
@@ -94,7 +107,7 @@ export function provePeer(token: string, request: PeerRequest, theirMs: number):
   return `${scheme} ${time}.${digest(token, request, time).toString('base64url')}`;
 }
 
-/** Whether the header proves that its sender has the token. */
+/** Whether `header` is an unexpired proof for this request, made with `token`. */
 export function isProvenPeer(
   header: string | undefined,
   token: string | undefined,
@@ -108,39 +121,44 @@ export function isProvenPeer(
 }
 
 function digest(token: string, { method, path, node }: PeerRequest, time: string): Buffer {
-  // As JSON, so that different parts never give the same text.
+  // Encode the parts as JSON, so that two different requests never give the same input.
   return createHmac('sha256', token)
     .update(JSON.stringify([scheme, method, path, node, time]))
     .digest();
 }
 
-/** The response of another node. */
+/**
+ * The outcome of a request to another node. `reach` is one of:
+ * - `ok`: the node has sent the document.
+ * - `silent`: the request timed out.
+ * - `refused`: the connection was refused or reset, or a different node now has the address.
+ * - `denied`: the node has rejected our token or proof.
+ * - `unseen`: something accepts connections, but does not answer on the peer channel. The node may run an older release
+ *   or have a different cluster key.
+ * - `failed`: any other error.
+ */
 export type PeerResponse =
   | { readonly reach: 'ok'; readonly document: Readonly<Record<string, unknown>> }
-  /**
-   * `silent`: no response in time. `refused`: the connection was refused. `denied`: it has another token. `unseen`:
-   * its process runs, but reports nothing.
-   */
   | {
       readonly reach: 'silent' | 'refused' | 'denied' | 'unseen' | 'failed';
       readonly reason: string;
-      /** The HTTP status of a response that was no document. */
+      /** The HTTP status, if the node responded with something other than a document. */
       readonly status?: number;
     };
 
-/** The node that was asked no longer runs at this address. */
+/** The outcome if a different node answers at the address. The intended node is no longer running there. */
 export const otherNode: PeerResponse = { reach: 'refused', reason: 'another node has its address' };
 
 export interface AskOptions {
   readonly url: string;
-  /** The token that both nodes have, and how to prove it. Undefined if there is no token. */
+  /** Undefined if there is no token to authenticate with. */
   readonly credentials: Credentials | undefined;
   readonly timeoutMs: number;
 }
 
 export interface Credentials {
   readonly token: string;
-  /** Whether the token itself can be sent to this node. Otherwise, only a proof for the node with this name is sent. */
+  /** Whether it is safe to send the token itself. If not, a proof is sent that is valid only for `node`. */
   readonly sendsToken: boolean;
   readonly node: string;
 }
@@ -149,7 +167,7 @@ export interface Credentials {
 export type AskPeer = (path: string, options: AskOptions) => Promise<PeerResponse>;
 
 export const responseBytesMax = 2 * 1_048_576;
-/** A proof is valid if the clocks differ by less than this. */
+/** If a proof is rejected and the clocks differ by more than this, the difference is assumed to be the cause. */
 const clockMsMax = 60_000;
 
 /** The CA that this node trusts, and its own certificate for nodes that require one. */
@@ -159,13 +177,13 @@ export interface PeerTls {
   readonly key?: Buffer;
 }
 
-/** Sends requests over HTTP. Connections stay open until `close`. */
+/** Creates the HTTP client for requests to other nodes. It reuses connections, and `close` destroys them. */
 export function peerClient(tls: PeerTls): { readonly ask: AskPeer; readonly close: () => void } {
   const kept = { keepAlive: true, maxSockets: 2, timeout: 5_000 } as const;
   const plain = new (httpModule('http:').Agent)(kept);
   const sealed = new (httpModule('https:').Agent)({ ...kept, ...tls });
   return {
-    ask: (path, options) => askInTime(path, options, options.url.startsWith('https:') ? sealed : plain),
+    ask: (path, options) => askWithClockRetry(path, options, options.url.startsWith('https:') ? sealed : plain),
     close() {
       plain.destroy();
       sealed.destroy();
@@ -174,27 +192,27 @@ export function peerClient(tls: PeerTls): { readonly ask: AskPeer; readonly clos
 }
 
 /**
- * A proof contains a time. If the other node refuses it because the clocks differ, a new proof with the other node's
- * time is sent.
+ * Sends a request. A proof contains the time, so the peer rejects it if the clocks are far apart. In that case, this
+ * retries once within the same timeout, using the time from the peer's response.
  */
-async function askInTime(path: string, options: AskOptions, agent: Agent): Promise<PeerResponse> {
+async function askWithClockRetry(path: string, options: AskOptions, agent: Agent): Promise<PeerResponse> {
   const startedAt = performance.now();
   const { theirMs, ...response } = await ask(path, options, agent, Date.now());
-  const isClock = theirMs !== undefined && Math.abs(theirMs - Date.now()) > clockMsMax;
-  if (response.reach !== 'denied' || !isClock || options.credentials?.sendsToken !== false) return response;
+  const isClockSkewed = theirMs !== undefined && Math.abs(theirMs - Date.now()) > clockMsMax;
+  if (response.reach !== 'denied' || !isClockSkewed || options.credentials?.sendsToken !== false) return response;
   const timeoutMs = Math.max(1, options.timeoutMs - (performance.now() - startedAt));
   const { theirMs: _, ...second } = await ask(path, { ...options, timeoutMs }, agent, theirMs);
   return second;
 }
 
-/** The header with which this node authenticates itself. */
+/** Returns the value of the `authorization` header: the token, a proof, or undefined if there is no token. */
 function authorization(credentials: Credentials | undefined, path: string, theirMs: number): string | undefined {
   if (credentials === undefined) return undefined;
   const { token, sendsToken, node } = credentials;
   return sendsToken ? `Bearer ${token}` : provePeer(token, { method: 'GET', path, node }, theirMs);
 }
 
-/** The time of the other node, in whole seconds; undefined if the response does not contain it. */
+/** Returns the peer's time in Unix ms from the `date` header, which is accurate to a second, or undefined. */
 function parseClock({ headers }: IncomingMessage): number | undefined {
   const date = Date.parse(headers.date ?? '');
   return Number.isNaN(date) ? undefined : date;
@@ -208,10 +226,11 @@ async function ask(
   agent: Agent,
   theirMs: number,
 ): Promise<TimedResponse> {
-  const shown = authorization(credentials, path, theirMs);
-  const headers = { accept: 'application/json', ...defined({ authorization: shown }) };
+  const authHeader = authorization(credentials, path, theirMs);
+  const headers = { accept: 'application/json', ...defined({ authorization: authHeader }) };
   const late = new AbortController();
-  // A busy process must first read a response that has already arrived.
+  // If this process was busy, the timer may fire although the response has already arrived. `setImmediate` lets the
+  // event loop read it first.
   const timer = setTimeout(() => setImmediate(() => late.abort()), timeoutMs);
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
@@ -229,6 +248,7 @@ async function ask(
   }
 }
 
+/** Interprets a status and a body, which may have come over HTTP or over the peer channel. */
 export function decodeResponse(status: number, text: string): PeerResponse {
   if (status === 401 || status === 403) return { reach: 'denied', reason: 'it wants another token' };
   if (status === 421) return otherNode;
@@ -247,11 +267,12 @@ function failure(cause: Error, isLate: boolean): PeerResponse {
   return { reach: 'failed', reason: code ?? cause.message };
 }
 
+/** The callbacks for the event stream of one node. */
 export interface PeerStream {
   readonly opened: () => void;
-  /** The JSON text of one event. */
+  /** Called with the JSON text of each event. */
   readonly event: (json: string) => void;
-  /** Called once at the end, but not after a cancel. */
+  /** Called once when the stream ends or cannot be opened, unless the caller has cancelled it. */
   readonly closed: () => void;
 }
 
@@ -261,11 +282,17 @@ export type ListenToPeer = (
   stream: PeerStream,
 ) => Cancel;
 
-// Nodes send a comment every few seconds. If there is nothing for this time, the node or the connection has failed.
+/**
+ * An event stream that is idle for this long is closed. By default, nodes send a keep-alive ping every 15 s, so the
+ * node or the connection must have failed.
+ */
 export const silentMs = 60_000;
 const lineMax = 262_144;
 
-/** Returns a function that takes the pieces of an event stream. It returns false if a line is too long. */
+/**
+ * Returns a parser for server-sent events, which takes the stream's text in arbitrary pieces. The parser returns false
+ * if an unfinished line exceeds `lineMax`, and the caller must then close the stream.
+ */
 export function eventReader(onEvent: (json: string) => void): (piece: string) => boolean {
   let rest = '';
   return (piece) => {
@@ -277,10 +304,10 @@ export function eventReader(onEvent: (json: string) => void): (piece: string) =>
   };
 }
 
-/** Receives events over HTTP, and connects with these certificates. */
+/** Returns a function that opens a node's event stream over HTTP, or over HTTPS with these certificates. */
 export function peerListener(tls: PeerTls): ListenToPeer {
   return ({ url, credentials }, stream) => {
-    // Nodes accept a proof only for the routes below `/v1/cluster/self`.
+    // `/v1/events` does not accept a proof, so a request with a proof uses the console's equivalent route.
     const path = credentials?.sendsToken === false ? '/v1/cluster/self/events' : '/v1/events';
     let isOver = false;
     let asked: ClientRequest | undefined;
@@ -298,22 +325,23 @@ export function peerListener(tls: PeerTls): ListenToPeer {
       response.on('close', end);
       response.on('error', end);
     };
-    const open = (theirMs: number, isFirst: boolean): void => {
-      const shown = authorization(credentials, path, theirMs);
-      const headers = { accept: 'text/event-stream', ...defined({ authorization: shown }) };
+    const open = (theirMs: number, { isRetry = false } = {}): void => {
+      const authHeader = authorization(credentials, path, theirMs);
+      const headers = { accept: 'text/event-stream', ...defined({ authorization: authHeader }) };
       asked = httpModule(url).request(new URL(path, url), { headers, agent: false, timeout: silentMs, ...tls });
       asked.on('response', (response) => {
         if (response.statusCode === 200) return read(response);
         const date = parseClock(response);
-        if (!isFirst || credentials?.sendsToken !== false || date === undefined) return end();
+        if (isRetry || credentials?.sendsToken !== false || date === undefined) return end();
         response.resume();
-        open(date, false); // again with the other node's time, because the clocks may differ
+        // The proof may have been rejected because the clocks differ, so retry once with the peer's time.
+        open(date, { isRetry: true });
       });
       asked.on('timeout', end);
       asked.on('error', end);
       asked.end();
     };
-    open(Date.now(), true);
+    open(Date.now());
     return () => {
       isOver = true;
       asked?.destroy();

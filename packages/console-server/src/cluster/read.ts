@@ -1,6 +1,7 @@
+// Reads values from untrusted JSON. A node's responses include data from other nodes, which may run another release or
+// send anything at all. These functions therefore never throw: for a value of the wrong type, they return an empty
+// value or a fallback.
 import { isRecord } from '@grp/core';
-
-// Responses of a node also contain data of its peers, which can be anything. So these functions accept any value.
 
 /** A JSON object. */
 export type Json = Readonly<Record<string, unknown>>;
@@ -9,14 +10,14 @@ export function record(value: unknown): Json {
   return isRecord(value) ? value : {};
 }
 
-/** The objects of a list. Other values are left out. */
+/** Returns the objects in an array, and skips its other elements. */
 export function records(value: unknown): readonly Json[] {
   return Array.isArray(value) ? value.filter(isRecord) : [];
 }
 
 const textMax = 2_000;
 
-/** A text, cut to a length that fits on a screen. */
+/** Returns a string, truncated so that it fits on a screen. */
 export function text(value: unknown, fallback = ''): string {
   return typeof value === 'string' ? value.slice(0, textMax) : fallback;
 }
