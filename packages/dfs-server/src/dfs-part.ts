@@ -2,9 +2,9 @@
 // the HTTP routes and the backup code reach the components through it. The protocol is in @grp/dfs (see its
 // PROTOCOL.md).
 //
-// Each node has three sides:
+// The components fall into three groups:
 // - Metadata. A Raft group (`group`) replicates the names and versions of all files (`meta`), and `service` answers
-//   requests about them. On the leader, the service also runs the "master", which has missing replicas replaced.
+//   requests about them. On the leader, the service also runs the "master", which directs the repair of replicas.
 // - Content. The content of a version is a "blob". The file server (`server`) keeps its replicas of blobs in `store`.
 //   `registration` makes the server join the file store, and sends its heartbeats. Each join gives the server a new
 //   "incarnation" number, which is 0 while it is not joined.
@@ -135,7 +135,7 @@ export class DfsPart {
   readonly access: Access;
   /** Undefined unless the option `s3` is set. */
   readonly s3: S3Server | undefined;
-  /** Its client accepts every name that an S3 object can have, such as `photos/../x`, which `client` refuses. */
+  /** The source for S3 and backups. Unlike `client`, its client accepts any S3 object name, such as `photos/../x`. */
   readonly objects: DfsSource;
   /** A fast path that reads small files from this node's disk. */
   readonly replicas: OwnReplicas;
@@ -151,7 +151,7 @@ export class DfsPart {
   /** The connections to the file servers. */
   readonly transfers: Peers;
   readonly #stopping = sharedAbortController();
-  /** Opens the S3 port. It is set only from `checkS3` until the port is open. */
+  /** Opens the S3 port. `checkS3` sets this function, and `#onJoined` clears it once the port is open. */
   #openS3: (() => Promise<number>) | undefined;
   #starting: Promise<void> | undefined;
   /** True between `start` and `stop`. The node may still be waiting for other nodes, so this does not mean ready. */
@@ -430,7 +430,7 @@ export class DfsPart {
     return this.#openClient({ servers: [], local, streams, config });
   }
 
-  /** Returns the file servers that the SWIM failure detector reports as alive, starting with this node. */
+  /** Returns the file servers that the SWIM failure detector considers alive or suspect, starting with this node. */
   #liveServers(): readonly KnownServer[] {
     const { name, network } = this.#context;
     const others = this.peers.up().flatMap((id) => {
@@ -565,7 +565,8 @@ export class DfsPart {
     const { config, clock, logger } = this.#context;
     const { dfsScrubIntervalMs: intervalMs, dfsScrubBytesPerSecond: bytesPerSecond } = config;
     const { store, registration } = this;
-    // The scrubber deletes leftover files of large blobs only if no replica is missing that they might contain.
+    // The scrubber deletes files on disk that the blob store has no record of. It must not do so while a replica is
+    // missing, because one of those files might hold it.
     const isComplete = (): boolean => {
       const missing = missingCopies(this.meta.state, this.#context.name, registration.incarnation);
       return missing?.versions === 0 && missing.lost === 0 && !this.unnamed.isKeeping;
@@ -587,12 +588,13 @@ export class DfsPart {
 
   /**
    * Decides how this node enters the metadata's Raft group if its directory is empty:
-   * - At the cluster's first start, an initial voter founds the group, with the node's name as its server id. It waits
-   *   until it knows the addresses of all initial voters. If none are configured, a node without seeds is the only one.
+   * - At the cluster's first start, an initial voter bootstraps the group, with the node's name as its server id. It
+   *   first waits until it knows the addresses of all initial voters.
    * - Any other node becomes a learner with a new id, and the leader adds it. This includes an initial voter that has
    *   lost its directory, which must not reuse its id because it has forgotten its votes and its log.
-   * - If no initial voters are configured but the option `expect` is set, this returns undefined, and the running nodes
-   *   found the group in the host's usual way.
+   *
+   * If no initial voters are configured and the option `expect` is set, this returns undefined, and the running nodes
+   * create the group in the host's usual way. If neither is set, a node that has no seeds is the only initial voter.
    */
   async #chooseIdentity({ name, address }: Parameters<Beginning>[0]): ReturnType<Beginning> {
     const { options, own, clock } = this.#context;

@@ -2,11 +2,11 @@
 //
 // The components that do the work belong to `DfsPart` (dfs-part.ts). This file connects them to the host's hooks for
 // starting and stopping, health, decommissioning, metrics and HTTP routes. There are two sets of routes. Operators get
-// all of them. Users who are logged in to the web page get no backup routes, and `enforceUserRights` restricts the
-// rest.
+// all of them. Users who are logged in to the chat's web page (@grp/web-server) get no backup routes, and
+// `enforceUserRights` restricts the rest.
 //
 // A "blob" is the content of one version of a file. The "master" runs on the leader of the metadata's Raft group, and
-// has missing or corrupt replicas of blobs replaced.
+// directs the repair of missing or corrupt replicas of blobs.
 import { join } from 'node:path';
 import { invariant } from '@grp/core';
 import { declareAllDown, dfsError, DfsMeta, serviceConfig, type RepairStatus } from '@grp/dfs/portable';
@@ -238,8 +238,8 @@ function checkUserParameters({ query, body }: FastifyRequest): void {
  * Applies the permissions of S3 buckets to the users of the web page. A request for a file is rejected unless the user
  * may read or write that file, and a listing omits the buckets that the user may not list.
  *
- * The account `bob` has the rights of the S3 user `@bob`. The user of a program's access key has no `@`, so nobody can
- * gain its rights by registering an account with the same name.
+ * The account `bob` has the rights of the S3 user `@bob`. S3 users that represent programs have no `@` in their names,
+ * so nobody can gain a program's rights by registering an account with the same name.
  */
 function enforceUserRights(app: FastifyInstance, access: Access, accountOf: (request: FastifyRequest) => string): void {
   const userOf = (request: FastifyRequest): string => `@${accountOf(request)}`;

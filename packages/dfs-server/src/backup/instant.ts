@@ -58,7 +58,10 @@ export interface Instant {
 export async function holdInstant(part: DfsPart, clock: Clock, over: AbortSignal): Promise<Instant | undefined> {
   const { group, meta } = part;
   const reader = randomBytes(16).toString('hex');
-  /** Makes all running servers hold the blobs stored up to the log position `epoch`. Undefined releases the hold. */
+  /**
+   * Asks all running servers to hold the blobs stored up to the log position `epoch`. If `epoch` is undefined, they
+   * release the hold.
+   */
   const notifyServers = async (epoch: number | undefined): Promise<ReadonlyMap<string, MetaReply | undefined>> => {
     const replies = new Map<string, MetaReply | undefined>();
     const asked = runningServers(meta).map(async ({ id, address }) =>

@@ -197,8 +197,8 @@ async function storeReplica({ part, clock, signal }: Repairing, record: BlobReco
   const ack = await putReplica(part.transfers.at(target.address), record, { content, epoch, signal });
   await asked(part, { request: { kind: 'add-holders', items: [{ blob, ack }] }, kind: 'done', ...asking });
 
-  // Check that the replica was registered. The metadata ignores the acknowledgement if the server has rejoined since it
-  // was written. It is also fine if the version is gone, or if the master has already moved the replica elsewhere.
+  // Check that the replica was registered. The metadata ignores the acknowledgement if the server has rejoined in the
+  // meantime. It is not an error if the version is gone, or if the master has already moved the replica elsewhere.
   const now = await readCurrent(group, clock, () => meta.state.blobs.get(blob));
   if (now === undefined || now.holders.includes(ack.node) || (await isReadable(part, now, new Set()))) return;
   const problem = `the replica on ${ack.node} does not count`;

@@ -89,9 +89,9 @@ export async function advance(part: DfsPart, clock: Clock, backup: BackupPoint) 
     if (refusal?.code === 'DFS_REQUEST_INVALID') return { position: 0, problem: refusal.message };
     if (clock.now() < deadline && part.hasStarted) continue;
 
-    // DFS_BUSY means that a silent server keeps the format level from rising. A store in use accepts new numbers, so
-    // that the outage does not block the restore of a file. For a new store, fail instead, because it would lose all of
-    // its original numbers for good.
+    // DFS_BUSY means that an unresponsive server keeps the format level from rising. If the store is already in use,
+    // fall back to new version numbers, so that the outage does not block the restore of a file. For a new store, fail
+    // instead, because it would lose all of the original numbers for good.
     if (refusal?.code === 'DFS_BUSY' && !isNew) return { position: 0, problem: refusal.message };
     throw unansweredError(reply, levelMs);
   }
