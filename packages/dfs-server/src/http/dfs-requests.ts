@@ -293,8 +293,9 @@ export class DfsRequests {
   /** Changes the replication factor of one page of versions. */
   async setrep({ replicas, prefix = '', lower = false, after, afterVersion, signal }: SetrepInput) {
     const ask: Ask = async (request, kind) => {
-      // `set-replicas` needs a format level that all servers support. A server of an older release would refuse it
-      // without saying why, so try this node's own service first, which checks the level and gives a clear error.
+      // `set-replicas` works only if all servers support its format level (see dfs/src/service/levels.ts). A server of
+      // an older release would refuse it without saying why. So try this node's own service first, which checks the
+      // level and gives a clear error.
       const own = request.kind === 'set-replicas' ? await this.#part.service.answer(request) : undefined;
       throwIfFinal(own);
       return own?.kind === kind

@@ -403,8 +403,8 @@ async function getFile(ask: Ask<'get'>): Promise<unknown> {
     const range = rangeWanted(conditionalOf(request, clock), manifest, reply);
     const verify = clientVerifies && manifest.parts === undefined ? 'frames' : 'whole';
     const { stream, found } = source.client.get(name, { known, range, verify, signal });
-    // Until the response starts, `found` rejects with any error. After that, the client only sees the connection close,
-    // so log the reason here.
+    // An error before the response starts is reported through `found`. After that, the client only sees the connection
+    // close, so log the reason here.
     stream.on('error', (cause) => {
       if (!signal.aborted) logger.log('warn', 'dfs.get-failed', { bytes: manifest.bytes, problem: problemIn(cause) });
     });
@@ -486,7 +486,7 @@ async function lookUp(ask: Ask<'get'>, inlineMax?: number): Promise<FoundReply> 
 const versionsNamedMax = 10;
 
 /**
- * Builds the error for a version that was not found. If the file has other versions, the hint lists the newest of them.
+ * Builds the error for a version that was not found. If the file has other versions, the hint lists the latest few.
  */
 async function missingVersion(ask: Ask<'get'>, version: number): Promise<GrpError> {
   const { clock, name, timeout } = ask;

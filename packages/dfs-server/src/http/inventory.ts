@@ -1,8 +1,10 @@
-// `GET /v1/dfs/inventory` lists all versions of all files, for backups. The list is a consistent snapshot that includes
-// every change committed before the request.
+// `GET /v1/dfs/inventory` lists all versions of all files. The list is a consistent snapshot that includes every
+// change committed before the request. The fallback backup in cli/src/commands/dfs/backup-by-copies.ts uses it to
+// download the versions one by one.
 //
 // A store can have millions of versions, so the response is streamed as newline-delimited JSON. The first line has the
-// totals, and each further line describes one file: `{"name":…,"keep":…,"versions":[…]}`.
+// totals, and each further line describes one file: `{"name":…,"keep":…,"versions":[…]}`. A client that
+// `takesObjects` also gets what it needs to restore S3 data: access keys, buckets and the attributes of objects.
 import { Readable } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { Clock } from '@grp/core';

@@ -5,7 +5,7 @@
 // prints the response with `text`. Routes without `text` have hand-written commands in @grp/cli.
 //
 // The second half of the file builds the report of `grp dfs repair`. It distinguishes three kinds of trouble. A version
-// is "lost" if the metadata knows of no good replica, which may just mean that a server is down. It is "gone" if all
+// is "lost" if the repair knows of no good replica, which may just mean that a server is down. It is "gone" if all
 // servers have confirmed that they do not have it, and "corrupt" if only corrupt replicas are left.
 import { plural, sanitizeText, shellWord } from '@grp/core';
 import { anyText, bytesText, get, optional, post, text, toggle, whole, type Terminal } from '@grp/host/api';
@@ -248,7 +248,7 @@ function lossLine(word: string, { name, version }: GoneVersion): string {
   return `${word} ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}${part}`;
 }
 
-/** Lists the problems other than missing replicas that the repair has not resolved yet. */
+/** Returns a line for each kind of problem that the repair has not resolved yet. `stateLines` reports lost versions. */
 function pendingLines({ overReplicated, corrupt, misplaced, blocked }: RepairDocument): readonly string[] {
   return [
     overReplicated && `Surplus replicas remain for ${plural(overReplicated, 'version')}.`,
@@ -272,8 +272,8 @@ function stateLines(status: RepairDocument & Partial<CheckReach>): readonly stri
   ];
   const moving = movingLines(status);
   if (gone.length + corrupt.length === 0) {
-    // `copying` includes the balancer's moves. While it is moving replicas, all copies are its own, so they do not mean
-    // that the repair is making progress.
+    // While the balancer is moving replicas, `copying` counts only those moves, so it does not show that the repair is
+    // making progress.
     if (blocked > 0 && (copying === 0 || moving.length > 0)) return ['Blocked.', ...moving, ...pendingLines(status)];
     if (!idle) return ['At work.', ...moving, ...pendingLines(status)];
     return [...(moving.length > 0 ? moving : [idleText(status)]), ...pendingLines(status)];

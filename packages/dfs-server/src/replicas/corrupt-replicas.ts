@@ -25,8 +25,8 @@ interface CorruptReplicasOptions {
 export class CorruptReplicas {
   readonly #options: CorruptReplicasOptions;
   /**
-   * The corrupt replicas, by blob. `epoch` is the log position for which the replica was written, so it changes when
-   * the replica is replaced. `scrub` is the value of `#scrubCount` when the corruption was last seen, or -1 if the
+   * The corrupt replicas, by blob. `epoch` is the log position at which the replica's put or copy was ordered, so it
+   * is higher for a replacement. `scrub` is the value of `#scrubCount` when the corruption was last seen, or -1 if the
    * entry was loaded from the file.
    */
   readonly #found = new Map<string, { readonly epoch: number; readonly scrub: number }>();
@@ -72,8 +72,8 @@ export class CorruptReplicas {
   }
 
   /**
-   * Drops the replicas that were deleted or replaced, and returns the blobs of the rest. If the list has changed, it
-   * starts to save it. If a write is still in progress, a later call does that.
+   * Drops the replicas that were deleted or replaced, and returns the blobs of the rest. Also starts to save the
+   * list if it has changed. If an earlier write is still in progress, saving is left to a later call.
    */
   refresh(): readonly string[] {
     for (const [blob, { epoch }] of this.#found) {

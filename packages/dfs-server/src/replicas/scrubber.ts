@@ -27,7 +27,7 @@ interface ScrubberOptions {
 export interface CheckResult {
   /** How many replicas were read. */
   readonly copies: number;
-  /** How many of them are corrupt, or have lost their file. */
+  /** How many of those replicas are corrupt or missing from the disk. */
   readonly damaged: number;
   /**
    * How many of the server's open files were removed or replaced since the last check that had an id. The server writes
@@ -94,7 +94,7 @@ export function createScrubber(options: ScrubberOptions) {
     for (;;) {
       await sleep(clock, watchIntervalMs, stopping.signal);
       if (stopping.signal.aborted) return;
-      await store.checkFiles().catch(() => {}); // the store logs why, and the next check tries again
+      await store.checkFiles().catch(() => {}); // the store logs why, and the next iteration tries again
       noteLostFiles();
     }
   }

@@ -1,6 +1,6 @@
 // Detects a slow file server: one that keeps missing the puts that the others store. A put needs only a majority of its
-// replicas, so it succeeds without that server. Raft does not notice the problem either, because the content bypasses
-// the log and the log entries are small.
+// replicas, so it succeeds without that server. Raft does not notice the problem either, because the content of large
+// files bypasses the log, so their log entries are small.
 //
 // Every 3 s, the master (the metadata's leader) looks at the "late" versions, which already existed at the previous
 // check and still lack a replica. If exactly one running server has none of them, that server is the suspect.
@@ -32,8 +32,8 @@ const clearChecksMax = 9;
 /** How many versions are examined in each group (see `oldestDeficient`). A group can have millions. */
 const sampleMax = 10;
 /**
- * A suspect is reported only if it has stored less than the others' average by more than this share. Even if all links
- * are equally slow, one server comes last, but it misses less than this.
+ * A suspect is reported only if it has missed more than this share of the bytes that the others have stored on average
+ * since the suspicion began. Even if all links are equally slow, one server comes last, but it misses less than this.
  */
 const missedShareMin = 0.4;
 
