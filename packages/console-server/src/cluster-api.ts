@@ -2,7 +2,7 @@
 // whole cluster. To do so, the node calls the matching route in `peerApi` on the other nodes and adds its own data.
 //
 // A "document" is the JSON response of an API route, such as `node.status`. A "recording" is the file that a node
-// writes when it runs with `--record`, and that the lab can replay.
+// writes when it runs with `--record`, and that @grp/lab can replay.
 import { anyText, asDocument, choice, get } from '@grp/host/api';
 import { charts, histograms } from './history/charts.ts';
 import type { ClusterView } from './cluster/cluster.ts';

@@ -15,7 +15,7 @@ export { provePeer, type PeerRequest } from './cluster/peers.ts';
 
 /**
  * The role `console`. It collects the reports of all nodes, and serves the state of the cluster and its problems under
- * `/v1/cluster/` of the HTTP API. A node without this role does not report its status to the consoles of other nodes.
+ * `/v1/cluster/` of the HTTP API. It also answers the status requests that the consoles of other nodes send.
  */
 export const webConsole = defineRole<ConsoleOptions>({
   name: 'console',

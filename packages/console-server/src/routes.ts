@@ -92,8 +92,8 @@ interface RouteParts extends Pick<LocalOptions, 'disk'> {
 const recordingSpanMsMax = 300_000;
 
 /**
- * Reads the recording between two times in Unix ms, but no more than the first five minutes of that range. Returns `{
- * recording }`, or `{}` if the range is empty or there is no readable recording.
+ * Reads the recording between two times in Unix ms, but no more than the first five minutes of that range.
+ * Returns `{ recording }`, or `{}` if the range is empty or there is no readable recording.
  */
 async function recordingDocuments(file: string | undefined, from: number, wantedTo: number): Promise<object> {
   const to = Math.min(wantedTo, from + recordingSpanMsMax);
@@ -146,8 +146,8 @@ export function clusterRoutes(app: FastifyInstance, parts: RouteParts): void {
   servePerRequest(app, needingToken, consoleOf, { encode: compressed });
   servePerRequest(app, { nodes, recordings }, consoleOf, { encode: compressed, config: forPeers });
 
-  // Register the recording route only if the node is recording, because the presence of the route's document
-  // (`node.recording`) is what tells the console so.
+  // Register the recording route only if the node is recording. The console infers that a node is recording from the
+  // presence of this route's document, `node.recording`.
   const { recording: _recording, ...withoutRecording } = peerApi;
   servePerRequest(app, parts.recording === undefined ? withoutRecording : peerApi, consoleOf, { config: forPeers });
 

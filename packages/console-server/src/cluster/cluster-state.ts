@@ -97,7 +97,7 @@ interface GroupPart {
 
 /** The reason why one of a node's roles is not ready, or a warning about a role that still works. */
 export interface Reason {
-  /** The name of a role, or `disk` for the data disk, or `node` for the process as a whole. */
+  /** The name of a role or Raft group, or `disk` for the data disk, or `node` for the process as a whole. */
   readonly role: string;
   /** The kind of reason, such as `no-leader`. Empty if the node's release is too old to send a code. */
   readonly code: string;
@@ -122,7 +122,7 @@ export interface NodeRow extends Side {
   /** The addresses of its roles, from the membership. */
   readonly addresses: Readonly<Record<string, string>>;
   readonly rttMs: number | undefined;
-  /** When `state` last changed. For a node that is down without such a time, this is its last response. */
+  /** When `state` last changed. If the node is down and SWIM has no such time, when it last responded. */
   readonly changedAt: number | undefined;
   /**
    * The outcome of asking the node for its documents: `ok`, a failure (see `PeerResponse`), `skipped` if it was not
@@ -219,9 +219,9 @@ const slowMs = 3_000;
 const rememberedMax = 1_000;
 
 /**
- * Remembers each node's last response, so that one slow response does not make the diagnosis flap. If a request times
- * out or fails within three seconds of the node's last response, the node is reported as `late`, with the documents of
- * that response.
+ * Remembers each node's last response, so that one slow response does not make the diagnosis flap. If a request ends
+ * as `silent` or `failed` within three seconds of the node's last response, the node is reported as `late`, with the
+ * documents of that response. Other failures, such as a refused connection, are reported immediately.
  */
 export class LastResponses {
   readonly #last = new Map<string, { readonly node: Json; readonly at: number }>();
@@ -297,8 +297,8 @@ export function clusterModel(document: unknown, now: number): ClusterModel {
 }
 
 /**
- * Returns when each node's Raft servers last responded to the node that was asked. Without SWIM, this tells since when
- * a node has been down.
+ * Returns when each node's Raft servers last responded to the node that was asked. Without SWIM, this shows how long a
+ * node has been down.
  */
 function lastResponsesOfServers(self: Json | undefined): ReadonlyMap<string, number> {
   const servers = logsOf(self).flatMap((group) => records(documentOf(self, `raft.status ${group}`)['servers']));
@@ -405,7 +405,7 @@ function replicationOf(store: Json): Replication | undefined {
   };
 }
 
-/** Derives the state of a node that the membership does not list from the outcome of asking it. */
+/** Returns the state of a node that the membership does not list, based on the outcome of asking it. */
 function stateWithoutSwim(node: Json): MemberState {
   const reach = text(node['reach']);
   const hasResponded = Object.keys(record(node['documents'])).length > 0;
@@ -423,7 +423,7 @@ export function isThere(row: NodeRow): boolean {
   return isRunning(row) && row.isCutOff !== true;
 }
 
-/** Returns the names of the nodes that respond to the node that was asked, or to another node. */
+/** Returns the names of the nodes that have answered the request, or are known to be running across a partition. */
 export function respondingIn(rows: readonly NodeRow[]): readonly string[] {
   return rows.filter(({ reach, isAcross }) => reach === 'ok' || isAcross === true).map(({ name }) => name);
 }
@@ -455,8 +455,8 @@ export function shownState(row: NodeRow): ReturnType<typeof localState> | 'cut' 
 
 /**
  * Returns the node's state in the membership of the node that was asked, but refines `alive`. Such a node is `silent`
- * if it does not respond, `unknown` if we lack its status for another reason, and `unready` if one of its roles has
- * been unready for more than a moment.
+ * if it does not respond, `unknown` if we have no response from it for another reason, and `unready` if one of its
+ * roles has been unready for more than a moment.
  */
 export function localState(row: NodeRow): MemberState | 'silent' | 'unready' {
   if (row.state !== 'alive') return row.state;
@@ -498,7 +498,7 @@ export function isUnseen({ reach, http }: Pick<NodeRow, 'reach' | 'http'>): bool
 /** The time that a node is given after its start for its roles to become ready. */
 const startMs = 15_000;
 /**
- * How long a reason is considered brief. An election or a view change ends within the first limit. The second prevents
+ * How long a reason is considered brief. `notReady` leaves time for an election or a view change. `warnings` prevents
  * warnings about a host that is only busy for a moment.
  */
 const briefMs = { notReady: 3_000, warnings: 20_000 };
@@ -522,14 +522,14 @@ function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): reado
   return records(status[kind]).map((one) => {
     const reported = Date.parse(text(one['since'])) || undefined;
     const [role, code] = [text(one['role'], '?'), text(one['code'])];
-    // `Math.abs` prevents a reason from staying brief if its time lies far in the future because the clock was set
-    // back.
+    // If the clock was set back, `reported` can lie far in the future. `Math.abs` keeps that from counting as recent.
     const isNew = isNewNode(status) || (reported !== undefined && Math.abs(now - reported) < briefMs[kind]);
     // Convert to our clock, but ignore an offset of less than 5 s, which may be just the delay of the response.
     const since = reported && (Math.abs(aheadMs) < 5_000 ? reported : reported - aheadMs);
     const words = text(one['reason'], 'it is not ready');
     const command = text(one['command']) || commandOfOlderNode(code, words, one);
-    // A store that is near its limit will not shrink by itself, so report it immediately. The heap (role `node`) may.
+    // A store that is near its limit will not shrink by itself, so report it immediately. The heap (role `node`) is
+    // different, because garbage collection may free it.
     const isFilling = role !== 'node' && code.endsWith('-limit');
     const isBrief = isNew && role !== 'disk' && !healthTraits(code).isLasting && !isFilling;
     return { role, code, words, since, isBrief, ...defined({ command }) };
@@ -696,9 +696,7 @@ function portsOf(address: string, tag: string): Readonly<Record<string, string>>
   return { swim: address, ...Object.fromEntries(ports) };
 }
 
-/**
- * Describes each active fault. For example, `delayMs: 50` becomes "delay 50 ms", and `loss: 0.1` becomes "loss 10 %".
- */
+/** Describes each active fault. For example, `delayMs: 50` becomes "delay 50 ms", and `loss: 0.1` "loss 10 %". */
 function faultTexts(faults: Json): readonly string[] {
   return Object.entries(faults).flatMap(([name, value]) => {
     if (typeof value === 'number' && value > 0) {

@@ -8,7 +8,7 @@
 // or raft, but which older releases do not support. Both classes therefore fall back from one way to the other.
 //
 // A new node can take over the address of a former one, and its data must not be shown under the former name. The
-// channel checks the name in each request. Requests over HTTP need the extra checks in `#checkResponder` and `#follow`.
+// channel checks the name in each request. HTTP does not, so `#checkResponder` and `#follow` take extra care.
 import { parseRecord, type Cancel, type Clock } from '@grp/core';
 import { settlesWithin } from '@grp/core/edge';
 import type { HostConfig } from '@grp/host';
@@ -94,8 +94,9 @@ export class ClusterView {
    */
   nodes(token: string | undefined): Promise<readonly ClusterNode[]> {
     const now = this.#parts.clock.now();
-    if (this.#last === undefined || now - this.#last.at > freshMs)
+    if (this.#last === undefined || now - this.#last.at > freshMs) {
       this.#last = { at: now, nodes: this.#collect(token) };
+    }
     return this.#last.nodes;
   }
 
@@ -171,16 +172,14 @@ export class ClusterView {
     return this.#replaced.has(name) ? { ...otherNode, http: null } : response;
   }
 
-  /**
-   * Asks a node over the way that worked last time. If there is none, or it fails, asks over both ways concurrently.
-   */
+  /** Asks a node in the way that worked last time. If there is none, or it fails, tries both ways concurrently. */
   async #askEitherWay(
     { name, host }: PeerAddress,
     overHttp: () => Promise<Reached>,
     overChannel: () => Promise<Reached>,
   ): Promise<Reached> {
-    // A node on this machine can always be reached over HTTP. The channel helps only if the node rejects our token, or
-    // if another node has taken over its HTTP address.
+    // The HTTP API of a node on this machine is reachable even if it listens only on loopback. The channel helps only
+    // if the node rejects our token, or if another node has taken over its HTTP address.
     if (isLoopback(host)) {
       const response = await overHttp();
       const second = response.reach === 'denied' || this.#replaced.has(name) ? await overChannel() : undefined;

@@ -40,8 +40,7 @@ export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, n
     const isAside = row.notReady.some((one) => one.role === role && one.code === 'differs');
     const common = { node: row.name, ageMs: row.ageMs ?? 0, isFull, isAside };
     if (own?.facts !== undefined) {
-      // A server that is cut off from the leader cannot know which entries it lacks, so ignore its claim to have caught
-      // up.
+      // A server that is cut off from the leader cannot know which entries it lacks, so don't trust its `isCaughtUp`.
       const isApart = row.isCutOff === true && own.leader !== group?.leader;
       const isCaughtUp = own.facts.isCaughtUp && !isApart && !isLagging(row, name, leader);
       return [{ ...common, ...own.facts, isFull: isFull || own.facts.isFull, isCaughtUp }];

@@ -4,14 +4,14 @@
 // it is n1 that is cut off. However, a node can often still fetch the status of nodes that its protocols do not reach.
 // Two rules then apply: a node that responds to anyone is running, and the nodes outside the largest side are cut off.
 //
-// "Near" nodes are those that the node that was asked lists as alive or suspect. Nodes "across" are those that it
-// considers down although they are running.
+// Sides are named from the viewpoint of the node that was asked for the cluster's state. A node is "near" if it is
+// listed there as alive or suspect, and "across" if it is considered down although it is running.
 import { roleOfGroup } from '@grp/core/judgement';
 import { parseBlockedGroup } from './blocked-group.ts';
 
 /** How a partition affects a node. */
 export interface Side {
-  /** The node that was asked considers this node down, but it responds to that node or is alive for another node. */
+  /** The node that was asked considers this node down, but it has responded, or another node lists it as alive. */
   readonly isAcross?: true;
   /** The node is running, but on the smaller side of a partition. */
   readonly isCutOff?: true;
@@ -37,7 +37,7 @@ interface Row {
 
 /**
  * Adds `isAcross` and `isCutOff` to the rows to which they apply. If the node that was asked has no SWIM membership,
- * the sides are unknown. A node is then cut off if it is across, or if it misses nodes that are known to work.
+ * the sides are unknown. A node is then cut off if it is across, or if `missesOthers` is true for it.
  */
 export function withSides<One extends Row>(rows: readonly One[], hasEnded: (row: One) => boolean): (One & Side)[] {
   const hasMembership = rows.some(({ isSelf, sees }) => isSelf && sees.size > 0);
@@ -78,8 +78,9 @@ function leadsLog({ raft }: Row): boolean {
 }
 
 /**
- * Whether the node has been unready for more than a moment because it misses nodes that are in fact working. Either it
- * has no leader although its Raft group has one, or it has lost multicast members that are still in their group.
+ * Whether the node has been unready for more than a moment because it cannot reach nodes that are in fact working.
+ * Either it knows no leader although its Raft group has one, or it has lost contact with multicast members that are
+ * still in their group.
  */
 function missesOthers({ notReady }: Row, rows: readonly Row[]): boolean {
   const leaders = rows.flatMap(({ raft }) => raft).filter(({ role }) => role === 'leader');

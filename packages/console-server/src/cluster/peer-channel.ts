@@ -139,8 +139,7 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
     listen(peer, { opened, event, closed }) {
       const decoder = new TextDecoder();
       const read = eventReader(event);
-      // The first four characters of the response, which may arrive in several pieces. They must be `200` and a
-      // newline.
+      // The first four characters of the response, which must be `200\n`. They may arrive in several pieces.
       let head = '';
       let isCancelled = false;
       const watch = (): Cancel => clock.wakeAt(clock.now() + silentMs, () => stream.abort());

@@ -130,8 +130,8 @@ function digest(token: string, { method, path, node }: PeerRequest, time: string
 /**
  * The outcome of a request to another node. `reach` is one of:
  * - `ok`: the node has sent the document.
- * - `silent`: the request timed out.
- * - `refused`: the connection was refused or reset, or a different node now has the address.
+ * - `silent`: the request timed out, or the peer channel found the host unreachable.
+ * - `refused`: the connection was refused (or, over HTTP, reset), or a different node now has the address.
  * - `denied`: the node has rejected our token or proof.
  * - `unseen`: something accepts connections, but does not answer on the peer channel. The node may run an older release
  *   or have a different cluster key.
@@ -283,8 +283,8 @@ export type ListenToPeer = (
 ) => Cancel;
 
 /**
- * An event stream that is idle for this long is closed. By default, nodes send a keep-alive ping every 15 s, so the
- * node or the connection must have failed.
+ * An event stream that is idle for this long is closed. By default, nodes send a keep-alive ping every 15 s, so such a
+ * long silence means that the node or the connection has failed.
  */
 export const silentMs = 60_000;
 const lineMax = 262_144;
