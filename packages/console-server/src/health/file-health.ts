@@ -1,4 +1,9 @@
-// The health of the file store: whether files can be stored and read, and how many servers they can lose.
+// Checks the health of the file store (the role dfs): whether files can be stored and read, and how many more file
+// servers may fail. health.ts collects the findings, and services.ts uses the numbers.
+//
+// The store keeps several replicas of each version of a file. There are two sources of information about them:
+// - `model.repair` is the repair status of the master, which runs on the leader of the store's Raft group.
+// - `row.replication` has the counts that each file server computes from its own copy of the metadata.
 import { plural } from '@grp/core';
 import { filesGroup } from '@grp/core/judgement';
 import { isThere, type ClusterModel, type Replication } from '../cluster/cluster-state.ts';
@@ -8,50 +13,62 @@ import { number } from '../cluster/read.ts';
 /** The default of `--dfs-replicas`. */
 const usualReplicas = 3;
 
-function leaderOf({ raft }: ClusterModel): string | undefined {
+function storeLeaderOf({ raft }: ClusterModel): string | undefined {
   return raft.find(({ name }) => name === filesGroup)?.leader;
 }
 
-/** The replicas of the stored files, according to the leader, or else to a ready server. Release 0.2.0 does not report them. */
+/**
+ * Returns the leader's replica counts, or else those of any ready server. Returns undefined if the store has no leader
+ * or no ready server reports counts. Servers of release 0.2.0 do not report them.
+ */
 export function replicationIn(model: ClusterModel): Replication | undefined {
-  const leader = leaderOf(model);
+  const leader = storeLeaderOf(model);
   const reporting = model.rows.filter((row) => row.replication !== undefined && row.notReady.length === 0);
   return leader === undefined
     ? undefined
     : (reporting.find(({ name }) => name === leader) ?? reporting[0])?.replication;
 }
 
-/** A put needs a majority of its replicas. Undefined: there is no leader, or the replication factor is unknown. */
+/**
+ * Counts all file servers (`count`), those that can store data now (`able`), and those that a put needs (`needed`),
+ * which is a majority of the replication factor. Returns undefined if the store has no leader or the factor is unknown.
+ */
 function fileServers(model: ClusterModel) {
   const { rows, dfsReplicas } = model;
-  if (leaderOf(model) === undefined || dfsReplicas === undefined) return undefined;
+  if (storeLeaderOf(model) === undefined || dfsReplicas === undefined) return undefined;
   const servers = rows.filter(({ roles }) => roles.includes('dfs'));
   const able = servers.filter((row) => isThere(row) && !row.notReady.some(({ code }) => code === 'disk')).length;
   return { count: servers.length, able, needed: Math.floor(dfsReplicas / 2) + 1 };
 }
 
-/** How many more file servers may fail before a put fails; negative: puts fail now. */
+/**
+ * How many more file servers may fail while puts still succeed. Negative if puts already fail, and infinite if unknown.
+ */
 export function putSpare(model: ClusterModel): number {
   const servers = fileServers(model);
   return servers === undefined ? Infinity : servers.able - servers.needed;
 }
 
-/** How many more file servers may fail before a further file cannot be read. */
+/** How many more file servers may fail while every file that is readable now stays readable. Infinite if unknown. */
 export function readSpare(model: ClusterModel): number {
   return (replicationIn(model)?.replicasMin ?? Infinity) - 1;
 }
 
-/** The versions that could have more replicas. */
+/** Counts the file versions that are readable, but have fewer replicas than they should. */
 export function underReplicatedIn(model: ClusterModel): number {
   const { repair } = model;
-  // The count of the master also has the versions without any replica, and those that are being put.
-  // But only the master knows which replicas are corrupt.
+  // Prefer a file server's count, because the master's also includes versions that are lost or are still being put.
+  // However, only the master knows which replicas are corrupt, so use its count if there are any.
   const counted = number(repair['corrupt']) > 0 ? undefined : replicationIn(model)?.underReplicated;
   return counted ?? number(repair['underReplicated']) - number(repair['lost']);
 }
 
 const repairAdvice = { todo: 'See the state of the replicas:', commands: ['grp dfs repair'] };
 
+/**
+ * Returns the problems of the file store. Those that an unreachable file server would explain are marked with the topic
+ * `files`, so that headlines.ts can list them as effects of that failure.
+ */
 export function fileFindings(model: ClusterModel): readonly Traced[] {
   const about = model.rows.filter(({ roles }) => roles.includes('dfs')).map(({ name }) => name);
   const traced = (finding: Finding | undefined): Traced | undefined => finding && { ...finding, topic: 'files', about };
@@ -81,6 +98,10 @@ function unreadableIn(model: ClusterModel): number {
   return Math.max(number(model.repair['lost']), replicationIn(model)?.unreadable ?? 0);
 }
 
+/**
+ * Reports files that are lost even though all file servers are running. The master's list of them has a limited length,
+ * so the text says "at least" if more files are unreadable than it names.
+ */
 function goneFinding(model: ClusterModel): Finding | undefined {
   const gone = Array.isArray(model.repair['gone']) ? model.repair['gone'].length : 0;
   if (gone === 0) return undefined;
@@ -101,7 +122,10 @@ function readFinding(model: ClusterModel): Finding | undefined {
   return { level: 'trouble', loses: 'service', what, ...repairAdvice };
 }
 
-/** A store that has grown from one server, or was recovered, keeps the replication factor 1 for the files of that time. */
+/**
+ * Reports versions with a replication factor of 1, once there is a second server to copy them to. Files keep that
+ * factor after a store has grown from a single server or has been recovered.
+ */
 function singleFinding(model: ClusterModel): Finding | undefined {
   const { rows, dfsReplicas = usualReplicas } = model;
   const single = replicationIn(model)?.single ?? 0;
@@ -116,11 +140,11 @@ function singleFinding(model: ClusterModel): Finding | undefined {
 }
 
 function repairFinding(model: ClusterModel): Finding | undefined {
-  const short = underReplicatedIn(model);
-  if (short <= 0) return undefined;
+  const underReplicated = underReplicatedIn(model);
+  if (underReplicated <= 0) return undefined;
   return {
     level: 'notice',
-    what: `${plural(short, 'file')} with too few replicas`,
+    what: `${plural(underReplicated, 'file')} with too few replicas`,
     ...progressOf(model),
     ...repairAdvice,
   };
@@ -137,6 +161,7 @@ function zoneFinding(model: ClusterModel): Finding | undefined {
   };
 }
 
+/** Says how the repair is going: that it is blocked by a lack of space, or how many copies are in progress. */
 function progressOf({ repair: { copying, blocked } }: ClusterModel): Pick<Finding, 'why'> {
   if (copying === 0 && number(blocked) > 0) return { why: 'no suitable file server has room' };
   return typeof copying === 'number' ? { why: `${plural(copying, 'replica')} being made now` } : {};

@@ -1,49 +1,71 @@
-// A finding, and the parts of its sentences.
+// Defines a "finding", which describes one problem of a cluster to an operator, and helpers for wording it.
+//
+// A finding is stored as the parts of a text, so that the web page and the CLI can each lay it out and format its time.
+// `findingText` joins the parts as "WHAT since TIME: WHY. EFFECT TODO", with the commands below.
 import type { Advice } from './advice.ts';
 
-/** A problem of a cluster, as an operator needs to know it. All texts are parts of one line. */
+/** A problem of a cluster, with its cause, its effect and advice for the operator. Its texts form a single line. */
 export interface Finding extends Advice {
+  /** `well` is used only for the finding that says that nothing is wrong. */
   readonly level: 'well' | 'notice' | 'trouble';
-  /** With the level `trouble`. `redundancy`: other nodes still give every service. Older releases do not report it. */
+  /**
+   * What the cluster has lost, if the level is `trouble`. With `redundancy`, other nodes still provide every service.
+   * With `service`, something no longer works. Older releases do not report it.
+   */
   readonly loses?: 'redundancy' | 'service';
-  /** Without a full stop, because the time may follow. */
+  /** The problem, such as "n3 is down". It has no full stop, because the time may follow. */
   readonly what: string;
-  /** The nodes for which it explains why they are not ready. Older releases do not report it. */
+  /** The nodes that are not ready because of this problem. Older releases do not report it. */
   readonly nodes?: readonly string[];
-  /** In wall-clock ms. */
+  /** When the problem began, in wall-clock milliseconds. */
   readonly since?: number | undefined;
   readonly why?: string;
-  /** What it means for users, and how many more nodes may fail. */
+  /** What the problem means for users, and how many more nodes may fail. */
   readonly effect?: string;
 }
 
-/** One sentence about a problem, and what it means. */
+/** The descriptive part of a finding, without its level and advice. */
 export interface Statement extends Pick<Finding, 'what' | 'since' | 'why' | 'effect'> {
-  /** Instead of `since`, if it names nodes that have failed at different times. */
+  /**
+   * Replaces `since` if the statement names nodes that failed at different times. It is the earliest of these times.
+   */
   readonly firstSince?: number | undefined;
 }
 
-/** A finding for people. One about unreachable nodes also stands for the findings that follow from it. */
+/**
+ * A finding as it is shown to people. The headline about unreachable nodes also includes the findings that result from
+ * their absence.
+ */
 export interface Headline extends Finding, Statement {
+  /** The problems that result from this one. */
   readonly effects?: readonly Statement[];
-  /** Instead of `todo` and `commands`. */
+  /** The operator's options. A headline that combines several findings has this instead of `todo` and `commands`. */
   readonly advice?: readonly Advice[];
 }
 
-/** A finding with what is needed to trace it to unreachable nodes. */
+/** A finding with the internal fields that headlines.ts needs to trace it back to unreachable nodes. */
 export interface Traced extends Finding {
   /** If one of these nodes is unreachable, that explains the finding. */
   readonly about?: readonly string[];
-  /** `absence`: it says that these nodes are unreachable. `blocks`: somebody has cut links on purpose. */
+  /**
+   * The part that the finding plays in a headline:
+   * - `absence`: it says that the nodes in `about` are unreachable.
+   * - `outage`: a Raft group accepts no writes.
+   * - `files`: files cannot be stored or read, or lack replicas.
+   * - `blocks`: somebody has cut network links on purpose, with `grp node faults`.
+   */
   readonly topic?: 'absence' | 'outage' | 'files' | 'blocks';
 }
 
-/** A finding as programs get it. */
+/** Removes the internal fields, which are not part of the API. */
 export function plainFinding({ about: _about, topic: _topic, ...finding }: Traced): Finding {
   return finding;
 }
 
-/** A finding as plain text: its sentence, its effects and its advice, with a line for each command. */
+/**
+ * Formats a finding as plain text: its sentence, its effects and its advice, with each command on a line of its own.
+ * @param timeOf formats a time that is given in wall-clock milliseconds
+ */
 export function findingText(finding: Headline, timeOf: (ms: number) => string): string {
   const { todo, commands, effects = [], advice = [] } = finding;
   const sentence = [statementText(finding, timeOf), todo].filter(Boolean).join(' ');
@@ -71,10 +93,14 @@ function commandLines(commands: readonly string[] = []): readonly string[] {
   return commands.map((command) => `  ${command}`);
 }
 
-/** Nodes that fail within this time fail together, for instance because one switch does. */
+/** Nodes that fail within this time of each other are treated as one failure, such as that of a shared switch. */
 export const togetherMs = 3_000;
 
-/** Items share a sentence only if its time is true for each of them. The oldest come first, those without a time last. */
+/**
+ * Groups items by time, so that a sentence such as "n1 and n2 are down since 12:00" is true for every item that it
+ * names. A group holds the items that are less than `togetherMs` later than its earliest one, whose time is `since`.
+ * The oldest group comes first, and the items without a time form the last group.
+ */
 export function byTime<Item>(
   items: readonly Item[],
   timeOf: (item: Item) => number | undefined,

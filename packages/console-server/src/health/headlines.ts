@@ -1,7 +1,15 @@
-// One cause has one headline: the findings about unreachable nodes are put together, for people.
+// Merges the findings that result from unreachable nodes into a single "headline", so that an operator sees one cause
+// instead of many symptoms.
+//
+// For example, when two of three nodes crash, health.ts reports that they are down, that writes have stopped, and that
+// the multicast group is blocked. The headline states the cause ("n2 and n3 are down"), lists the other findings as its
+// effects, and combines their advice without repeating a command. The merged findings are called its "parts". All other
+// findings become headlines unchanged.
+//
+// "The asked node" is the node from whose point of view the cluster is described. Its row has `isSelf`.
 import { listText } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
-import { completed, hostCheckWords, namesOf, networkAdvice, startAdvice, type Advice } from './advice.ts';
+import { completeCommand, hostCheckWords, namesOf, networkAdvice, startAdvice, type Advice } from './advice.ts';
 import { blockedGroupAdvice, parseBlockedGroup, type BlockedGroup } from '../cluster/blocked-group.ts';
 import { hasEnded, respondingIn, shownState, type ClusterModel, type NodeRow } from '../cluster/cluster-state.ts';
 import { byTime, does, earliest, is, plainFinding, type Headline, type Statement, type Traced } from './finding.ts';
@@ -10,7 +18,10 @@ import { spareText } from './services.ts';
 
 type Rows = readonly NodeRow[];
 
-/** The ways in which a node can be unreachable, in the order of the headline. */
+/**
+ * The wording for each way in which a node can be unreachable, in the order in which a headline lists them. `ended`
+ * means that the process has certainly ended, whereas a node that is `away` may only be cut off.
+ */
 const absences = {
   ended: (names) => `${is(names)} down`,
   stopped: (names) => `${is(names)} stopped`,
@@ -33,26 +44,29 @@ function absenceOf(row: NodeRow): Absence | undefined {
   return state === 'cut' || state === 'silent' || state === 'suspect' ? state : undefined;
 }
 
-function having(rows: Rows, ...wanted: readonly (Absence | undefined)[]): Rows {
+function withAbsence(rows: Rows, ...wanted: readonly (Absence | undefined)[]): Rows {
   return rows.filter((row) => wanted.includes(absenceOf(row)));
 }
 
 /**
- * The findings in the same order, but those about unreachable nodes as one.
- * @param rows the nodes for whose absence no other cause is known
+ * Returns the findings in the same order, but with those that concern unreachable nodes merged into one headline. It
+ * takes the place and the level of its first part.
+ * @param rows the nodes to consider, which excludes those whose absence is explained by a wrong cluster key
  */
 export function headlinesOf(found: readonly Traced[], rows: Rows, model: ClusterModel): readonly Headline[] {
   const reported = found.flatMap(({ topic, about = [] }) => (topic === 'absence' ? about : []));
   const involved = rows.filter(({ name, isCutOff }) => isCutOff === true || reported.includes(name));
   const absent = involved.filter((row) => absenceOf(row) !== undefined);
-  const mayBeCut = having(absent, 'cut', 'away', 'silent', 'suspect').length > 0;
+  const mayBeCut = withAbsence(absent, 'cut', 'away', 'silent', 'suspect').length > 0;
+  // Links that were cut on purpose belong to the headline only if they could explain one of the absences.
   const parts = found.filter(({ topic, about = [] }) =>
     topic === 'blocks' ? mayBeCut : involved.some(({ name }) => about.includes(name)),
   );
   const [first] = parts;
-  // A single finding names the cause already, but in a partition it may name the larger side.
-  const isSaid = parts.length === 1 && having(absent, 'cut').length === 0;
-  if (first === undefined || absent.length === 0 || isSaid) {
+  // A single finding already names the cause. The exception is a partition: seen from the smaller side, the finding
+  // names the nodes of the larger side, whereas the headline should name those that are cut off.
+  const needsNoMerge = parts.length === 1 && withAbsence(absent, 'cut').length === 0;
+  if (first === undefined || absent.length === 0 || needsNoMerge) {
     return found.map(plainFinding);
   }
   const spare = spareText(model);
@@ -75,15 +89,15 @@ export function headlinesOf(found: readonly Traced[], rows: Rows, model: Cluster
   });
 }
 
-/** The nodes for which a finding explains why they are not ready. */
+/** Returns the nodes that are not ready because of a finding. For an outage, they are the nodes that lack a leader. */
 function explainedBy({ topic, nodes = [] }: Traced, rows: Rows): readonly string[] {
   return topic === 'outage' ? namesOf(rows.filter(({ notReady }) => notReady[0]?.code === 'no-leader')) : nodes;
 }
 
-/** Who is unreachable, and since when. */
+/** States which nodes are unreachable and since when, such as "n2 is down; n3 is cut off". */
 function causeOf(absent: Rows, parts: readonly Traced[]): Statement {
   const clauses = Object.entries(absences).flatMap(([absence, words]) => {
-    const names = namesOf(having(absent, absence as Absence));
+    const names = namesOf(withAbsence(absent, absence as Absence));
     return names.length === 0 ? [] : `${listText(names)} ${words(names)}`;
   });
   const timed = parts.filter(({ topic }) => topic === 'absence');
@@ -95,11 +109,12 @@ function causeOf(absent: Rows, parts: readonly Traced[]): Statement {
   };
 }
 
-/** What follows from the absence. The blocks that somebody has set on purpose come last, in one sentence. */
+/** Lists what results from the absence. If links were cut on purpose, a single sentence at the end says so. */
 function effectsOf(parts: readonly Traced[]): readonly Statement[] {
   const effects = parts
     .filter(({ topic }) => topic !== 'absence' && topic !== 'blocks')
     .map(({ what, since, why, effect }) => {
+      // The reason that a blocked multicast group gives includes advice, which `groupAdvice` presents separately.
       const shortWhy = parseBlockedGroup(why ?? '')?.problem ?? why;
       return { what, since, ...(shortWhy && { why: shortWhy }), ...(effect && { effect }) };
     });
@@ -107,16 +122,19 @@ function effectsOf(parts: readonly Traced[]): readonly Statement[] {
   return isOnPurpose ? [...effects, { what: 'Somebody causes network faults on purpose' }] : effects;
 }
 
-/** The choices of the operator, each once. The advice of an outage wins, because it says how many nodes are needed. */
+/**
+ * Collects the operator's options, without repeats. If there is an outage, its advice replaces the general advice to
+ * start the absent nodes, because it says how many of them are needed.
+ */
 function adviceOn(absent: Rows, parts: readonly Traced[], model: ClusterModel): readonly Advice[] {
   const { rows } = model;
   const adviceOf = (wanted: Traced['topic']): readonly Advice[] =>
     parts.filter(({ topic }) => topic === wanted).map(({ todo = '', commands = [] }) => ({ todo, commands }));
   const complete = (advice: Advice): Advice => completedAdvice(advice, model);
   const [blocks, outages] = [adviceOf('blocks'), adviceOf('outage')];
-  const startable = having(absent, 'ended', 'stopped', 'away');
+  const startable = withAbsence(absent, 'ended', 'stopped', 'away');
   const needsStart = startable.length > 0 && outages.length === 0;
-  const needsCheck = blocks.length === 0 && having(absent, 'cut', 'away', 'silent').length > 0;
+  const needsCheck = blocks.length === 0 && withAbsence(absent, 'cut', 'away', 'silent').length > 0;
   const start = needsStart ? [complete(startAdvice(rows, startable))] : outages;
   const check = needsCheck ? [complete(networkAdvice(rows, peersToCheck(absent, rows)))] : [];
   return withoutRepeats([
@@ -128,13 +146,18 @@ function adviceOn(absent: Rows, parts: readonly Traced[], model: ClusterModel): 
   ]);
 }
 
-/** The nodes that the node that was asked does not reach. */
+/**
+ * Returns the nodes that the asked node cannot reach. If it is cut off itself, they are the nodes on the other side.
+ */
 function peersToCheck(absent: Rows, rows: Rows): readonly string[] {
   const isInMinority = absent.some(({ isSelf }) => isSelf);
-  return namesOf(isInMinority ? rows.filter(({ isAcross }) => isAcross) : having(absent, 'cut', 'away', 'silent'));
+  return namesOf(isInMinority ? rows.filter(({ isAcross }) => isAcross) : withAbsence(absent, 'cut', 'away', 'silent'));
 }
 
-/** A local cluster has one command for all its nodes. */
+/**
+ * Advises restoring the links that were cut on purpose. A local cluster of `grp cluster up`, which is recognized by its
+ * start command, needs only one command for all its nodes.
+ */
 function healAdvice(blocks: readonly Advice[], rows: Rows): readonly Advice[] {
   if (blocks.length === 0) {
     return [];
@@ -144,7 +167,7 @@ function healAdvice(blocks: readonly Advice[], rows: Rows): readonly Advice[] {
   return flags === undefined ? blocks : [{ todo: 'End them:', commands: [`grp cluster heal${flags}`] }];
 }
 
-/** The choices for the first member whose multicast group is blocked. */
+/** Returns the options for the first member that reports a blocked multicast group. */
 function groupAdvice(parts: readonly Traced[], rows: Rows): readonly Advice[] {
   const part = parts.find(({ why = '' }) => parseBlockedGroup(why) !== undefined);
   const blocked = parseBlockedGroup(part?.why ?? '');
@@ -155,7 +178,10 @@ function groupAdvice(parts: readonly Traced[], rows: Rows): readonly Advice[] {
   return blockedGroupAdvice(blocked, respondingIn(rows), member);
 }
 
-/** The choices for the node that was asked if its multicast group is blocked, as a headline has them. */
+/**
+ * Returns what an operator can do when the multicast group of the asked node has lost its majority, in the same form as
+ * a headline's advice. If `model` knows nothing about the lost members, the advice is more general.
+ */
 export function groupRemedies(blocked: BlockedGroup, model: ClusterModel): readonly Advice[] {
   const { rows } = model;
   const responding = respondingIn(rows);
@@ -173,10 +199,13 @@ export function groupRemedies(blocked: BlockedGroup, model: ClusterModel): reado
 }
 
 function completedAdvice({ todo = '', commands = [] }: Advice, model: ClusterModel): Advice {
-  return { todo, commands: commands.map((command) => completed(command, model)) };
+  return { todo, commands: commands.map((command) => completeCommand(command, model)) };
 }
 
-/** Choices with the same words share them, and a command stands only at its first place. */
+/**
+ * Merges the options that have the same sentence, and keeps only the first occurrence of each command. An option is
+ * dropped if all its commands have already appeared.
+ */
 function withoutRepeats(all: readonly Advice[]): readonly Advice[] {
   const seen = new Set<string>();
   return [...groupBy(all, ({ todo = '' }) => todo)].flatMap(([todo, same]) => {
@@ -186,7 +215,7 @@ function withoutRepeats(all: readonly Advice[]): readonly Advice[] {
       seen.add(command);
     }
     const isRepeat = given.size > 0 && commands.length === 0;
-    // The advice to start a node is still needed if only the check of its host has been given before.
+    // Here the repeated command only checks the host. The advice to start the node is still needed without it.
     if (isRepeat && todo.endsWith(hostCheckWords)) return { todo: todo.slice(0, -hostCheckWords.length), commands };
     return todo === '' || isRepeat ? [] : { todo, commands };
   });

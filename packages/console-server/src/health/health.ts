@@ -1,10 +1,25 @@
+// Works out what is wrong with a cluster, and what an operator should do about it. The console's web page, `grp top`
+// and `grp doctor` all show the result (see docs/adr/0017-nodes-judge-the-cluster.md).
+//
+// The input is a `ClusterModel`, which has one row for each node. It is collected by "the asked node", whose row has
+// `isSelf`. `healthOf` runs a list of checks on the model, each of which returns "findings": descriptions of a problem,
+// with advice (see finding.ts). `summarize` adds the lists of nodes, services and jobs. All of this is stateless.
+//
+// Several checks can notice the same problem, so many of them skip the cases that another check reports.
+//
+// Terms used in this file:
+// - A "log" is a Raft group, such as that of the key-value store.
+// - A "reason" is a node's own statement of why one of its roles is not ready, or a warning. It has a health code (see
+//   health/codes.ts in @grp/host).
+// - A reason is "brief" while it is recent enough to be normal, as during an election or just after the node's start.
+// - A node "is there" (`isThere`) if it is running and is not on the smaller side of a partition.
 import { listText, plural } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import { builtInGroups, roleOfGroup, type Weakness } from '@grp/core/judgement';
 import type { NotReadyCode, warningCodes } from '@grp/host/api';
 import {
   addAdvice,
-  completed,
+  completeCommand,
   diskAdvice,
   namesOf,
   networkAdvice,
@@ -41,7 +56,7 @@ import { stuckMemberFindings } from './stuck-members.ts';
 
 type Rows = readonly NodeRow[];
 
-/** A node on the page. Times are in wall-clock ms. */
+/** A node as the console lists it. Times are in wall-clock milliseconds. */
 export interface NodeSummary
   extends
     Pick<
@@ -49,24 +64,33 @@ export interface NodeSummary
       'name' | 'isSelf' | 'address' | 'addresses' | 'http' | 'reach' | 'reason' | 'roles' | 'version' | 'startedAt'
     >,
     Pick<NodeRow, 's3' | 'rttMs' | 'disk' | 'memoryBytes' | 'cores' | 'faults' | 'isRecorded'> {
-  /** As the node that was asked sees it: the nodes behind a partition are `down`. */
+  /** The state from the point of view of the node that was asked. Nodes on the other side of a partition are `down`. */
   readonly state: ReturnType<typeof localState>;
-  /** As the console shows it: the smaller side of a partition is `cut`. Older releases do not report it. */
+  /**
+   * The state that the console shows. It is the same from both sides of a partition: the nodes on the smaller side are
+   * `cut`. Older releases do not report it.
+   */
   readonly shownState?: ReturnType<typeof shownState>;
-  /** Its host refuses connections. Other nodes that are `down` may be cut off. Older releases do not report it. */
+  /**
+   * The node's process has certainly ended, because its host refuses connections. Otherwise, a node that is `down` may
+   * only be cut off. Older releases do not report it.
+   */
   readonly hasEnded?: boolean;
-  /** Since when it is down or silent. */
+  /** When the node entered its current state, for example when it went down or stopped responding. */
   readonly since: number | undefined;
-  /** Why it is not ready, and its other problems. */
+  /** The reasons why the node is not ready, followed by its warnings. */
   readonly problems: readonly Reason[];
-  /** The logs that it leads. */
+  /** The Raft groups that the node leads, by their display names, such as "the key-value store". */
   readonly leads: readonly string[];
 }
 
 /** The state of a cluster at one time. */
 export interface ClusterSummary {
   readonly findings: readonly Finding[];
-  /** The findings for people: those about unreachable nodes are one. Older releases do not report it. */
+  /**
+   * The findings as they are shown to people, with those that result from unreachable nodes merged into one. Older
+   * releases do not report it.
+   */
   readonly headlines?: readonly Headline[];
   /** Nodes with problems come first. */
   readonly nodes: readonly NodeSummary[];
@@ -74,8 +98,9 @@ export interface ClusterSummary {
   readonly jobs: ClusterModel['jobs'];
 }
 
-/** What the console shows first: the problems of a cluster, its nodes and services. */
+/** Returns what the console shows first: the problems of a cluster, and its nodes, services and jobs. */
 export function summarize(model: ClusterModel): ClusterSummary {
+  // Jobs are kept in the key-value store, so none can start while the store has no leader.
   const isBlocked = model.raft.some(({ name, leader }) => name === 'kv' && leader === undefined);
   const found = healthOf(model);
   return {
@@ -87,8 +112,8 @@ export function summarize(model: ClusterModel): ClusterSummary {
   };
 }
 
-/** Fields of a row that only the findings need. */
-const unshown: ReadonlySet<string> = new Set<keyof NodeRow>([
+/** The fields of a row that only the checks need. They are left out of a `NodeSummary`. */
+const internalFields: ReadonlySet<string> = new Set<keyof NodeRow>([
   'sees',
   'group',
   'raft',
@@ -109,7 +134,7 @@ const unshown: ReadonlySet<string> = new Set<keyof NodeRow>([
 
 function summaryOf(row: NodeRow): NodeSummary {
   const { raft, notReady, warnings } = row;
-  const shown = Object.entries(row).filter(([field]) => !unshown.has(field));
+  const shown = Object.entries(row).filter(([field]) => !internalFields.has(field));
   return {
     ...(Object.fromEntries(shown) as Omit<NodeSummary, 'state' | 'since' | 'problems' | 'leads'>),
     state: localState(row),
@@ -121,12 +146,13 @@ function summaryOf(row: NodeRow): NodeSummary {
   };
 }
 
-/** The problems of a cluster, the worst first. A healthy cluster has one finding, which says so. */
+/** Returns the problems of a cluster, the worst first. For a healthy cluster, returns one finding that says so. */
 export function healthOf(model: ClusterModel): readonly Traced[] {
   const { rows } = model;
   if (rows.length === 0) return [{ level: 'notice', what: 'Waiting for the first response' }];
   const withOtherKey = nodesWithOtherKey(rows);
   const others = withUsualKey(rows);
+  // The checks are listed by urgency. The sort below is stable, so it keeps this order within each level.
   const found: readonly Traced[] = [
     ...leaderFindings(model),
     ...leaderPortFindings(model),
@@ -145,17 +171,18 @@ export function healthOf(model: ClusterModel): readonly Traced[] {
     ...clockFindings(rows),
     ...jobFindings(model),
     ...versionFindings(rows),
-    ...smallFindings(rows),
+    ...faultAndTokenFindings(rows),
   ];
+  // `loses` describes the cluster as a whole. If any check has set it, or some role works on no node, then every
+  // finding with the level `trouble` reports a loss of service.
   const isServed = found.every(({ loses }) => loses === undefined) && servesAllRoles(model);
-  // The groups above are in the order of their urgency.
   if (found.length > 0) {
     return found
       .toSorted((a, b) => Number(b.level === 'trouble') - Number(a.level === 'trouble'))
       .map((one) => ({
         ...one,
         ...(one.level === 'trouble' && { loses: isServed ? ('redundancy' as const) : ('service' as const) }),
-        ...(one.commands && { commands: one.commands.map((text) => completed(text, model)) }),
+        ...(one.commands && { commands: one.commands.map((text) => completeCommand(text, model)) }),
       }));
   }
   const spare = spareOf(model);
@@ -172,7 +199,7 @@ export function healthOf(model: ClusterModel): readonly Traced[] {
   ];
 }
 
-/** Whether each role of the cluster works on some node. */
+/** Whether each role of the cluster works on at least one node. */
 function servesAllRoles(model: ClusterModel): boolean {
   const rows = model.rows.filter(({ state }) => state !== 'left');
   const laggards = laggardsIn(model);
@@ -181,7 +208,8 @@ function servesAllRoles(model: ClusterModel): boolean {
     row.roles.includes(role) &&
     !row.notReady.some((one) => one.role === role && !one.isBrief) &&
     !laggards.some((one) => one.row === row && one.role === role);
-  // A node that is down announces the port of raft for each of its replicated roles.
+  // The roles of a node that is down are inferred from the ports that it announced. Every replicated role announces the
+  // port of raft, so `raft` can appear as a role even though no node has it.
   const hasLog = model.raft.length > 0;
   return [...new Set(rows.flatMap(({ roles }) => roles))].every(
     (role) => (role === 'raft' && hasLog) || rows.some((row) => serves(row, role)),
@@ -198,7 +226,10 @@ const aloneText = (count: number): string =>
 
 const urgency = ['down', 'cut', 'silent', 'unready', 'suspect', 'unknown', 'alive', 'left'] as const;
 
-/** Sorts the rows, with problems first. Equally urgent rows keep their order. */
+/**
+ * Sorts the rows by the urgency of their state. Among the nodes that are alive, those with warnings or injected faults
+ * come first. Equally urgent rows keep their order.
+ */
 export function problemsFirst(rows: Rows): Rows {
   const rank = (row: NodeRow): number => {
     const state = shownState(row);
@@ -208,7 +239,12 @@ export function problemsFirst(rows: Rows): Rows {
   return rows.toSorted((a, b) => rank(a) - rank(b));
 }
 
-/** Logs without a leader, to which nobody can write, and nodes that do not reach the leader of a log. */
+/**
+ * Reports at most one of these problems for each log:
+ * - An election is in progress, which is only a notice.
+ * - Nobody can write, because there is no leader or too few voters can store entries.
+ * - There is a leader, but some nodes cannot reach it.
+ */
 function leaderFindings(model: ClusterModel): readonly Traced[] {
   const { rows, raft } = model;
   const found = raft.flatMap((group): readonly (Traced & { readonly log: string })[] => {
@@ -217,9 +253,9 @@ function leaderFindings(model: ClusterModel): readonly Traced[] {
       row.notReady.filter((one) => isLeaderless(one, name)).map((reason) => ({ name: row.name, ...reason })),
     );
     const { missing, tolerance } = judgementOf(model, name);
-    // An election is over in a moment if a majority is there.
+    // A missing leader is harmless if no node has waited for long, and a leader exists or a majority can elect one.
     const isBrief = waiting.every((one) => one.isBrief) && (leader !== undefined || tolerance >= 0);
-    // A leader stays while full servers respond to it, but commits nothing.
+    // Servers with a full disk still respond to the leader, so it stays in office even though it cannot commit.
     const isStuck = tolerance < 0 && missing.some(({ cause }) => cause === 'full');
     if (voters.length === 0 || (leader !== undefined && isBrief && !isStuck)) return [];
     const [log, since] = [logName(name), earliest(waiting.map((one) => one.since))];
@@ -240,7 +276,8 @@ function leaderFindings(model: ClusterModel): readonly Traced[] {
     const what = `${listText(names)} cannot write to`;
     return [{ ...common, what, nodes: names, why, ...networkAdvice(rows, [leader]), about: [...names, leader] }];
   });
-  // One lost majority usually stops several logs.
+  // Losing a majority usually stops several logs, so merge the findings that differ only in their log. Each `what`
+  // above ends in mid-sentence, and gets the names of its logs here.
   return [...groupBy(found, ({ what, why, todo }) => `${what} ${why} ${todo}`).values()].map((same) => {
     const [{ log: _, ...first }] = same as [(typeof found)[number]];
     const what = `${first.what} ${listText(same.map(({ log }) => log))}`;
@@ -248,7 +285,7 @@ function leaderFindings(model: ClusterModel): readonly Traced[] {
   });
 }
 
-/** Nodes that have just started. Their reasons are normal, but their clients cannot work yet. */
+/** Reports other nodes that have just started and are not ready yet. That is normal, but their clients have to wait. */
 function startFindings(rows: Rows): readonly Finding[] {
   const starting = rows.filter(
     (row) => isRunning(row) && !row.isSelf && row.isNew && row.notReady.some((one) => one.isBrief),
@@ -259,7 +296,10 @@ function startFindings(rows: Rows): readonly Finding[] {
     : [{ level: 'notice', what: `${listText(names)} ${is(names)} starting`, nodes: names }];
 }
 
-/** Other nodes may be unready for a moment. But the page of the node that was asked must not look well meanwhile. */
+/**
+ * Reports that the asked node cannot write yet. Brief reasons of other nodes are mostly ignored, but a node's own page
+ * must not say that all is well while its clients are waiting.
+ */
 function ownFindings({ rows, raft }: ClusterModel): readonly Finding[] {
   const self = rows.find(({ isSelf }) => isSelf);
   if (self === undefined) return [];
@@ -270,7 +310,7 @@ function ownFindings({ rows, raft }: ClusterModel): readonly Finding[] {
   const waiting = builtInGroups.flatMap((group) => {
     const role = roleOfGroup(group);
     const reason = notReady.find((one) => one.role === role || (one.code === 'starting' && one.role === 'node'));
-    // A log without a leader, and a reason that lasts, have their own sentences.
+    // `leaderFindings` reports a log without a leader, and reasons that are no longer brief are reported elsewhere too.
     const isReported = raft.some((one) => one.name === group && one.voters.length > 0 && one.leader === undefined);
     return roles.includes(role) && reason?.isBrief === true && !isReported ? [{ group, why: reason.words }] : [];
   });
@@ -282,7 +322,10 @@ function isLeaderless({ role, code }: Reason, group: string): boolean {
   return code === 'no-leader' && role === roleOfGroup(group);
 }
 
-/** Voters that the membership does not call down: they were stopped, have a new disk, or run without their role. */
+/**
+ * Reports missing voters that the membership does not list as down: their node was stopped, has a new disk, or runs
+ * without their role. Logs without a leader are left to `leaderFindings`.
+ */
 function voterFindings(model: ClusterModel): readonly Traced[] {
   const { rows, raft } = model;
   const spare = spareText(model);
@@ -301,7 +344,7 @@ function voterFindings(model: ClusterModel): readonly Traced[] {
     const what = `${node} runs without the role ${role}, but ${vote}`;
     return cause === 'absent' ? [{ ...common, what, todo, commands }] : [];
   });
-  // A node that was restarted with a wrong key is still listed as having left, and has a finding of its own.
+  // A node that was restarted with a wrong key is still listed as having left, but `keyFindings` reports it.
   const stopped = withUsualKey(rows).filter(
     ({ name, state }) => state === 'left' && missing.some(({ node }) => node === name),
   );
@@ -313,7 +356,10 @@ function voterFindings(model: ClusterModel): readonly Traced[] {
   return [...stops, ...found];
 }
 
-/** @param needed so many of the missing voters must return */
+/**
+ * Advises how to get a log to accept writes again.
+ * @param needed how many of the missing voters must return to form a majority
+ */
 function majorityAdvice(rows: Rows, group: RaftGroup, missing: readonly Weakness[], needed: number): Advice {
   if (needed <= 0) {
     const { commands = [] } = networkAdvice(
@@ -328,7 +374,7 @@ function majorityAdvice(rows: Rows, group: RaftGroup, missing: readonly Weakness
   if (away.length >= needed) return startAdvice(rows, away, needed);
   if (full !== undefined) return reasonAdvice(full, 'disk');
   if (absent.length > 0) return { todo: `Start ${listText(absent)} with the role ${roleOfGroup(group.name)} again.` };
-  // A recovery can lose writes, so it is advised only if too few disks are left.
+  // A recovery can lose writes, so advise it only if the voters that can still return are too few for a majority.
   if (withCause('silent', 'starting').length < needed) {
     return {
       todo: 'Too many servers have lost their data. On a remaining one, see what it has:',
@@ -339,13 +385,16 @@ function majorityAdvice(rows: Rows, group: RaftGroup, missing: readonly Weakness
   return { todo: `Wait until ${listText(namesOf(withCause('starting')))} can serve.` };
 }
 
+/** How to report a reason. `effect` completes the sentence "n1 is …", and `todo` precedes the general advice. */
 type Rule = readonly [level: 'notice' | 'trouble', effect: (role: string) => string, todo?: string];
 
 const ofRole = (role: string): string => (role === 'node' ? '' : ` (${role})`);
 const waits: Rule = ['notice', (role) => `not ready yet${ofRole(role)}`];
 const unready: Rule = ['trouble', (role) => `not ready${ofRole(role)}`];
 
-/** What a node cannot do, by the code of the reason. `notice`: it usually passes without help. */
+/**
+ * The rule for each code of a node that is not ready. The level is `notice` if the problem usually passes by itself.
+ */
 export const reasonRules: Readonly<Record<NotReadyCode, Rule>> = {
   starting: waits,
   stopping: ['notice', () => 'about to end'],
@@ -371,18 +420,22 @@ export const reasonRules: Readonly<Record<NotReadyCode, Rule>> = {
 };
 
 function ruleOf({ name, sees }: NodeRow, code: string): Rule {
-  // Other nodes can join a node before one of its seeds responds. It is then in a cluster, and its key is right.
-  const hasCompany = [...sees].some(([other, state]) => other !== name && state === 'alive');
-  if (code === 'no-seed' && hasCompany) return waits;
+  // Other nodes can join this node before any of its own seeds responds. It is then part of a cluster, so the usual
+  // advice to check its key would be wrong.
+  const seesOthers = [...sees].some(([other, state]) => other !== name && state === 'alive');
+  if (code === 'no-seed' && seesOthers) return waits;
   return Object.hasOwn(reasonRules, code) ? reasonRules[code as NotReadyCode] : unready;
 }
 
-/** The reasons of `/readyz` of all nodes. Nodes with the same reason share a sentence. */
+/**
+ * Reports the reasons why running nodes are not ready, as in their `/readyz`, except for brief ones. Nodes that have
+ * had the same reason since about the same time share a finding.
+ */
 function reasonFindings(rows: Rows, model: ClusterModel): readonly Traced[] {
   const { raft, rows: all } = model;
   const found = rows.filter(isRunning).flatMap((row) =>
     row.notReady
-      // Logs with servers have their own sentences.
+      // `leaderFindings` reports a missing leader for every log whose status is known.
       .filter((one) => !one.isBrief && !raft.some((group) => isLeaderless(one, group.name)))
       .map((reason) => ({ row, ...reason })),
   );
@@ -392,6 +445,7 @@ function reasonFindings(rows: Rows, model: ClusterModel): readonly Traced[] {
     const [{ row, role, code, words, command }] = same;
     const [level, effect, todo] = ruleOf(row, code);
     const names = same.map((one) => one.row.name);
+    // If the node suggests a command, its reason ends with that command. Move it from there into the advice.
     const why = command === undefined ? safeReason(words, respondingIn(all)) : words.replace(`: ${command}`, '');
     const what = `${listText(names)} ${is(names)} ${effect(role)}`;
     const given = code === 'not-added' ? addAdvice(command ?? '', all) : { commands: [command ?? ''] };
@@ -402,20 +456,24 @@ function reasonFindings(rows: Rows, model: ClusterModel): readonly Traced[] {
   });
 }
 
-/** A node has these reasons if it is cut off. */
+/** The codes that a node reports when it is cut off from the others. */
 const networkCodes: readonly string[] = ['group', 'lagging', 'no-leader', 'behind'];
 
+/**
+ * Leaves out the nodes that are excluded from the cluster by a wrong key, because `keyFindings` explains their state.
+ */
 function withUsualKey(rows: Rows): Rows {
   const withOtherKey = nodesWithOtherKey(rows);
   return rows.filter((row) => !withOtherKey.includes(row));
 }
 
-/** Nodes that run with another cluster key than most, so that the others refuse their messages. */
+/** Returns the nodes whose cluster key differs from the most common one, so that the others refuse their messages. */
 function nodesWithOtherKey(rows: Rows): Rows {
   const keyed = rows.filter(({ key }) => key !== undefined);
   const counts = [...groupBy(keyed, ({ key }) => key)].toSorted(([, a], [, b]) => b.length - a.length);
   const usual = counts[0]?.[0];
-  // While a key is changed, the nodes use different ones, but accept both.
+  // During a key rotation, nodes use different keys but accept both. So a difference is reported only if some node is
+  // also down or cannot join.
   const isApart = rows.some((row) => row.state === 'down' || row.notReady.some(({ code }) => code === 'no-seed'));
   return isApart ? keyed.filter(({ key }) => key !== usual) : [];
 }
@@ -434,9 +492,13 @@ function keyFindings(withOtherKey: Rows, others: Rows, model: ClusterModel): rea
   return [{ level: 'trouble', what, nodes: names, since, effect, ...advice }];
 }
 
+/**
+ * Reports a violation of total order. Members of a multicast group that have delivered the same number of messages must
+ * have the same hash of those messages.
+ */
 function deliveryFindings(rows: Rows): readonly Finding[] {
   const joined = rows.flatMap(({ group }) => (group?.status === 'joined' ? [group] : []));
-  // Each group numbers its messages by itself.
+  // Each multicast group has its own sequence numbers, so compare members only within a group.
   return [...groupBy(joined, ({ group, sequence }) => JSON.stringify([group, sequence])).values()]
     .filter((parts) => new Set(parts.map(({ orderHash }) => orderHash)).size > 1)
     .map(([first]) => ({
@@ -448,9 +510,13 @@ function deliveryFindings(rows: Rows): readonly Finding[] {
     }));
 }
 
+/** The reason in the warning `retiring` once the node has handed everything over (see retirement.ts in @grp/host). */
 const retiredReason = 'it has retired';
 
-/** A retirement lasts until it is cancelled or its node restarts, so somebody else may have begun it long ago. */
+/**
+ * Reports nodes that are retiring or have retired. A retirement lasts until it is cancelled or the node restarts, so
+ * the operator may not know about one that somebody else began long ago.
+ */
 function retirementFindings(rows: Rows): readonly Finding[] {
   return rows.filter(isRunning).flatMap(({ name, warnings }) =>
     warnings
@@ -463,7 +529,10 @@ function retirementFindings(rows: Rows): readonly Finding[] {
   );
 }
 
-/** What a warning says, and what helps, by its code. */
+/**
+ * The wording and advice for each warning code. `retiring` and `leader-port` have their own checks. `disk-low` has no
+ * advice here, because it gets that of `diskAdvice`.
+ */
 const warningRules: Readonly<
   Record<
     Exclude<(typeof warningCodes)[number], 'retiring' | 'leader-port'>,
@@ -499,7 +568,10 @@ const warningRules: Readonly<
   ],
 };
 
-/** The rule for everything that can fill up. The node's reason names the way out. */
+/**
+ * Returns the rule for a code that ends in `-limit`, which warns that some capacity is almost used up. The advice
+ * refers to the remedy that the node gives in its reason.
+ */
 function limitRule(code: string): (typeof warningRules)['slow'] | undefined {
   const limit = /^(.+)-limit$/.exec(code)?.[1];
   if (limit === undefined) return undefined;
@@ -532,20 +604,21 @@ function warningFindings(rows: Rows): readonly Finding[] {
   );
 }
 
-/** Smaller differences can come from the time that a response takes. */
-const clockMs = 5_000;
+/** The smallest difference between clocks that is reported. A smaller one may only be the latency of a response. */
+const clockSkewMinMs = 5_000;
 
+/** Reports the nodes whose clocks differ from the median of all clocks. */
 function clockFindings(rows: Rows): readonly Finding[] {
   const clocks = rows.flatMap(({ name, clock }) => (clock === undefined ? [] : [{ name, ...clock }]));
   const sorted = clocks.map(({ aheadMs }) => aheadMs).toSorted((a, b) => a - b);
-  const middle = sorted[Math.floor((sorted.length - 1) / 2)] ?? 0;
+  const median = sorted[Math.floor((sorted.length - 1) / 2)] ?? 0;
   return clocks
-    .filter(({ aheadMs }) => Math.abs(aheadMs - middle) >= clockMs)
+    .filter(({ aheadMs }) => Math.abs(aheadMs - median) >= clockSkewMinMs)
     .map(({ name, aheadMs, setAt }) => {
-      const [difference, side] = [Math.abs(aheadMs - middle), aheadMs > middle ? 'ahead of' : 'behind'];
+      const [difference, side] = [Math.abs(aheadMs - median), aheadMs > median ? 'ahead of' : 'behind'];
       return {
         level: 'notice',
-        what: `The clock of ${name} is ${lengthText(difference)} ${side} the others`,
+        what: `The clock of ${name} is ${durationText(difference)} ${side} the others`,
         since: setAt,
         effect: 'Jobs, logins and certificates depend on the clock.',
         todo: `On ${name}, synchronize it:`,
@@ -554,7 +627,7 @@ function clockFindings(rows: Rows): readonly Finding[] {
     });
 }
 
-function lengthText(ms: number): string {
+function durationText(ms: number): string {
   const seconds = Math.round(ms / 1_000);
   if (seconds < 120) return `${seconds} s`;
   return seconds < 7_200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3_600)} h`;
@@ -602,7 +675,8 @@ function versionFindings(rows: Rows): readonly Finding[] {
 
 const byNumber = new Intl.Collator('en', { numeric: true }).compare;
 
-function smallFindings(rows: Rows): readonly Traced[] {
+/** Reports network faults that were injected with `grp node faults`, and nodes that reject the asked node's token. */
+function faultAndTokenFindings(rows: Rows): readonly Traced[] {
   const faulty = rows.filter(({ faults }) => faults.length > 0);
   const denied = namesOf(rows.filter(({ reach }) => reach === 'denied'));
   const found: Traced[] = faulty.map(({ name, faults, http }) => ({

@@ -1,4 +1,6 @@
-// Leaders that Raft reaches, while the requests of their role do not.
+// Reports a leader that its followers reach over Raft, but not on the port that its role uses for requests, for example
+// because of a firewall. Raft sees a healthy leader, so no election ends the problem. The followers detect it and raise
+// the warning `leader-port` (see raft/leader-port.ts in @grp/host).
 import { listText } from '@grp/core';
 import { builtInGroups, roleOfGroup } from '@grp/core/judgement';
 import { namesOf, networkAdvice } from './advice.ts';
@@ -6,32 +8,38 @@ import { isThere, type ClusterModel, type NodeRow } from '../cluster/cluster-sta
 import type { Finding } from './finding.ts';
 import { logName } from '../cluster/group-reports.ts';
 
-/** A transfer helps if the leader's side is closed. If most followers get through, the fault is on the side of the others. */
+/**
+ * Returns at most one finding for each built-in Raft group. If most followers are affected, the leader's port is
+ * probably closed, and transferring the leadership helps. Otherwise, the fault is probably on the side of the affected
+ * followers, and the advice is to check the network.
+ */
 export function leaderPortFindings({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>): readonly Finding[] {
   return builtInGroups.flatMap((group): readonly Finding[] => {
     const role = roleOfGroup(group);
     const warningOf = (row: NodeRow) => row.warnings.find((one) => one.role === role && one.code === 'leader-port');
-    // The status of Raft may be missing in a late response. The warning then still names the address.
+    // The leader may be unknown, because a slow node responds without its Raft status. The warning still has its
+    // address.
     const leader = rows.find(({ name }) => name === raft.find((one) => one.name === group)?.leader);
     const followers = rows.filter((row) => row !== leader && isThere(row) && row.roles.includes(role));
     const cut = followers.filter((row) => warningOf(row) !== undefined);
     const [first] = cut.map(warningOf);
-    // A leader that is down or not ready has a finding of its own.
-    const isSick =
+    // A leader that is down or not ready is reported by another check.
+    const isLeaderUnready =
       leader !== undefined && (!isThere(leader) || leader.notReady.some((one) => one.role === role && !one.isBrief));
-    if (first === undefined || isSick) return [];
+    if (first === undefined || isLeaderUnready) return [];
 
     const whom = `${leader === undefined ? '' : `${leader.name}, `}the leader of ${logName(group)}`;
     const what = `Requests through ${listText(namesOf(cut))} do not reach ${whom}`;
     const common = { level: 'trouble', what, since: first.since, why: first.words } as const;
-    // Of the chat, only the followers that clients ask can tell it.
+    // A chat follower notices the problem only if clients contact it, so for the chat, the number of warnings means
+    // little.
     if (role !== 'chat' && leader !== undefined && 2 * cut.length <= followers.length) {
       return [{ ...common, ...networkAdvice(rows, namesOf([leader, ...cut])) }];
     }
     const todo = `Open this port on ${leader?.name ?? 'its host'}, or choose another leader:`;
     const commands = [`grp raft transfer --group ${group}`];
     if (role !== 'chat') return [{ ...common, loses: 'service', todo, commands }];
-    // A follower of the chat sees only that its clients do not arrive, and not why.
+    // A chat follower sees only that the clients that it redirects do not reach the leader. It cannot tell why.
     return [{ ...common, todo: `A client ignores the leader's address, or the port is closed. ${todo}`, commands }];
   });
 }

@@ -1,4 +1,11 @@
-// Nodes that are down, cut off, silent or slow.
+// Reports the nodes that are unreachable, as seen from the node that was asked for the cluster's state. health.ts calls
+// this as one of its checks. The cases are:
+// - `ended`: the node is down, and its host refuses connections, so its process has certainly ended.
+// - `away`: the node is down in the membership, but may be running behind a partition.
+// - `silent`: the node does not respond to the request for its status, but the membership still lists it as alive.
+// - `suspect`: the membership's failure detector suspects the node.
+// - `unseen`: the node may be running, but its status cannot be read.
+// - `awaited`: the node was first asked only a moment ago, and has not responded yet.
 import { listText } from '@grp/core';
 import { namesOf, networkAdvice, startAdvice } from './advice.ts';
 import {
@@ -15,7 +22,7 @@ import { spareText } from './services.ts';
 
 type Rows = readonly NodeRow[];
 
-/** @param rows the nodes for whose absence no other cause is known */
+/** @param rows the nodes to consider, which excludes those whose absence is explained by a wrong cluster key */
 export function memberFindings(rows: Rows, model: ClusterModel): readonly Traced[] {
   const ended = rows.filter((row) => row.state === 'down' && hasEnded(row));
   const away = rows.filter((row) => row.state === 'down' && !hasEnded(row));
@@ -25,6 +32,8 @@ export function memberFindings(rows: Rows, model: ClusterModel): readonly Traced
   const awaited = rows.filter(({ state, reach, version }) => state !== 'down' && reach === 'late' && version === '');
   const effect = spareText(model);
   const found: Traced[] = [];
+  // Adds one finding for each set of nodes that failed at about the same time. `what` follows "is" or "are". If it
+  // starts with "?", it follows "does" or "do" instead.
   const report = (level: Finding['level'], some: Rows, what: string, more: (same: Rows) => Partial<Finding>): void => {
     for (const { since, same } of byTime(some, stateSince)) {
       const names = namesOf(same);
@@ -58,6 +67,7 @@ export function memberFindings(rows: Rows, model: ClusterModel): readonly Traced
       todo: 'Older releases tell it if all nodes have --http ADDRESS:PORT and the same --token-file.',
     });
   }
+  // Member lists normally differ while news of a failure spreads, so report a difference only if no node is failing.
   const split = disagreements(rows);
   if (split !== undefined && [...ended, ...away, ...suspect, ...silent].length === 0) {
     found.push({ level: 'notice', what: split, ...networkAdvice(rows, namesOf(rows)) });
@@ -65,11 +75,16 @@ export function memberFindings(rows: Rows, model: ClusterModel): readonly Traced
   return found;
 }
 
+/** Marks a finding as saying that these nodes are unreachable, so that headlines.ts can attach its effects to it. */
 function absenceOf(rows: Rows): Pick<Traced, 'topic' | 'about'> {
   return { topic: 'absence', about: namesOf(rows) };
 }
 
-/** Members that are down in the membership, but may still run. @param awayCount with those that went at other times */
+/**
+ * Reports nodes that are down in the membership, but may still be running. If any of them still responds, either to the
+ * asked node or to another one, the finding blames the network.
+ * @param awayCount the number of all such nodes, including those that went down at other times
+ */
 function awayFinding(rows: Rows, away: Rows, awayCount: number): Finding {
   const members = rows.filter(({ state }) => state !== 'left');
   const seen = members.length - awayCount;
@@ -91,7 +106,7 @@ function awayFinding(rows: Rows, away: Rows, awayCount: number): Finding {
   return { ...common, what: `${listText(names)} ${is(names)} down or cut off`, why: side, todo, commands };
 }
 
-/** Two living members whose lists differ. */
+/** Describes the first case in which two nodes list a member with different states, if there is one. */
 function disagreements(rows: Rows): string | undefined {
   for (const row of rows) {
     for (const [name, state] of row.sees) {

@@ -1,5 +1,9 @@
-// Which replicas and members stay behind. Under load, a follower always lacks the newest entries of its leader. So each
-// leader tells how far it was some seconds ago, and one check of the cluster is enough.
+// Finds "laggards": Raft servers and members of a multicast group that are falling behind their leader.
+//
+// Under load, a follower always lacks its leader's newest entries, so comparing their current positions proves nothing.
+// Instead, each node samples its own positions (`watchPositions`), and its status includes those of five seconds ago. A
+// follower is lagging if it has not reached the position that its leader had back then. A single reading of the
+// cluster's state is therefore enough to tell.
 import { listText, type Cancel, type Clock } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import { roleOfGroup } from '@grp/core/judgement';
@@ -11,10 +15,13 @@ import { logName } from '../cluster/group-reports.ts';
 
 const behindSeconds = 5;
 
-/** By role: `gms`, or the name of a Raft group. */
+/** A node's positions, keyed by the name of a Raft group, or by `gms` for the multicast group. */
 type Positions = Readonly<Record<string, Position>>;
 
-/** Reads positions once a second. `earlier` gives those from at least five seconds ago. */
+/**
+ * Calls `read` once a second. `earlier` returns the sample from at least five seconds ago, or no positions if there is
+ * no such sample yet.
+ */
 export function watchPositions(
   clock: Clock,
   read: () => Positions,
@@ -32,7 +39,7 @@ export function watchPositions(
   return { earlier: () => samples[behindSeconds] ?? {}, stop: () => cancel() };
 }
 
-/** The last entry of each log of this node, and the last message that it has delivered in its group. */
+/** Returns this node's current positions: the last entry of each Raft log, and the last multicast message delivered. */
 export function positionsOf({ groups, roles }: Pick<RoleContext['host'], 'groups' | 'roles'>): Positions {
   const logs = groups()
     .filter(({ serving }) => serving)
@@ -47,7 +54,7 @@ export function positionsOf({ groups, roles }: Pick<RoleContext['host'], 'groups
   return { ...Object.fromEntries(logs), ...(era && delivered && { gms: { era, index: delivered.sequence } }) };
 }
 
-/** A node that stays behind in one service. */
+/** A node that is lagging in one service. `service` is the name that findings use for it. */
 interface Laggard {
   readonly row: NodeRow;
   readonly role: string;
@@ -55,11 +62,11 @@ interface Laggard {
   readonly leader: string;
 }
 
-/** The laggards of all logs, and of the group. */
+/** Returns the laggards of all Raft groups and multicast groups. */
 export function laggardsIn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>): readonly Laggard[] {
   const rowOf = (node: string | undefined): NodeRow | undefined => rows.find(({ name }) => name === node);
   const ofLogs = raft.flatMap(({ name, leader, servers }) => {
-    // A server that was removed gets no more entries.
+    // Consider only the servers in the leader's configuration. A server that was removed receives no more entries.
     const { voters = [], learners = [] } = servers.find(({ node }) => node === leader)?.facts?.servers ?? {};
     return servers
       .filter(({ id }) => voters.includes(id) || learners.includes(id))
@@ -76,7 +83,10 @@ export function laggardsIn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>):
   );
 }
 
-/** Nodes that know that they are not ready have their own sentences. A node that has just started may still catch up. */
+/**
+ * Reports the laggards, except for nodes that have just started and may still catch up, and nodes that say themselves
+ * that they are not ready, which health.ts reports.
+ */
 export function progressFindings(model: ClusterModel): readonly Traced[] {
   const unreported = laggardsIn(model).filter(
     ({ row, role }) =>

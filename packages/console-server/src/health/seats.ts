@@ -1,3 +1,5 @@
+// Describes the "seats" of a service for the console's list of services (see services.ts). There is one seat for each
+// server of a Raft group or member of a multicast group, which shows its part in the group and whether it is working.
 import { roleOfGroup } from '@grp/core/judgement';
 import { hasEnded, nodeIn, isThere, type NodeRow, type RaftGroup } from '../cluster/cluster-state.ts';
 
@@ -6,15 +8,22 @@ export interface Seat {
   readonly node: string;
   readonly part: 'leader' | 'voter' | 'learner' | 'member';
   /**
-   * `works`: it leads, or follows the leader. `cut`: it runs, but does not reach the leader. `waits`: it runs, and waits
-   * for a leader. `down`: its process has ended. `away`: it is down or cut off. `unknown`: it reports nothing.
+   * - `works`: the node leads, or follows the leader.
+   * - `cut`: it is running, but cannot reach the leader.
+   * - `waits`: it is running, and is waiting for a leader.
+   * - `down`: its process has ended, or no longer runs this server.
+   * - `away`: it is either down or cut off.
+   * - `unknown`: it is running, but reports nothing about this service.
    */
   readonly state: 'works' | 'cut' | 'waits' | 'down' | 'away' | 'unknown';
 }
 
 type Rows = readonly NodeRow[];
 
-/** The voters and learners of a log. @param missing the voters whose servers do not run */
+/**
+ * Returns the seats of a Raft group's voters and learners.
+ * @param missing the ids of the voters that cannot store entries now
+ */
 export function seatsOfLog(rows: Rows, group: RaftGroup, missing: readonly string[]): readonly Seat[] {
   const { leader, voters, servers } = group;
   const learners = servers.filter(({ id }) => !voters.includes(id));
@@ -23,7 +32,7 @@ export function seatsOfLog(rows: Rows, group: RaftGroup, missing: readonly strin
     const row = rows.find(({ name }) => name === node);
     const own = servers.find((server) => server.id === id);
     const part = !voters.includes(id) ? 'learner' : node === leader && !missing.includes(id) ? 'leader' : 'voter';
-    // A node with a new disk runs another server.
+    // The node is running, but this server is not. For example, a node with a new disk runs a server with a new id.
     if (own === undefined && missing.includes(id) && row !== undefined && isThere(row)) {
       return { node, part, state: 'down' };
     }
@@ -32,13 +41,16 @@ export function seatsOfLog(rows: Rows, group: RaftGroup, missing: readonly strin
   });
 }
 
-/** This is normal in an election, and the list of nodes does not call the node cut off. */
+/**
+ * Whether the node has lacked a leader for only a moment, and is not known to be cut off. That is normal during an
+ * election, so its seat must not show it as cut off.
+ */
 function hasJustLostLeader(row: NodeRow | undefined, group: string): boolean {
   const reason = row?.notReady.find(({ role, code }) => code === 'no-leader' && role === roleOfGroup(group));
   return reason?.isBrief === true && row?.isCutOff !== true;
 }
 
-/** The members of a view of the role gms. */
+/** Returns the seats of the members in a view of a multicast group (the role gms). */
 export function seatsOfGroup(rows: Rows, { leader, members }: NonNullable<NodeRow['group']>): readonly Seat[] {
   return members.map((node) => {
     const row = rows.find(({ name }) => name === node);
@@ -51,7 +63,7 @@ export function seatsOfGroup(rows: Rows, { leader, members }: NonNullable<NodeRo
   });
 }
 
-/** @param follows undefined: the node does not report it */
+/** @param follows whether the node agrees that `leader` leads, or undefined if it has not reported on the service */
 function stateOf(row: NodeRow | undefined, leader: string | undefined, follows: boolean | undefined): Seat['state'] {
   if (row === undefined) return 'away';
   if (follows !== undefined && leader === undefined) return row.isCutOff ? 'cut' : 'waits';

@@ -1,4 +1,10 @@
-// The services of a cluster: who leads each, and how many more of its servers may fail.
+// Lists the services of a cluster, with the leader of each and its "spare": how many more of its servers may fail
+// before it stops working. The console shows the list, and findings quote the lowest spare to say how serious a failure
+// is.
+//
+// A service is a Raft group (also called a "log"), a multicast group, the tracker, or any other role that publishes a
+// summary of itself. For a Raft group, the spare starts from the `tolerance` that `judgeGroup` computes, and is reduced
+// for voters that are cut off or lagging. For the file store, it also depends on the replicas of the files.
 import { plural } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import { filesGroup, judgeGroup, type GroupJudgement } from '@grp/core/judgement';
@@ -23,13 +29,15 @@ export interface Service {
   readonly leader: string | undefined;
   readonly servers: number;
   readonly running: number;
-  /** How many more servers may fail; negative: the majority is lost. */
+  /** How many more servers may fail. Negative if the majority is already lost. */
   readonly spare: number;
+  /** A short status for display, such as "12 files". It may be empty. */
   readonly note: string;
-  /** Who leads, votes and follows. Older releases do not report it. */
+  /** The part that each node plays in the service, and whether it is working. Older releases do not report it. */
   readonly seats?: readonly Seat[];
 }
 
+/** Returns the Raft groups, the multicast groups and the tracker. `unreplicatedServices` returns the other services. */
 export function servicesOf(model: ClusterModel): readonly Service[] {
   const { rows, raft, repair, trackerGroups } = model;
   const services = raft.map((group): Service => {
@@ -47,7 +55,8 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
       leader,
       servers: voters.length,
       running,
-      // Only a lost majority is negative. Laggards and lost files have their own findings.
+      // A negative spare means a lost majority, so lagging voters and a lack of file servers reduce it to 0 at most.
+      // They are reported by their own findings.
       spare: Math.min(tolerance, Math.max(0, Math.min(tolerance - lagging, fileSpare))),
       note,
       seats,
@@ -61,7 +70,7 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     const running = seats.filter(
       ({ node, state }) => state === 'works' || rows.some((row) => row.name === node && isThere(row)),
     ).length;
-    // All members have the same setting, so it is enough if one of them reports it.
+    // All members have the same quorum setting, so one report is enough. With `none`, a single member can continue.
     const needed = same.some(({ quorum }) => quorum === 'none') ? 1 : Math.floor(members.length / 2) + 1;
     const spare = running - needed;
     const note = `${plural(sequence, 'message')} so far`;
@@ -82,7 +91,10 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
   return services;
 }
 
-/** The voters of a log. Those that its seats show as cut off do not count, so the numbers and the seats agree. */
+/**
+ * Counts the working voters of a Raft group. Voters whose seats show them as cut off are subtracted from `running` and
+ * `tolerance`, so that the numbers agree with the seats.
+ */
 function votersOf(model: ClusterModel, group: RaftGroup) {
   const { missing: weak, tolerance } = judgementOf(model, group.name);
   const missing = weak.map(({ id }) => id).filter((id) => group.voters.includes(id));
@@ -91,18 +103,21 @@ function votersOf(model: ClusterModel, group: RaftGroup) {
     .filter((id) => !missing.includes(id))
     .map((id) => nodeIn(group, id))
     .filter((node) => seats.some((seat) => seat.node === node && seat.state === 'cut'));
-  // A leader without a majority steps down, but its followers hear of a new leader a moment late.
+  // Voters that seem cut off do not make the tolerance negative. A leader that had really lost its majority would step
+  // down, whereas followers can seem cut off merely because they have not heard of a new leader yet.
   const left = Math.min(tolerance, Math.max(0, tolerance - cut.length));
   return { seats, cut, running: group.voters.length - missing.length - cut.length, tolerance: left };
 }
 
-/** What a role says about itself: on the leader, otherwise on any node. */
+/** Returns the summary that a role gives of itself on the leader, or else on any node. */
 function noteOf(rows: Rows, role: string, leader?: string): string {
   const reporting = rows.filter(({ summaries }) => summaries?.has(role));
   return (reporting.find(({ name }) => name === leader) ?? reporting[0])?.summaries?.get(role) ?? '';
 }
 
-/** The roles that have a summary, but no log. One node with such a role is enough. */
+/**
+ * Returns the roles that publish a summary but have no Raft group. Such a service works while one of its nodes runs.
+ */
 export function unreplicatedServices({ rows, raft }: ClusterModel): readonly Service[] {
   const roles = new Set(rows.flatMap(({ summaries }) => [...(summaries?.keys() ?? [])]));
   return [...roles]
@@ -121,15 +136,17 @@ export function unreplicatedServices({ rows, raft }: ClusterModel): readonly Ser
     });
 }
 
-/** How many more nodes may fail before a service stops or a file cannot be read; undefined if there is no log. */
+/**
+ * Returns how many more nodes may fail before a Raft group or multicast group stops, or a file becomes unreadable.
+ * Returns undefined if the cluster has no such group.
+ */
 export function spareOf(model: ClusterModel): number | undefined {
-  // A group that is not founded yet has nothing to lose.
+  // Leave out the tracker, whose spare is always 0, and groups that have no servers yet and so have nothing to lose.
   const founded = servicesOf({ ...model, trackerGroups: 0 }).filter(({ servers }) => servers > 0);
   const spares = founded.map(({ spare }) => spare);
   return spares.length === 0 ? undefined : Math.min(...spares);
 }
 
-/** The health check of one Raft group. */
 export function judgementOf(model: ClusterModel, group: string): GroupJudgement {
   return judgeGroup(reportsOn(model, group));
 }
@@ -140,7 +157,10 @@ function repairText(model: ClusterModel): string {
   return short <= 0 ? files : `${files}, ${short} with too few replicas`;
 }
 
-/** What a lost node means, while all logs have a leader. */
+/**
+ * Says whether writes continue after a failure, and how many more failures the cluster tolerates. Returns undefined if
+ * there is no group, a group has lost its majority, or a Raft group has no leader.
+ */
 export function spareText(model: ClusterModel): string | undefined {
   const spare = spareOf(model);
   if (spare === undefined || spare < 0 || model.raft.some(({ leader }) => leader === undefined)) return undefined;

@@ -1,23 +1,30 @@
+// Defines the charts, histograms and alerts for monitoring a cluster. This file contains only data.
+//
+// Each node samples the metrics of the charts and histograms into its history (figures.ts), from which the console's
+// web page draws them. `grp metrics` turns the same definitions into a Grafana dashboard, and the alerts into
+// Prometheus rules.
 import { bucketBounds } from '@grp/host/api';
 
-/** A figure over time: on the page of a node, and in the dashboard for Grafana. */
+/** A chart of one metric over time, which appears on the console's web page and in the Grafana dashboard. */
 export interface ChartDefinition {
-  /** The name of the figure in a node's history. */
+  /** The key under which a node's history stores the metric's samples. */
   readonly id: string;
   readonly title: string;
   /** The metric in `/metrics`. */
   readonly metric: string;
-  /** The label that tells several values of a node apart. */
+  /** The label that distinguishes the metric's series, if a node has several. */
   readonly label?: string;
-  /** All nodes have the same value, so the chart has no line for each node. */
+  /**
+   * The value describes the whole cluster, so the chart shows the maximum over all nodes instead of a line for each.
+   */
   readonly isShared?: true;
-  /** `share`: 1 is a whole CPU core. */
+  /** With `share`, a value of 1 is a whole CPU core. */
   readonly unit: 'per second' | 'bytes' | 'share' | 'seconds' | 'files';
-  /** The metric grows, and the chart shows how fast. */
+  /** The metric only grows, and the chart shows its rate of increase. */
   readonly isRate?: true;
 }
 
-/** The first ones are the most useful. */
+/** The charts of a node, the most useful first. */
 export const charts: readonly ChartDefinition[] = [
   {
     id: 'writes',
@@ -49,9 +56,9 @@ export const charts: readonly ChartDefinition[] = [
   },
 ];
 
-/** Durations, counted by their length: on the page of a node, and in the dashboard for Grafana. */
+/** A histogram of durations, which appears on the console's web page and in the Grafana dashboard. */
 export interface HistogramDefinition extends Pick<ChartDefinition, 'id' | 'title' | 'metric'> {
-  /** The upper bounds of its buckets, in seconds. One more bucket has the rest. */
+  /** The upper bounds of the buckets, in seconds. An extra bucket counts all longer durations. */
   readonly bounds: readonly number[];
 }
 
@@ -61,20 +68,21 @@ export const histograms: readonly HistogramDefinition[] = [
   { id: 'requests', title: 'HTTP requests', metric: 'grp_node_request_duration_seconds', bounds: bucketBounds },
 ];
 
-/** An alert for Prometheus. `{{ $labels.instance }}` in a text is the node. */
+/** An alerting rule for Prometheus. In its texts, Prometheus replaces `{{ $labels.instance }}` with the node. */
 export interface AlertDefinition {
   readonly name: string;
   readonly expr: string;
   readonly for: string;
   readonly severity: 'critical' | 'warning';
   readonly summary: string;
-  /** What to do. */
+  /** What the operator should do. */
   readonly action: string;
 }
 
 const node = '{{ $labels.instance }}';
-// If the targets have a label `group`, Prometheus renames that of a metric to `exported_group`. Such groups of targets may
-// be different clusters, so no rule compares across them.
+// Our Raft metrics have a label `group`. If the scrape targets have a label of that name too, Prometheus renames ours
+// to `exported_group`, so the rules allow for both. Targets with different values of `group` may be different clusters,
+// so no rule compares across them.
 const perCluster = 'job, group';
 const perLog = 'job, group, exported_group';
 const log = '{{ or $labels.exported_group $labels.group }}';
@@ -191,7 +199,7 @@ export const alerts: readonly AlertDefinition[] = [
     expr: 'grp_job_failing == 1',
     for: '1m',
     severity: 'warning',
-    // Prometheus renames the label, because `job` is the name of the scrape job.
+    // Prometheus renames our label `job` to `exported_job`, because it uses `job` for the name of the scrape job.
     summary: 'The job {{ or $labels.exported_job $labels.job }} fails.',
     action: 'See the cause with grp job ls --failed, and its output with grp job runs NAME',
   },

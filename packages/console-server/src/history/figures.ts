@@ -2,11 +2,17 @@ import type { Registry } from '@grp/host';
 import type { Sample } from '@grp/host/api';
 import { charts, histograms } from './charts.ts';
 
-/** What the history stores for the charts: the current figures, and the counts of the histograms. */
+/**
+ * Takes one sample for the node's history: the current value of each chart's metric ("figures"), and the bucket counts
+ * of each histogram.
+ */
 export async function readFigures(registry: Registry): Promise<object> {
   return { figures: await collectFigures(registry), counts: countsOf(registry) };
 }
 
+/**
+ * The key of a value is the chart's id, followed by the value of the chart's label if it has one, as in `writes kv`.
+ */
 async function collectFigures(registry: Registry): Promise<Readonly<Record<string, number>>> {
   const found = await Promise.all(
     charts.map(async ({ id, metric, label }) => {
@@ -17,7 +23,7 @@ async function collectFigures(registry: Registry): Promise<Readonly<Record<strin
   return Object.fromEntries(found.flat());
 }
 
-/** The counts of each histogram since the start of the node. */
+/** Returns the bucket counts of each histogram since the node started. */
 function countsOf(registry: Registry): Readonly<Record<string, readonly number[]>> {
   return Object.fromEntries(histograms.map(({ id, metric }) => [id, registry.counts(metric)]));
 }

@@ -1,4 +1,10 @@
-// When the group of the role gms took no messages. Times are wall-clock ms.
+// Reconstructs when a multicast group (the role gms) accepted no messages, for the incidents and the timeline that
+// incidents.ts builds. Times are in wall-clock milliseconds.
+//
+// The input is a list of "facts", which come from the nodes' event histories. Each has its time in `at`, and the node
+// that reported it in `by`. A group can be unavailable in two ways:
+// - A member is blocked, for example during a view change or without a majority. This is called a "wait" (`waitsIn`).
+// - No member is running at all, so nobody can report a wait (`timesWithoutMembers`).
 import type { Downtime, Outage } from './outages.ts';
 import type { Span } from './timeline.ts';
 
@@ -11,7 +17,11 @@ export type GroupFact = { readonly at: number; readonly by: string } & (
 
 /** What is known about whether a node runs. */
 export interface MemberFact {
-  /** `unlisted`: at this time, the node was seen in the list of the cluster's nodes for the last time. */
+  /**
+   * - `suspect`, `down`, `back`: the node came under suspicion, went down, or returned.
+   * - `lost`: the node responded to the console for the last time before it fell silent.
+   * - `unlisted`: the node appeared in the list of the cluster's nodes for the last time.
+   */
   readonly kind: 'suspect' | 'down' | 'back' | 'lost' | 'unlisted';
   readonly at: number;
   readonly by: string;
@@ -20,22 +30,26 @@ export interface MemberFact {
   readonly isStop?: boolean;
 }
 
-/** A time in which one member took no messages. */
+/** A period in which the member `by` accepted no messages. */
 export interface Wait {
   readonly by: string;
-  /** Who led the group when it began. */
+  /** The group's leader when the wait began. */
   readonly leader: string | undefined;
   readonly from: number;
-  /** Undefined: it is ongoing. */
+  /** Undefined while the wait is ongoing. */
   to: number | undefined;
 }
 
-/** The waits of all members. @param facts the oldest first */
+/**
+ * Returns the waits of all members. A wait lasts from a member's `blocked` until its `unblocked`, or until it fails.
+ * @param facts sorted by time, the oldest first
+ */
 export function waitsIn(facts: readonly (GroupFact | MemberFact)[]): readonly Wait[] {
   const waits: Wait[] = [];
   const leaders = new Map<string, string>();
   const open = new Map<string, { readonly wait: Wait; readonly isMinority: boolean }>();
-  // A group without a majority does not get one because a further member ends.
+  // The waits of members that failed while they lacked a majority. Another failure does not restore the majority, so
+  // these waits are extended to the next time that a member is unblocked or a node returns.
   let unresolved: Wait[] = [];
   for (const fact of facts) {
     const { at, by } = fact;
@@ -49,7 +63,7 @@ export function waitsIn(facts: readonly (GroupFact | MemberFact)[]): readonly Wa
       for (const wait of unresolved) wait.to = at;
       unresolved = [];
     }
-    // A member that ends does not report that it no longer waits.
+    // A member that fails cannot report the end of its wait, so its failure ends the wait.
     const gone = fact.kind === 'lost' || fact.kind === 'down' ? fact.node : undefined;
     const ended = open.get(gone ?? (fact.kind === 'unblocked' ? by : ''));
     if (ended === undefined) continue;
@@ -61,8 +75,9 @@ export function waitsIn(facts: readonly (GroupFact | MemberFact)[]): readonly Wa
 }
 
 /**
- * The waits of the members that survived a failure. A member says that it waits only when it has noticed the failure.
- * If its leader has failed, its messages have waited since then.
+ * Returns the waits of the members that survived a failure. A member reports that it is blocked only once it has
+ * noticed the failure. If the failed node was its leader, its messages were already held up before that, so its first
+ * wait is backdated to the start of the leader's failure.
  */
 export function waitsAfter(
   failed: readonly { readonly node: string; readonly startedAt: number; readonly backAt: number | undefined }[],
@@ -77,8 +92,9 @@ export function waitsAfter(
 }
 
 /**
- * The times in which no member ran, as after a shutdown of all nodes. Nobody records them as a wait.
- * @param facts the oldest first
+ * Returns the periods in which no member was running, such as after a shutdown of all nodes. A node is treated as a
+ * member from the time it reports a view until it stops or crashes, except while it is frozen.
+ * @param facts sorted by time, the oldest first
  */
 export function timesWithoutMembers(
   facts: readonly (GroupFact | MemberFact)[],
@@ -105,7 +121,7 @@ export function timesWithoutMembers(
   return times;
 }
 
-/** The times in which at least one of these waits lasted. */
+/** Merges overlapping waits, and returns the periods in which at least one of them was in progress. */
 export function timesOf(waits: readonly Pick<Span, 'from' | 'to'>[]): readonly Pick<Span, 'from' | 'to'>[] {
   const times: { readonly from: number; to: number | undefined }[] = [];
   for (const { from, to } of waits.toSorted((a, b) => a.from - b.from)) {

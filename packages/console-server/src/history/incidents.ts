@@ -1,3 +1,21 @@
+// Reconstructs the "incidents" of the last hours: which nodes failed, for how long, and what that meant for writes and
+// multicast messages. overview.ts feeds an `IncidentLog`, and shows the result as a list and as a timeline.
+//
+// No single node knows the whole story, so the `IncidentLog` collects "facts" from two sources:
+// - `take` receives the events from each node's history, such as "n1 has declared n3 down".
+// - `observe` receives the cluster's current state at each "check", which happens whenever somebody requests the
+//   overview. It fills in what no event has reported.
+//
+// Facts can arrive late and out of order, because a node's history is unavailable while the node is down. So every
+// query sorts the facts by time and derives its results from scratch:
+// 1. The facts about each node become "absences", and absences that began together form a "failure" (`failuresIn`).
+// 2. If the nodes of a failure have declared each other down, it was a partition, and has two sides (`sidesOf`).
+// 3. outages.ts finds when each Raft group (or "log") had no leader, and group-waits.ts finds when the multicast group
+//    was blocked. These periods are attributed to the failure that began at about the same time.
+//
+// An outage without a failure, and a period in which a running node was not ready, are incidents too.
+//
+// The last part of the file, from `EventLine` on, is separate: it turns one node's events into readable lines.
 import { listText, plural } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import { groupBy } from '@grp/core/compat';
@@ -18,26 +36,30 @@ import { outagesOf, type Downtime, type LeaderReport, type Outage } from './outa
 import { number, record, records, text, type Json } from '../cluster/read.ts';
 import { lanesOf, type Lane, type Span } from './timeline.ts';
 
-/** A failure, and what followed from it. Times are wall-clock ms. */
+/** A failure and its consequences. Times are in wall-clock milliseconds. */
 export interface Incident {
-  /** What has happened. */
+  /** What happened, such as "n3 was down". */
   readonly title: string;
-  /** The nodes that failed. If the network was cut: the smaller side. */
+  /** The nodes that failed. In a partition, they are the nodes on the smaller side. */
   readonly nodes: readonly string[];
   /** The first sign of the failure: the last response of the node, or the first suspicion. */
   readonly startedAt: number;
   /** When the last of its nodes was declared down. */
   readonly downAt: number;
-  /** When all of its nodes were back or removed from the cluster; undefined while one is away. */
+  /** When all of its nodes had returned or been removed from the cluster. Undefined while the incident is ongoing. */
   readonly backAt: number | undefined;
-  /** What it meant, in sentences. */
+  /** The consequences, as sentences such as "Writes to the chat waited for 25 s." */
   readonly effects: readonly string[];
 }
 
+/**
+ * Something that the node `by` observed at the time `at`. In a fact about a node's absence, `by` is empty if no other
+ * member passed the verdict: the node left on purpose, or recorded its own downtime.
+ */
 type Fact =
   | MemberFact
   | GroupFact
-  /** Without reasons, the node is ready. */
+  /** A change in the node's readiness. `reasons` lists its lasting problems, and is empty if it has none. */
   | { readonly kind: 'ready'; readonly at: number; readonly by: string; readonly reasons: readonly string[] }
   | RoleFact;
 
@@ -47,64 +69,80 @@ interface RoleFact extends LeaderReport {
   readonly group: string;
 }
 
-/** One member that is away or was. */
+/** A period in which one node was suspected or down. */
 interface Absence {
   readonly node: string;
   readonly startedAt: number;
-  /** The members that have declared it down. */
+  /** The members that have declared the node down. It can include the empty name (see `Fact`). */
   readonly declaredBy: Set<string>;
+  /** The node was stopped on purpose. */
   readonly isStop: boolean;
+  /** When the node was first declared down. Undefined if it was only suspected. */
   downAt: number | undefined;
   backAt: number | undefined;
-  /** When it was removed from the cluster, for example by `grp node forget`. */
+  /** When the node was removed from the cluster, for example by `grp node forget`. */
   removedAt?: number;
 }
 
-/** Members that failed together, the first one first. */
+/** The absences of nodes that failed together, in the order in which they were noticed. */
 type Failure = [Absence, ...Absence[]];
 
-/** An outage of a log, and the failure with which it began. */
+/** An outage of a Raft group, and the failure that caused it, if any. */
 interface LogOutage extends Outage {
   readonly group: string;
   readonly cause: Failure | undefined;
 }
 
-/** Nodes that fail while others are only suspected fail together with them: a busy cluster takes longer to notice. Not after this time. */
+/**
+ * While a node of a failure is still only suspected, further absences join that failure for up to this long after its
+ * start. A busy cluster can take that long to notice all the nodes that failed together.
+ */
 const suspectedMs = 30_000;
-/** A log can have a new leader before the membership suspects the old one. */
-const beforeMs = 5_000;
-/** The last response of a node is the start of a failure that others notice within this time. */
+/**
+ * The margin for attributing an outage to a failure. An outage can seem to precede its cause, because Raft may elect a
+ * new leader before the membership suspects the old one.
+ */
+const causeMarginMs = 5_000;
+/**
+ * If a node is suspected or declared down within this time after its last response, its absence starts at that
+ * response.
+ */
 const lostMs = 30_000;
-/** The servers record a shorter wait too roughly to give a number. It is a normal election. */
+/** An outage shorter than this is a normal election. The servers' records are too coarse to give its exact length. */
 const electionMs = 1_000;
-/** A node notes this often that it runs. */
+/** How often a node records that it is running. This "pulse" is how it detects that it was frozen or down. */
 const pulseMs = 1_000;
-/** A response can be older than an event by less than this. */
+/**
+ * The state seen at a check can lag behind the events by up to this long. Until then, an event wins over a state that
+ * contradicts it.
+ */
 const staleMs = 5_000;
 
-/** Finds the failures in the events of all nodes. */
+/** Collects facts about the cluster, and derives incidents and timeline lanes from the most recent `factsMax` or so. */
 export class IncidentLog {
   readonly #factsMax: number;
   #facts: Fact[] = [];
-  /** Members that were declared down or came back, and when this page received the news. */
-  readonly #known = new Map<string, { readonly isDown: boolean; readonly reportedAt: number }>();
+  /** For each member, whether the latest fact said that it is down or back, and when that fact was received here. */
+  readonly #lastNews = new Map<string, { readonly isDown: boolean; readonly reportedAt: number }>();
   /** For each log, the newest fact about its leader. */
   readonly #leaders = new Map<string, RoleFact>();
   /** Nodes that did not respond at the last check. */
   readonly #silent = new Set<string>();
-  /** Members whose messages to the group wait, and since when. */
+  /** The members whose multicast messages are blocked, each with the time at which that fact was received here. */
   readonly #waiting = new Map<string, number>();
-  /** The logs of the cluster. A history can also have those of roles that no node has any more. */
+  /** The cluster's current logs. Histories can also mention the logs of roles that no node has any more. */
   #logs: readonly string[] | undefined;
-  /** The name of the group of the role gms. Several groups share one lane. */
+  /** The name of the multicast group. If there are several, they share one lane, and this lists all their names. */
   #group = 'default';
   /** Whether some node still has the role gms. */
   #hasGroup = true;
-  /** The times in which nodes say that they did not run. */
+  /** The periods in which nodes were not running, according to their own histories. */
   #downtimes: (Downtime & Pick<Span, 'kind'>)[] = [];
-  /** For each node, the last time up to which its own history is known. */
+  /** For each node, the time up to which its own history is known. */
   readonly #heardAt = new Map<string, number>();
-  /** The nodes that were unreachable at the last check. An ongoing failure is named as in the list of nodes. */
+  /**
+   * The nodes that were unreachable at the last check, so that an ongoing incident is worded as in the list of nodes.
+   */
   #unreachable = new Map<string, Unreachable>();
   /** The nodes of the cluster at the last check, and the time of that check. */
   #listed: { readonly names: ReadonlySet<string>; readonly at: number } | undefined;
@@ -113,9 +151,13 @@ export class IncidentLog {
     this.#factsMax = factsMax;
   }
 
-  /** Takes an event from the history of a node. */
+  /**
+   * Records an event from the history of the node `by`.
+   * `at` is when the event happened, and `now` is when it was received.
+   */
   take(by: string, event: Json, { at, now }: { readonly at: number; readonly now: number }): void {
     this.#heardAt.set(by, Math.max(at, this.#heardAt.get(by) ?? 0));
+    // A node records `absent` when it runs again after a stop, a crash or a pause that lasted `forMs`.
     if (event['noun'] === 'node' && event['type'] === 'absent') {
       const [from, isPause] = [at - number(event['forMs']), event['cause'] === 'pause'];
       const kind = isPause ? 'frozen' : event['cause'] === 'stop' ? 'stopped' : 'down';
@@ -127,7 +169,10 @@ export class IncidentLog {
     if (fact !== undefined) this.#note(fact, now);
   }
 
-  /** Takes the state of the cluster, because a node that has ended reports nothing, and without swim nobody reports it. */
+  /**
+   * Compares the cluster's current state with the facts, and adds those that are missing. Events alone are not enough:
+   * a node that has crashed reports nothing, and in a cluster without swim, no other node reports the crash either.
+   */
   observe({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, now: number): void {
     const by = rows.find(({ isSelf }) => isSelf)?.name ?? '';
     if (raft.length > 0) this.#logs = raft.map(({ name }) => name);
@@ -140,7 +185,7 @@ export class IncidentLog {
     const missed = [
       ...rows.flatMap((row) => [
         this.#noteReach(row, now),
-        this.#missedState(row, by, now),
+        this.#missedStateChange(row, by, now),
         this.#missedUnblock(row, now),
       ]),
       ...raft.map((group) => this.#missedLeader(group, now)),
@@ -161,17 +206,21 @@ export class IncidentLog {
   }
 
   /**
-   * When an absence has ended, by the node's return or by its removal. If nothing tells the time of the removal, the
-   * absence ends when the node was last known to be missing.
+   * Returns when an absence ended, by the node's return or its removal, or undefined if it is ongoing. A removal takes
+   * precedence, because a later return may be a new node with the same name. If the time of the removal is unknown, the
+   * absence ends when the node was declared down.
    */
   #endOf({ node, downAt, backAt, removedAt }: Absence): number | undefined {
     if (backAt !== undefined) return removedAt ?? backAt;
     return this.#isRemoved(node) ? (removedAt ?? downAt) : undefined;
   }
 
-  /** The times in which nodes were not ready. A removed node will never report that it is ready again. */
-  #problemsIn(facts: readonly Fact[]): readonly Incident[] {
-    return problemsIn(facts).map((problem) => {
+  /**
+   * Returns the periods in which nodes were not ready. A removed node cannot report that it is ready again, so its
+   * period ends with the last fact about it.
+   */
+  #unreadyPeriodsIn(facts: readonly Fact[]): readonly Incident[] {
+    return unreadyPeriodsIn(facts).map((problem) => {
       const [node = ''] = problem.nodes;
       if (problem.backAt !== undefined || !this.#isRemoved(node)) return problem;
       const last = facts.findLast((fact) => 'node' in fact && fact.node === node);
@@ -179,7 +228,7 @@ export class IncidentLog {
     });
   }
 
-  /** Returns a fact if the node has just stopped responding. */
+  /** Tracks whether a node responds, and returns a `lost` fact if it has just stopped responding. */
   #noteReach({ name, reach, silentSince }: NodeRow, now: number): Fact | undefined {
     if (reach === 'ok') {
       this.#heardAt.set(name, now);
@@ -189,23 +238,26 @@ export class IncidentLog {
     if (silentSince === undefined || this.#silent.has(name)) return undefined;
 
     this.#silent.add(name);
-    // While no page was open, nobody has asked the node.
+    // Nodes are asked only while somebody is watching, so an old last response says nothing about when the node failed.
     return now - silentSince < staleMs ? { kind: 'lost', at: silentSince, by: name, node: name } : undefined;
   }
 
-  #missedState({ name: node, state, changedAt }: NodeRow, by: string, now: number): Fact | undefined {
-    const { isDown, reportedAt } = this.#known.get(node) ?? { isDown: false, reportedAt: 0 };
+  /** Returns a fact if the membership shows that a node has gone down or returned, but no event has said so. */
+  #missedStateChange({ name: node, state, changedAt }: NodeRow, by: string, now: number): Fact | undefined {
+    const { isDown, reportedAt } = this.#lastNews.get(node) ?? { isDown: false, reportedAt: 0 };
     if (now - reportedAt < staleMs) return undefined;
     if (isDown) return state === 'alive' ? { kind: 'back', at: changedAt ?? now, by, node } : undefined;
-    // Without a time, the failure was before the page was opened, and nobody knows when.
+    // Without `changedAt`, the node failed at an unknown time before the first check.
     return state === 'down' && changedAt !== undefined ? { kind: 'down', at: changedAt, by, node } : undefined;
   }
 
+  /** Returns a fact if a member is working again, but no event has ended its wait. */
   #missedUnblock({ name, group }: NodeRow, now: number): Fact | undefined {
     const waitedMs = now - (this.#waiting.get(name) ?? now);
     return group?.status === 'joined' && waitedMs >= staleMs ? { kind: 'unblocked', at: now, by: name } : undefined;
   }
 
+  /** Returns a fact if a log has a leader that no event has reported. */
   #missedLeader({ name: group, term, leader }: RaftGroup, now: number): Fact | undefined {
     const known = this.#leaders.get(group);
     if (leader === undefined || now - (known?.at ?? 0) < staleMs) return undefined;
@@ -215,11 +267,11 @@ export class IncidentLog {
 
   #note(fact: Fact, now: number): void {
     if (fact.kind === 'down' || fact.kind === 'back') {
-      this.#known.delete(fact.node);
-      this.#known.set(fact.node, { isDown: fact.kind === 'down', reportedAt: now });
-      // Drops the oldest member first.
-      const [oldest] = this.#known.keys();
-      if (this.#known.size > this.#factsMax && oldest !== undefined) this.#known.delete(oldest);
+      this.#lastNews.delete(fact.node);
+      this.#lastNews.set(fact.node, { isDown: fact.kind === 'down', reportedAt: now });
+      // Deleting before setting has moved this member to the end, so the first key is the least recently updated.
+      const [oldest] = this.#lastNews.keys();
+      if (this.#lastNews.size > this.#factsMax && oldest !== undefined) this.#lastNews.delete(oldest);
     }
     if (fact.kind === 'role' && fact.term >= (this.#leaders.get(fact.group)?.term ?? 0)) {
       this.#leaders.set(fact.group, fact);
@@ -227,12 +279,14 @@ export class IncidentLog {
     if (fact.kind === 'blocked') this.#waiting.set(fact.by, now);
     if (fact.kind === 'unblocked') this.#waiting.delete(fact.by);
     this.#facts.push(fact);
+    // Allow 10% of slack, so that the array is not copied for every new fact.
     if (this.#facts.length > this.#factsMax * 1.1) this.#facts = this.#facts.slice(-this.#factsMax);
   }
 
-  /** What follows from the facts. A refuted suspicion is no failure. */
+  /** Derives the failures, and the outages and waits that they caused, from all facts. */
   #conclude() {
     const facts = this.#facts.toSorted((a, b) => a.at - b.at);
+    // A node that was suspected but never declared down has not failed.
     const failures = failuresIn(facts).flatMap((failure): Failure[] => {
       const [first, ...others] = failure.filter(({ downAt }) => downAt !== undefined);
       return first === undefined ? [] : [[first, ...others]];
@@ -242,10 +296,11 @@ export class IncidentLog {
       facts.filter((fact) => fact.kind === 'role').filter(({ group }) => this.#logs?.includes(group) !== false),
       ({ group }) => group,
     );
-    // What others say about a node counts only as long as the node has not reported its own history.
+    // A node's own history says best when it was not running. Use the reports of others only for the absences that its
+    // history does not cover yet.
     const unheard = failures.flat().filter(
       ({ node, downAt = 0, backAt }) =>
-        // Without swim, a node counts as down from its last response on.
+        // Without swim, `downAt` is the node's last response, so the first test fails even if the node is still silent.
         (this.#heardAt.get(node) ?? 0) < downAt || (backAt === undefined && this.#silent.has(node)),
     );
     const downtimes = [
@@ -257,17 +312,21 @@ export class IncidentLog {
     );
     const ofGroup = facts.filter((fact) => fact.kind !== 'role' && fact.kind !== 'ready');
     const all = waitsIn(ofGroup);
+    // The periods in which the multicast group had no running member.
     const stops = timesWithoutMembers(ofGroup, downtimes)
+      // If no node has the role gms any more, the lack of members is not an ongoing outage.
       .filter(({ to }) => to !== undefined || this.#hasGroup)
-      // The group has stopped before, and that failure tells the whole time.
+      // Skip a period that an earlier wait covers, because the failure behind that wait already accounts for it.
       .filter(
-        ({ from, to = Infinity }) => !all.some((wait) => wait.from < from - beforeMs && (wait.to ?? Infinity) >= to),
+        ({ from, to = Infinity }) =>
+          !all.some((wait) => wait.from < from - causeMarginMs && (wait.to ?? Infinity) >= to),
       )
       .map((stop) => ({ ...stop, cause: causeOf(stop, failures) }));
+    // A wait belongs to the latest failure that began before it, give or take `causeMarginMs`.
     const waits = new Map(
       failures.map((failure, index) => {
         const [from, until] = [failure[0].startedAt, failures[index + 1]?.[0].startedAt ?? Infinity];
-        const begun = all.filter((wait) => wait.from >= from - beforeMs && wait.from < until - beforeMs);
+        const begun = all.filter((wait) => wait.from >= from - causeMarginMs && wait.from < until - causeMarginMs);
         const failed = failure
           .filter(({ node }) => sides.get(failure)?.failed.includes(node))
           .map((absence) => ({ ...absence, startedAt: this.#lastSignOf(absence) }));
@@ -277,7 +336,10 @@ export class IncidentLog {
     return { facts, failures, sides, roles, outages, waits, stops };
   }
 
-  /** The events alone do not tell which of two equal sides is cut off. */
+  /**
+   * Like `sidesOf`, but lets the cluster's current state decide which side of an ongoing partition is cut off. The
+   * events alone cannot tell if both sides have the same size.
+   */
   #sidesOf(failure: Failure): Sides {
     const { failed, others } = sidesOf(failure);
     const isOngoing = failure.every(({ backAt }) => backAt === undefined);
@@ -285,7 +347,7 @@ export class IncidentLog {
     return isReversed ? { failed: others, others: failed } : { failed, others };
   }
 
-  /** How these nodes are unreachable now. Returns undefined if one of them is not. */
+  /** Returns how these nodes are unreachable now: `away` if they differ in that, and undefined if any is reachable. */
   #stateOf(nodes: readonly string[]): Unreachable | undefined {
     const states = new Set(nodes.map((node) => this.#unreachable.get(node)));
     if (states.has(undefined)) {
@@ -294,7 +356,10 @@ export class IncidentLog {
     return states.size === 1 ? [...states][0] : 'away';
   }
 
-  /** When a node is last known to have run. It counts a pause only from the first pulse that it has missed. */
+  /**
+   * Returns when an absent node was last known to be running. A node measures a pause from the first pulse that it
+   * missed, so its last sign of life was one pulse earlier.
+   */
   #lastSignOf({ node, startedAt }: Absence): number {
     const pause = this.#downtimes.find(
       (one) => one.node === node && one.isPause && Math.abs(one.from - startedAt) <= pulseMs,
@@ -302,7 +367,10 @@ export class IncidentLog {
     return pause === undefined ? startedAt : pause.from - pulseMs;
   }
 
-  /** When each log could not commit, when the group took no messages, and when nodes did not work. */
+  /**
+   * Returns the timeline's lanes: when each log could not commit, when the multicast group accepted no messages, and
+   * when each node was not working.
+   */
   lanes(): readonly Lane[] {
     const { facts, sides, roles, outages, waits, stops } = this.#conclude();
     const services = [...roles].flatMap(([group, reports]): Lane | [] => {
@@ -326,10 +394,10 @@ export class IncidentLog {
           const kind: Span['kind'] = isStop ? 'stopped' : (present ?? (others.length > 0 ? 'cut' : 'away'));
           return { name, kind, from, to };
         })
-        // A node knows best when it did not run.
+        // Where a node has recorded its own downtime, prefer that to the reports of others.
         .filter((span) => !own.some((one) => one.name === span.name && overlap(one, span))),
     );
-    const unready = this.#problemsIn(facts).map(
+    const unready = this.#unreadyPeriodsIn(facts).map(
       ({ nodes: [name = ''], startedAt: from, backAt: to }) => ({ name, kind: 'unready', from, to }) as const,
     );
     const nodes = lanesOf('node', [...own, ...reported, ...unready]);
@@ -345,16 +413,18 @@ export class IncidentLog {
       const waited = waits.get(members) ?? [];
       const stopped = stops.filter(({ cause }) => cause === members);
       const caused = [...outages.filter(({ cause }) => cause === members), ...waited, ...stopped];
+      // Stopping nodes on purpose is an incident only if it interrupted a service for longer than an election.
       if (isStop && !caused.some(isLong)) return [];
       const { failed, others } = sides.get(members) ?? { failed: [], others: [] };
       const backAt = Math.max(...members.map((member) => this.#endOf(member) ?? Infinity));
+      // Mention only the logs that are known to have existed at the time of the failure.
       const logs = [...roles].flatMap(([group, [first]]) => ((first?.at ?? 0) < downAtOf(members) ? group : []));
       const isOver = backAt < Infinity;
       const removed = members
         .filter((member) => member.backAt === undefined && member.removedAt !== undefined)
         .flatMap(({ node }) => (failed.includes(node) && this.#isRemoved(node) ? node : []))
         .toSorted(byName);
-      // While others are still away, the title names only them.
+      // If some nodes were removed while others are still away, name only those that are away.
       const named =
         isOver || removed.length === failed.length ? failed : failed.filter((node) => !removed.includes(node));
       const present = isOver ? undefined : this.#stateOf(named);
@@ -373,10 +443,13 @@ export class IncidentLog {
       };
     });
     const alone = outages.filter((outage) => outage.cause === undefined && isLong(outage)).map(outageIncident);
-    return [...incidents, ...alone, ...this.#problemsIn(facts)].toSorted((a, b) => b.startedAt - a.startedAt);
+    return [...incidents, ...alone, ...this.#unreadyPeriodsIn(facts)].toSorted((a, b) => b.startedAt - a.startedAt);
   }
 }
 
+/**
+ * `down`: the node's process has ended. `cut`: it is on the smaller side of a partition. `away`: it could be either.
+ */
 type Unreachable = 'down' | 'cut' | 'away';
 
 function unreachableIn(rows: readonly NodeRow[]): Map<string, Unreachable> {
@@ -408,15 +481,20 @@ function spanOf({ from, to }: Pick<Span, 'from' | 'to'>): Span {
   return { kind: isLong({ from, to }) ? 'outage' : 'election', from, to };
 }
 
-/** The failure that began nearest to an outage, if they began at about the same time. */
+/**
+ * Returns the failure whose start is closest to that of an outage. The outage must have begun between the failure's
+ * start and the time its last node was declared down, give or take `causeMarginMs`.
+ */
 function causeOf({ from }: Outage, failures: readonly Failure[]): Failure | undefined {
   const distance = (failure: Failure): number =>
     Math.min(...failure.map(({ startedAt }) => Math.abs(startedAt - from)));
-  const near = failures.filter((one) => from > one[0].startedAt - beforeMs && from < downAtOf(one) + beforeMs);
+  const near = failures.filter(
+    (one) => from > one[0].startedAt - causeMarginMs && from < downAtOf(one) + causeMarginMs,
+  );
   return near.toSorted((a, b) => distance(a) - distance(b))[0];
 }
 
-/** An outage that began while no node failed. */
+/** Describes an outage that no failure of a node explains. */
 function outageIncident({ group, from, to }: LogOutage): Incident {
   const title = `No writes to ${logName(group)}`;
   return { title, nodes: [], startedAt: from, downAt: from, backAt: to, effects: ['No server knew a leader.'] };
@@ -424,6 +502,7 @@ function outageIncident({ group, from, to }: LogOutage): Incident {
 
 const byName = new Intl.Collator('en', { numeric: true }).compare;
 
+/** Converts an event from the history of the node `by` into a fact. Returns undefined if the event is irrelevant. */
 function factOf(by: string, event: Json, at: number): Fact | undefined {
   const type = text(event['type']);
   switch (text(event['noun'])) {
@@ -437,7 +516,7 @@ function factOf(by: string, event: Json, at: number): Fact | undefined {
     case 'gms': {
       const leader = text(record(event['view'])['leader']).replace(/#\d+$/, '');
       if (type === 'view') return { kind: type, at, by, leader };
-      // A sender that is too fast waits, too, and that is no failure.
+      // Flow control also blocks a sender, but that is backpressure and not a failure.
       if (type === 'blocked' && event['reason'] !== 'flow') {
         return { kind: type, at, by, isMinority: event['reason'] === 'minority' };
       }
@@ -458,13 +537,20 @@ function factOf(by: string, event: Json, at: number): Fact | undefined {
   }
 }
 
+/**
+ * Returns why a node is not ready, leaving out the reasons that are normal during startup or that result from the
+ * failure of another node.
+ */
 function lastingReasons(event: Json): readonly string[] {
   const lasting = records(event['reasons']).filter(({ code }) => !healthTraits(text(code)).isTransient);
   return lasting.map(({ role, reason }) => `${text(role)}: ${text(reason)}`);
 }
 
-/** Times in which a node ran, but could not work, for instance because its disk was full. */
-function problemsIn(facts: readonly Fact[]): readonly Incident[] {
+/**
+ * Returns the periods in which a node was running but not ready, for example because its disk was full. Periods that
+ * ended within `togetherMs` are left out.
+ */
+function unreadyPeriodsIn(facts: readonly Fact[]): readonly Incident[] {
   const found: Incident[] = [];
   const open = new Map<string, Incident>();
   for (const fact of facts) {
@@ -490,6 +576,10 @@ function problemsIn(facts: readonly Fact[]): readonly Incident[] {
   return [...found, ...open.values()];
 }
 
+/**
+ * Builds the absences of nodes from facts that are sorted by time, and groups them into failures. An absence begins
+ * when a node is suspected or declared down, and lasts until it is back.
+ */
 function failuresIn(facts: readonly Fact[]): readonly Failure[] {
   const failures: Failure[] = [];
   const lostAt = new Map<string, number>();
@@ -511,47 +601,56 @@ function failuresIn(facts: readonly Fact[]): readonly Failure[] {
     const absence: Absence = { node, startedAt, declaredBy, isStop: fact.isStop === true, downAt, backAt: undefined };
     latest.set(node, absence);
     const last = failures.at(-1);
-    if (last !== undefined && isUnderWay(last, startedAt) && !last.some((absent) => absent.node === node)) {
+    if (last !== undefined && belongsToFailure(last, startedAt) && !last.some((absent) => absent.node === node)) {
       last.push(absence);
     } else failures.push([absence]);
   }
   return failures;
 }
 
-/** Applies a fact about a member that is away. */
+/** Applies a further fact about a node to its ongoing absence. */
 function updateAbsence(absence: Absence, { kind, at, by, isStop }: MemberFact): void {
   if (kind === 'back') absence.backAt = at;
   if (kind === 'unlisted') absence.removedAt = at;
   if (kind !== 'down') return;
 
-  // When a member that was declared down is forgotten, the membership reports that it has left.
+  // When an operator forgets a member that was declared down, the membership reports that it has left. So a "stop" at
+  // this point is really a removal.
   const wasDeclaredDown = !absence.isStop && [...absence.declaredBy].some((name) => name !== '');
   if (isStop === true && wasDeclaredDown) absence.removedAt = at;
   absence.downAt ??= at;
   absence.declaredBy.add(by);
 }
 
-/** Whether a member that fails at this time belongs to the failure, however late the others notice it. */
-function isUnderWay(failure: Failure, startedAt: number): boolean {
+/**
+ * Whether an absence that began at `startedAt` is part of this failure. It is if both began at about the same time, or
+ * if one of the failure's nodes is still only suspected (see `suspectedMs`).
+ */
+function belongsToFailure(failure: Failure, startedAt: number): boolean {
   const sinceMs = startedAt - failure[0].startedAt;
   if (Math.abs(sinceMs) < togetherMs) return true;
   return sinceMs < suspectedMs && failure.some(({ downAt, backAt }) => downAt === undefined && backAt === undefined);
 }
 
 interface Sides {
+  /** The nodes that failed or, in a partition, the smaller side. */
   readonly failed: readonly string[];
-  /** Empty if the nodes have failed themselves. */
+  /** The other side of a partition. Empty if the failure was not a partition. */
   readonly others: readonly string[];
 }
 
-/** If two nodes declare each other down, both run, and the network between them is cut. */
+/**
+ * Tells a partition from a crash. If two nodes have declared each other down, both were running, so the network between
+ * them was cut.
+ */
 function sidesOf(failure: Failure): Sides {
   const absent = new Map(failure.map((absence) => [absence.node, absence]));
   const nodes = [...absent.keys()];
   const misses = (one: string, other: string): boolean => absent.get(other)?.declaredBy.has(one) === true;
   const witness = nodes.find((one) => nodes.some((other) => misses(one, other) && misses(other, one)));
   if (witness === undefined) return { failed: nodes, others: [] };
-  // Nodes that miss each other are on different sides. The map grows while it is read.
+  // Starting from the witness, put nodes on opposite sides if one has declared the other down. This is a breadth-first
+  // search, because the loop also visits the entries that it adds to the map.
   const isFar = new Map([[witness, false]]);
   for (const [one, side] of isFar) {
     for (const other of nodes) {
@@ -563,24 +662,33 @@ function sidesOf(failure: Failure): Sides {
   return near.length < far.length ? { failed: near, others: far } : { failed: far, others: near };
 }
 
-/** The time without any member, or else the longest time for which a surviving member took no messages. */
+/**
+ * Describes what a failure meant for the multicast group: how long it had no member, which members are still blocked,
+ * or else the longest wait of a surviving member.
+ */
 function groupSentence(waits: readonly Wait[], [stop]: readonly Outage[]): readonly string[] {
   if (stop !== undefined) {
     return [
-      `The multicast group had no member${stop.to === undefined ? ' from then on' : ` for ${spanText(stop.to - stop.from)}`}.`,
+      `The multicast group had no member${stop.to === undefined ? ' from then on' : ` for ${durationText(stop.to - stop.from)}`}.`,
     ];
   }
   const waiting = waits.flatMap(({ by, to }) => (to === undefined ? by : []));
   if (waiting.length > 0) return [`Multicast messages still wait at ${listText(waiting.toSorted(byName))}.`];
   const longest = waits.reduce((most, { from, to = from }) => Math.max(most, to - from), 0);
-  return longest < 50 ? [] : [`Multicast messages waited for ${spanText(longest)}.`];
+  return longest < 50 ? [] : [`Multicast messages waited for ${durationText(longest)}.`];
 }
 
 function removalSentence(nodes: readonly string[]): readonly string[] {
   return nodes.length === 0 ? [] : [`${namesText(nodes)} ${is(nodes)} no longer in the cluster.`];
 }
 
-/** What a failure meant for writes, in a sentence for all logs with the same fate. */
+/**
+ * Describes what a failure meant for writes, with one sentence for all the logs that had the same "fate":
+ * - `open`: the failure caused an outage that is still ongoing.
+ * - `waited`: it caused outages that have ended.
+ * - `before`: the log already had no leader when the failure began.
+ * - `wentOn`: the log was not affected.
+ */
 function logSentences(groups: readonly string[], outages: readonly LogOutage[], failure: Failure): readonly string[] {
   const [{ startedAt }] = failure;
   const fates = { open: [] as string[], waited: [] as string[], before: [] as string[], wentOn: [] as string[] };
@@ -598,7 +706,7 @@ function logSentences(groups: readonly string[], outages: readonly LogOutage[], 
   }
   const { open, waited, before, wentOn } = fates;
   const wait =
-    longest < electionMs ? 'less than a second' : `${waited.length === 1 ? '' : 'up to '}${spanText(longest)}`;
+    longest < electionMs ? 'less than a second' : `${waited.length === 1 ? '' : 'up to '}${durationText(longest)}`;
   return [
     ...(open.length === 0 ? [] : [`No writes to ${listText(open)}: no leader.`]),
     ...(waited.length === 0 ? [] : [`Writes to ${listText(waited)} waited for ${wait}.`]),
@@ -607,8 +715,8 @@ function logSentences(groups: readonly string[], outages: readonly LogOutage[], 
   ];
 }
 
-/** `0.4 s`, `12 s`, `4 min` */
-function spanText(ms: number): string {
+/** Formats a duration, such as `0.4 s`, `12 s` or `4 min`. */
+function durationText(ms: number): string {
   if (ms < 10_000) return `${(Math.max(0, ms) / 1_000).toFixed(1)} s`;
   return ms < 120_000 ? `${Math.round(ms / 1_000)} s` : `${Math.round(ms / 60_000)} min`;
 }
@@ -632,14 +740,14 @@ function namesText(names: readonly string[]): string {
   return `${names.slice(0, namesMax - 1).join(', ')} and ${plural(names.length - namesMax + 1, 'other')}`;
 }
 
-/** An event in words. */
+/** An event as a line of text, for the console's list of events. */
 export interface EventLine {
   readonly at: number;
   readonly words: string;
   readonly tone: 'plain' | 'good' | 'warn' | 'bad';
 }
 
-/** What an event of a member means, after its name. */
+/** For each type of membership event, the words that follow the member's name, and the tone of the line. */
 const memberWords: Readonly<Record<string, readonly [words: string, tone: EventLine['tone']]>> = {
   join: ['has joined', 'good'],
   alive: ['responds again', 'good'],
@@ -649,7 +757,10 @@ const memberWords: Readonly<Record<string, readonly [words: string, tone: EventL
   conflict: ['is the name of two nodes', 'bad'],
 };
 
-/** The events of one node in words, the newest first. Changes that pass by themselves are left out. */
+/**
+ * Describes the events of one node, the newest first. Leaves out transient states, such as an election in progress, and
+ * events that only repeat what an earlier line has said.
+ */
 export function eventLines(events: readonly Json[]): readonly EventLine[] {
   const shown: Shown = { leaders: new Map(), isReady: false };
   const lines: EventLine[] = [];
@@ -697,7 +808,7 @@ function leaderLine({ leaders }: Shown, event: Json): Line {
 
 function absenceLine({ cause, forMs }: Json): Line {
   const what = cause === 'pause' ? 'was frozen' : 'did not run';
-  return { words: `This node ${what} for ${spanText(number(forMs))}`, tone: cause === 'stop' ? 'plain' : 'bad' };
+  return { words: `This node ${what} for ${durationText(number(forMs))}`, tone: cause === 'stop' ? 'plain' : 'bad' };
 }
 
 function readinessLine(shown: Shown, event: Json): Line {
@@ -715,7 +826,10 @@ function readinessLine(shown: Shown, event: Json): Line {
   return { words: 'This node is ready', tone: 'good' };
 }
 
-/** The node that an event names as leader; empty: none. Releases up to 0.2.0 send only the id of its server. */
+/**
+ * Returns the node that an event names as the leader, or an empty string if it names none. Releases up to 0.2.0 send
+ * only the id of the leader's server, from which the node's name is derived.
+ */
 function leaderIn(event: Json): string {
   return text(event['leaderNode'], firstNodeOf(text(event['leader'])));
 }

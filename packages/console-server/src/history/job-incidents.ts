@@ -1,35 +1,38 @@
+// Turns the failed runs of scheduled jobs into incidents and timeline lanes for the console's overview (overview.ts).
+// Reading a job's runs takes one request for each job, so the results are cached and refreshed a few at a time.
 import { plural } from '@grp/core';
 import type { ScheduledJob } from '../cluster/cluster-state.ts';
 import type { Incident } from './incidents.ts';
 import { number, records, text, type Json } from '../cluster/read.ts';
 import type { Lane } from './timeline.ts';
 
-/** The runs of a job are read again after this time, or when it begins or ceases to fail. */
+/** A job's runs are read again after this long, or as soon as the job starts or stops failing. */
 const freshMs = 30_000;
-/** Most jobs that are read for one response. The others follow with the next responses. */
+/** The maximum number of jobs whose runs are read for one overview. Later overviews read the others. */
 const readMax = 4;
-/** Failures that have ended longer ago are not in "the last hours". */
+/** An incident is no longer listed once it has been over for this long (12 hours). */
 const keptMs = 43_200_000;
-/** So that one job does not push out all other incidents. */
+/** The maximum number of incidents listed for one job, so that it cannot crowd out all other incidents. */
 const perJobMax = 2;
 const failures: readonly string[] = ['failed', 'timeout', 'crashed'];
 
-interface Known {
+interface CachedJob {
   readonly readAt: number;
   readonly failingSince: number | undefined;
   readonly incidents: readonly Incident[];
 }
 
-/** The times in which jobs have failed, from the runs that the store keeps. */
+/** Finds the periods in which jobs were failing, from the runs that the key-value store keeps. */
 export class JobIncidents {
   readonly #runsOf: (job: string) => Promise<unknown>;
-  readonly #known = new Map<string, Known>();
+  readonly #known = new Map<string, CachedJob>();
 
-  /** @param runsOf resolves with the list of a job's runs, the newest first, or with undefined if it cannot be read */
+  /** @param runsOf resolves with a job's runs, the newest first, or with undefined if they cannot be read */
   constructor(runsOf: (job: string) => Promise<unknown>) {
     this.#runsOf = runsOf;
   }
 
+  /** Refreshes the jobs whose cached runs are the most out of date, and returns the recent incidents of all jobs. */
   async of(jobs: readonly ScheduledJob[], now: number): Promise<readonly Incident[]> {
     for (const name of this.#known.keys()) if (!jobs.some((job) => job.name === name)) this.#known.delete(name);
     const readAt = ({ name, failingSince }: ScheduledJob): number => {
@@ -49,7 +52,7 @@ export class JobIncidents {
       .filter(({ backAt = now }) => now - backAt < keptMs);
   }
 
-  /** When each job has failed, as of the last call of `of`. */
+  /** Returns a timeline lane for each job, as of the last call of `of`. */
   lanes(): readonly Lane[] {
     return Array.from(this.#known, ([name, { incidents }]) => ({
       of: 'job',
@@ -59,7 +62,7 @@ export class JobIncidents {
   }
 }
 
-/** One incident for each series of failed runs. It ends with the next run that succeeds. */
+/** Returns one incident for each streak of failed runs, the oldest first. The next successful run ends a streak. */
 function streaksIn(job: string, runs: readonly Json[]): readonly Incident[] {
   const found: Incident[] = [];
   let failed: Json[] = [];

@@ -1,8 +1,11 @@
-// When a replicated log could not commit, from what its servers have recorded. A log commits while it has a leader. Each
-// server records whom it follows, and a leader without a majority steps down within an election timeout. So an outage is
-// a time in which no running server knew the leader of the newest term.
+// Reconstructs when a Raft group could not commit, from the events that its servers have recorded. incidents.ts calls
+// this for each group.
+//
+// Each server records which leader it follows, and a leader without a majority steps down within an election timeout.
+// Having a leader is therefore a good approximation of being able to commit. An "outage" is a period in which no
+// running server knew a leader of the newest term.
 
-/** A server has learned who leads a log, or that it knows no leader. */
+/** At the time `at`, the server on the node `by` learned who leads the group, or was left without a leader. */
 export interface LeaderReport {
   readonly at: number;
   readonly by: string;
@@ -10,42 +13,57 @@ export interface LeaderReport {
   readonly leader: string | undefined;
 }
 
-/** A time in which a node did not run. */
+/** A period in which a node was not running. `to` is undefined while it is ongoing. */
 export interface Downtime {
   readonly node: string;
   readonly from: number;
   readonly to: number | undefined;
-  /** It was frozen, so it still knew its leader afterwards. */
+  /** The process was only frozen, so it still remembered its leader afterwards. */
   readonly isPause: boolean;
 }
 
-/** A time without a leader. It is empty if one leader has followed another before all servers had noticed the loss. */
+/**
+ * A period without a leader. `to` is undefined while it is ongoing. Its length is zero if a new leader took over before
+ * all servers had noticed the loss of the old one.
+ */
 export interface Outage {
   readonly from: number;
   to: number | undefined;
 }
 
-/** A server that has not noticed the end of its leader by then, such as a learner, is wrong. */
+/**
+ * This long after a leader's process has ended, servers that still name it as their leader are ignored. A learner, for
+ * example, may not notice the loss.
+ */
 const noticeMs = 1_500;
-/** A server that resumes can believe in a former leader for a moment. */
+/** A server that resumes after a pause can believe in a former leader for up to this long. */
 const glimpseMs = 500;
 
-/** After a longer outage, a leader that is gone again before it can have noticed a lost majority has not ended it. */
+/**
+ * Whether the leader that ended an outage, and is gone again at the time `at`, lasted too briefly to have really ended
+ * it. The threshold is the length of the outage, clamped between `glimpseMs` and `noticeMs`. After a long outage, this
+ * discounts a leader that lasted no longer than it takes to notice the lack of a majority.
+ */
 function isGlimpse({ from, to = from }: Outage, at: number): boolean {
   return at - to < Math.max(glimpseMs, Math.min(noticeMs, to - from));
 }
 
-/** The outages of one log since its first leader, the oldest first. */
+/**
+ * Replays the reports and downtimes in order of time, and returns the group's outages, the oldest first. The time
+ * before the group's first leader is not an outage.
+ */
 export function outagesOf(reports: readonly LeaderReport[], downtimes: readonly Downtime[]): readonly Outage[] {
-  /** By server, the leader that it knows. */
+  /** The latest report of each server that currently knows a leader. */
   const known = new Map<string, LeaderReport>();
   const frozen = new Set<string>();
   let newest: LeaderReport | undefined;
   const forget = (isWrong: (report: LeaderReport) => boolean): void => {
     for (const [server, report] of known) if (isWrong(report)) known.delete(server);
   };
-  const take = (report: LeaderReport): void => {
+  const applyReport = (report: LeaderReport): void => {
     const { by, term, leader } = report;
+    // A report supersedes those of older terms, and the same server's previous one. If the server knows no leader, it
+    // is not leading either, so the reports that name it as this term's leader are stale too.
     forget(
       (one) => one.term < term || one.by === by || (leader === undefined && one.leader === by && one.term === term),
     );
@@ -54,10 +72,11 @@ export function outagesOf(reports: readonly LeaderReport[], downtimes: readonly 
     newest = report;
   };
   const steps = [
-    ...reports.map((report) => ({ at: report.at, run: () => take(report) })),
+    ...reports.map((report) => ({ at: report.at, run: () => applyReport(report) })),
     ...downtimes.flatMap(({ node, from, to = Infinity, isPause }) => [
       { at: from, run: () => (isPause ? frozen.add(node) : known.delete(node)) },
       { at: to, run: () => frozen.delete(node) },
+      // A step at `Infinity` is never run. A frozen leader is not forgotten, because it may resume and still lead.
       { at: isPause ? Infinity : from + noticeMs, run: () => forget((one) => one.leader === node && one.at <= from) },
     ]),
   ];

@@ -1,3 +1,6 @@
+// Cuts a period of time out of a node's recording, so that the console can collect that period from all nodes for a
+// replay. A node that runs with `--record` writes the recording (see data/record.ts in @grp/host). It has one JSON
+// object per line: a header with the start time `wallMs`, followed by events whose `at` is relative to that time.
 import { createReadStream, type ReadStream } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
@@ -8,14 +11,18 @@ interface Stretch {
   readonly to: number;
 }
 
-/** A response of a node has at most 2 MiB, and each quote in it needs two bytes. */
+/**
+ * The size limit for the returned events. A node's response may have at most 2 MiB, and the text grows when it is
+ * embedded in JSON, because each quote has to be escaped.
+ */
 const charsMax = 1_200_000;
 const pieceBytes = 65_536;
-const time = /^\{"at":(\d+(?:\.\d+)?),/;
+const timePrefix = /^\{"at":(\d+(?:\.\d+)?),/;
 
 /**
- * The part of a recording between two times, as a recording of its own. Its clock starts at the first time. It contains
- * no requests of clients.
+ * Returns the events between two times as a complete recording, whose clock starts at `from`, or at the start of the
+ * original if that is later. Requests of clients are left out. Events beyond `charsMax` are only counted, in the last
+ * line's `omitted`.
  * @throws Error if the file cannot be read
  */
 export async function readRecorded(file: string, { from, to }: Stretch): Promise<string> {
@@ -33,8 +40,8 @@ export async function readRecorded(file: string, { from, to }: Stretch): Promise
     let omitted = 0;
     lines = createReadStream(file, { start, encoding: 'utf8' });
     for await (const line of createInterface({ input: lines })) {
-      const [mark = '', at = ''] = time.exec(line) ?? [];
-      // The part may start or end in the middle of a line. Such lines are skipped.
+      const [mark = '', at = ''] = timePrefix.exec(line) ?? [];
+      // The first line may be partial because `start` is an arbitrary offset, and the last because it is being written.
       if (mark === '' || Number(at) < startsAt || !line.endsWith('}') || line.includes('"type":"operation"')) continue;
       if (Number(at) > endsAt) break;
       size += line.length;
@@ -49,7 +56,10 @@ export async function readRecorded(file: string, { from, to }: Stretch): Promise
   }
 }
 
-/** Finds an offset before the first event of a time by binary search, because a recording can have 64 MiB. */
+/**
+ * Returns a file offset shortly before the first event at or after the time `at`. It uses binary search, because a
+ * recording can be as large as 64 MiB.
+ */
 async function findOffset(handle: FileHandle, at: number): Promise<number> {
   const piece = Buffer.alloc(pieceBytes);
   let low = 0;
@@ -58,7 +68,7 @@ async function findOffset(handle: FileHandle, at: number): Promise<number> {
     const middle = Math.floor((low + high) / 2);
     const { bytesRead } = await handle.read(piece, 0, pieceBytes, middle);
     const lines = piece.toString('utf8', 0, bytesRead).split('\n').slice(1);
-    const found = lines.map((line) => time.exec(line)?.[1]).find((one) => one !== undefined);
+    const found = lines.map((line) => timePrefix.exec(line)?.[1]).find((one) => one !== undefined);
     if (found !== undefined && Number(found) < at) low = middle;
     else high = middle;
   }
