@@ -2,7 +2,10 @@ import { defineConfig, setting, type ConfigOf } from '@grp/core';
 
 /** The settings of the role gms. */
 export const gmsServerConfig = defineConfig({
-  /** Timeout of a multicast through the HTTP API. It is longer than a change of leader. */
+  /**
+   * How long a multicast through the HTTP API waits for its delivery. The default is long enough to outlast a change of
+   * leader.
+   */
   multicastTimeoutMs: setting(10_000, 'ms', [100, 3_600_000]),
 });
 

@@ -24,7 +24,7 @@ export const gms = defineRole<GmsRoleOptions, Group>({
     heartbeat: async () => (await import('@grp/gms/portable')).heartbeatConfig,
     link: async () => (await import('@grp/link')).linkConfig,
   },
-  // The group checks its name, and `check` the quorum.
+  // Only the types are checked here. The group validates its name, and `check` below validates the quorum.
   options: { group: is.string, quorum: is.string },
   port: { offset: gmsOffset, protectedBy: 'key', answersStatus: true, connects: true },
   check(_host, { quorum = 'majority' }) {

@@ -1,3 +1,16 @@
+// Gets a node into its multicast group, and decides whether the node may create the group if there is none.
+//
+// The role (role.ts) starts one `GroupJoiner`, which runs two loops:
+// - `#join` looks up where members may be and asks the group to join them. After a failure, it retries with backoff.
+// - `#watchSeeds` repeats the lookup for as long as the node runs, and passes the addresses to the group. This lets two
+//   groups of the same name find each other if they were created separately.
+//
+// A "seed" is an address that the user gave with `--join`. It names a node's base port, whereas the group listens on a
+// port of its own, the "group port". `groupSeeds`, at the end of the file, translates between the two.
+//
+// A node may create the group if it has no seeds, if it has the option `expect`, or if it is one of its own seeds. Any
+// other node is "join-only": it waits for an existing group, unless it and its seeds list each other and would wait
+// forever. If several nodes may create the group, the protocol in @grp/gms decides which of them does.
 import {
   causeText,
   formatAddress,
@@ -16,49 +29,46 @@ import { addressesOfRole, defaultPort, isOwnHost, isWildcard, type HostContext }
 import { gmsOffset } from './options.ts';
 
 const checkIntervalMs = 2_000;
-/** Joining has practically no timeout, because nodes may wait for each other for days. */
-const joinTimeoutMs = 2_000_000_000;
+/** An attempt to join has practically no timeout (23 days), because nodes may wait for each other for days. */
+const attemptTimeoutMs = 2_000_000_000;
 
-/**
- * Joins a node to its group. If there is none, a node without seeds, with `expect` or among its own seeds may create it,
- * and so may nodes that list each other; the protocol of the group decides which one does. While the node runs, it
- * passes possible addresses of members to the group, so that two groups with the same name find each other.
- */
+/** Joins a node to its group, and then keeps telling the group where other members may be. */
 export class GroupJoiner {
   readonly #context: HostContext;
   readonly #group: GroupHandle;
-  /** Returns possible addresses of members. Called every two seconds. */
-  readonly #seeds: FindSeeds;
+  readonly #findSeeds: FindSeeds;
   readonly #abort = new AbortController();
-  /** Ends the running attempt, so that the next one may create the group. */
-  #again = new AbortController();
-  /** The user's seeds in the running attempt. */
+  /** Aborts only the current attempt, so that the next one uses new seeds and may be allowed to create the group. */
+  #abortAttempt = new AbortController();
+  /** The group addresses of the seeds, as the latest attempt resolved them. */
   #given: readonly Address[] = [];
+  /** The message of the previous failure. If the same failure repeats, it is not logged as a warning again. */
   #lastFailure = '';
+  /** Whether an attempt has succeeded. It stays true if the member is excluded from the group later. */
   isJoined = false;
-  /** It was given seeds that do not include itself, and no `expect`. So it creates no group by itself. */
+  /** Whether the node has seeds but no `expect`. It becomes false if an attempt finds this node among the seeds. */
   isJoinOnly: boolean;
 
   constructor(context: HostContext, group: GroupHandle, seeds: FindSeeds) {
     this.#context = context;
     this.#group = group;
-    this.#seeds = seeds;
+    this.#findSeeds = seeds;
     this.isJoinOnly = context.options.seeds.length > 0 && context.options.given.expect === undefined;
   }
 
   /**
-   * Resolves when the node is in the group, at the latest after `joinTimeoutMs`. Then it continues to join in the
-   * background.
+   * Resolves when the node is in the group, or after the host's setting `joinTimeoutMs`. In the latter case, joining
+   * continues in the background. An error that a retry cannot fix stops the node.
    */
   async start(): Promise<void> {
     const { clock, options, fail, logger } = this.#context;
     const { signal } = this.#abort;
     const joining = this.#join();
     joining.catch(fail);
-    void this.#check();
-    if (!(await settlesWithin(clock, joining, { ms: options.config.joinTimeoutMs, signal }).catch(() => true))) {
-      logger.log('info', 'gms.waiting', { why: this.#group.trouble ?? '' });
-    }
+    void this.#watchSeeds();
+    // A rejection can be ignored here, because `fail` has received it.
+    const isOver = await settlesWithin(clock, joining, { ms: options.config.joinTimeoutMs, signal }).catch(() => true);
+    if (!isOver) logger.log('info', 'gms.waiting', { why: this.#group.trouble ?? '' });
   }
 
   /** Stops joining and looking for members. Further calls do nothing. */
@@ -77,7 +87,10 @@ export class GroupJoiner {
     }
   }
 
-  /** True: no further attempt is needed. @throws GrpError if another attempt cannot succeed */
+  /**
+   * Tries once to join. Returns true if the node has joined or was stopped, and false if it should try again.
+   * @throws GrpError if another attempt cannot succeed
+   */
   async #attempt(attempt: number): Promise<boolean> {
     const { logger, noteReady } = this.#context;
     const { signal } = this.#abort;
@@ -90,7 +103,7 @@ export class GroupJoiner {
       return true;
     } catch (cause) {
       if (signal.aborted) return true;
-      if (this.#again.signal.aborted) return false;
+      if (this.#abortAttempt.signal.aborted) return false;
       if (cause instanceof GrpError && (cause.kind === 'conflict' || cause.kind === 'usage')) throw cause;
       const message = causeText(cause);
       logger.log(message === this.#lastFailure ? 'info' : 'warn', 'gms.join-failed', { attempt, message });
@@ -100,15 +113,15 @@ export class GroupJoiner {
   }
 
   #lookUpAndJoin(): Promise<View> {
-    this.#again = new AbortController();
-    const signal = anySignal([this.#abort.signal, this.#again.signal]);
+    this.#abortAttempt = new AbortController();
+    const signal = anySignal([this.#abort.signal, this.#abortAttempt.signal]);
     const lookUp = async (onEarly: (plan: JoinPlan) => void): Promise<JoinPlan> => {
-      const found = await this.#seeds((early) => onEarly(this.#planOf(early)));
+      const found = await this.#findSeeds((early) => onEarly(this.#planOf(early)));
       this.isJoinOnly &&= !found.isListed;
       this.#given = found.given;
       return this.#planOf(found);
     };
-    return joinAfterLookup(this.#group, lookUp, { timeoutMs: joinTimeoutMs, signal });
+    return joinAfterLookup(this.#group, lookUp, { timeoutMs: attemptTimeoutMs, signal });
   }
 
   #planOf({ addresses, given, nodes }: GroupSeeds): JoinPlan {
@@ -116,35 +129,41 @@ export class GroupJoiner {
     return { seeds: addresses, founding: { expect, nodes, joinOnly: this.isJoinOnly, foundWith: given } };
   }
 
-  async #check(): Promise<void> {
+  /** Periodically looks up the seeds again and passes the result to the group, until the joiner is stopped. */
+  async #watchSeeds(): Promise<void> {
     const { signal } = this.#abort;
     const onEarly = ({ addresses }: GroupSeeds): void => {
+      // `learn` replaces the group's addresses, and an early result is incomplete. So keep the seeds of the last
+      // attempt.
       if (!signal.aborted) this.#group.learn([...new Set([...addresses, ...this.#given])]);
     };
     while (!signal.aborted) {
       await sleep(this.#context.clock, checkIntervalMs, signal);
-      const found = await this.#seeds(onEarly).catch(() => undefined); // the name service may fail for some time
+      // DNS may be unavailable for a while. The next round tries again.
+      const found = await this.#findSeeds(onEarly).catch(() => undefined);
       if (found === undefined || signal.aborted) continue;
       this.#group.learn(found.addresses);
-      // A platform may add this node or its seeds to the name service only after its start.
-      const hasNews = found.isListed || found.given.some((address) => !this.#given.includes(address));
-      if (hasNews && this.isJoinOnly && !this.#group.isGroupFound) this.#again.abort();
+      // A container platform may add this node or its seeds to DNS only after the node has started. A join-only node
+      // that has found no group may then be allowed to create one, so restart its attempt with the new seeds.
+      const haveSeedsChanged = found.isListed || found.given.some((address) => !this.#given.includes(address));
+      if (haveSeedsChanged && this.isJoinOnly && !this.#group.isGroupFound) this.#abortAttempt.abort();
     }
   }
 }
 
 /** Peers from before the restart. A restarted node contacts them before it creates a group. */
 interface RememberedPeers {
-  /** Group ports of members of the group. */
+  /** Returns the former members of the group, with the addresses of their group ports. */
   readonly members: () => readonly { readonly address: Address }[];
-  /** Base addresses of members of swim, which may be in the group. */
+  /** The base addresses of former swim members, which may or may not be in the group. */
   readonly nodes: readonly Address[];
 }
 
-/** Possible addresses of members of the group. */
+/** The result of a lookup. */
 interface GroupSeeds {
+  /** All group addresses at which other members may be. */
   readonly addresses: readonly Address[];
-  /** The group ports of the user's seeds. */
+  /** The group addresses of the seeds alone. */
   readonly given: readonly Address[];
   /** The number of nodes that may belong to the group according to the user's seeds, including this one. */
   readonly nodes: number;
@@ -152,12 +171,14 @@ interface GroupSeeds {
   readonly isListed: boolean;
 }
 
-/** While the lookup of a seed is slow, `onEarly` gets all addresses that are known so far. */
+/** Looks up the seeds. If DNS is slow for some of them, `onEarly` receives the results so far in the meantime. */
 type FindSeeds = (onEarly: (early: GroupSeeds) => void) => Promise<GroupSeeds>;
 
 /**
- * Possible addresses of the group: members of swim with a group port, those that started first come first; the group
- * ports of seeds that swim does not know; and members from before the restart.
+ * Returns the function that finds out where members of the group may be. It lists the addresses in this order:
+ * 1. The group ports that live swim members advertise, starting with the node that has been running longest.
+ * 2. The seeds and remembered nodes that swim does not know. Their group port is guessed from their base port.
+ * 3. The members of the group from before the restart.
  */
 export function groupSeeds(context: HostContext, former: RememberedPeers, self: () => Address): FindSeeds {
   const { options, parts, clock } = context;
@@ -168,35 +189,41 @@ export function groupSeeds(context: HostContext, former: RememberedPeers, self: 
     const found = await resolveEarly({ resolve, clock }, options.seeds, ({ addresses, pending }) => {
       early.push(...addresses);
       const seeds = seedsAt(early, context, former, self());
+      // Count each seed that is still being resolved as one node.
       onEarly({ ...seeds, nodes: seeds.nodes + pending.length });
     });
     return seedsAt(found.addresses, context, former, self());
   };
 }
 
+/** Builds the result of a lookup from `bases`, the base addresses to which the seeds have resolved. */
 function seedsAt(bases: readonly Address[], context: HostContext, former: RememberedPeers, self: Address): GroupSeeds {
   const { membership, options } = context;
   const members = membership?.members() ?? [];
   const known = new Set(members.map(({ address }) => address));
-  const guessed = [...bases, ...former.nodes].filter((base) => !known.has(base)).map((base) => shifted(base));
+  const guessed = [...bases, ...former.nodes].filter((base) => !known.has(base)).map((base) => groupAddressOf(base));
   const isListed = bases.some(
-    (base) => base === membership?.self.address || shifted(base) === self || isBound(base, options.base),
+    (base) => base === membership?.self.address || groupAddressOf(base) === self || isBound(base, options.base),
   );
   const ports = addressesOfRole(membership, 'gms');
   const portAt = new Map(members.map(({ address, name }) => [address, ports.get(name)]));
-  const given = bases.map((base) => portAt.get(base) ?? shifted(base));
+  const given = bases.map((base) => portAt.get(base) ?? groupAddressOf(base));
   const addresses = [...ports.values(), ...guessed, ...former.members().map(({ address }) => address)];
   const others = [...new Set(addresses)].filter((address) => address !== self);
   return { addresses: others, given, nodes: bases.length + (isListed ? 0 : 1), isListed };
 }
 
-/** Whether this node listens at an address that it does not advertise. Debian resolves a host's name to 127.0.1.1. */
+/**
+ * Whether this node listens at `address`, even if it advertises a different one. For example, Debian resolves a host's
+ * own name to 127.0.1.1, and a node must still recognize that seed as itself.
+ */
 function isBound(address: Address, bound: HostPort): boolean {
   const { host, port } = parseAddress(address);
   return port === bound.port && (isWildcard(bound.host) ? isOwnHost(host) : host === bound.host);
 }
 
-function shifted(address: Address): Address {
+/** Converts a node's base address to the default address of its group port. */
+function groupAddressOf(address: Address): Address {
   const { host, port } = parseAddress(address);
   return formatAddress(host, port + gmsOffset);
 }

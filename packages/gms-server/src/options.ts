@@ -3,31 +3,34 @@ import { choice, text } from '@grp/host/api';
 import type { LinkSettings } from '@grp/link';
 import type { GmsServerConfig } from './config.ts';
 
-/** The distance of the group's port from the base port. */
+/** The group listens on the node's base port plus this offset. */
 export const gmsOffset = 1;
 
 /** The options of the role gms. All members of a group must have the same `delivery` and `quorum`. */
 export interface GmsRoleOptions {
   /** Name of the multicast group (default `default`). Nodes with different names form separate groups. */
   readonly group?: string | undefined;
-  /** When a message is delivered (default `agreed`). */
+  /**
+   * When a member delivers a message: as soon as its order is known (`agreed`, the default), or only when all members
+   * have it (`safe`).
+   */
   readonly delivery?: DeliveryLevel | undefined;
   /**
-   * Whether the group needs a `majority` of its last view to continue (default). With `none`, it continues down to one
-   * member, but also on each side of a partition.
+   * With `majority` (the default), the group continues only while a majority of its last member list is reachable. With
+   * `none`, it continues even with one member, but a partition then splits it into groups that run independently.
    */
   readonly quorum?: QuorumRule | undefined;
   /** Settings of the role's routes: `gmsServerConfig`. */
   readonly config?: Partial<GmsServerConfig> | undefined;
   /** Settings of the member: `gmsConfig`. */
   readonly member?: Partial<GmsConfig> | undefined;
-  /** Settings of the failure detector of a node without the role swim: `heartbeatConfig`. */
+  /** Settings of the failure detector that is used if the node does not have the role swim: `heartbeatConfig`. */
   readonly heartbeat?: Partial<typeof heartbeatConfig.defaults> | undefined;
   /** Settings of the links between members: `linkConfig`. */
   readonly link?: Partial<LinkSettings> | undefined;
 }
 
-/** The role gms in the help of the command line. */
+/** The role's name, summary and flags, for the command line and its help. */
 export const gmsHelp = {
   name: 'gms',
   summary: 'A multicast group whose members deliver messages in the same order',

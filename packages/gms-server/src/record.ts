@@ -1,9 +1,13 @@
+// Feeds the multicast group's messages and events to the node's recorder, if the node is making a recording.
 import type { Address } from '@grp/core';
 import { describeMessage, type Links } from '@grp/gms/portable';
 import type { NodeEventBody } from '@grp/host/api';
 import { digestOf, type RecordedMessage, type Recorder } from '@grp/host/internal';
 
-/** Records the messages between members of a group, as the links deliver them, so without retransmissions. */
+/**
+ * Wraps `links` so that each message sent or received is recorded. This happens above the link layer, so
+ * retransmissions do not appear. The `key` is a hash of the message, which matches a departure with its arrival.
+ */
 export function tapLinks(links: Links, recorder: Recorder): Links {
   const described = (message: Uint8Array): RecordedMessage => {
     const { kind, label } = describeMessage(message) ?? { kind: 'other', label: 'other' };
@@ -36,16 +40,19 @@ export function tapLinks(links: Links, recorder: Recorder): Links {
   };
 }
 
-/** Records deliveries, views and failures. */
+/** Records a delivery, a new view, an exclusion or the loss of the majority. Ignores other events. */
 export function noteGroupEvent(recorder: Recorder, { type, sequence, sender, view, reason }: NodeEventBody): void {
   if (type === 'message') {
     recorder.mark('gms', 'deliver', `${String(sequence)} of ${String(sender).split('#')[0] ?? ''}`);
-  } else if (type === 'view') recorder.mark('gms', 'view', `view ${(view as { readonly id: number }).id}`);
-  // A group is also blocked for a moment in each view change.
-  else if (type === 'excluded' || (type === 'blocked' && reason === 'minority')) recorder.mark('gms', 'trouble', type);
+  } else if (type === 'view') {
+    recorder.mark('gms', 'view', `view ${(view as { readonly id: number }).id}`);
+  } else if (type === 'excluded' || (type === 'blocked' && reason === 'minority')) {
+    // The reason matters, because every normal view change also blocks the group for a moment.
+    recorder.mark('gms', 'trouble', type);
+  }
 }
 
-/** Leaves out the lines of the log that repeat these events. */
+/** Keeps the log lines that would duplicate the events of `noteGroupEvent` out of the recording. */
 export function skipGroupLog({ logMarks }: Recorder): void {
   for (const event of ['gms.view', 'gms.joined', 'gms.blocked', 'gms.excluded']) logMarks.set(event, 'none');
 }

@@ -1,3 +1,13 @@
+// The role gms, which makes a node a member of a multicast group. The protocol itself is in @grp/gms. This file
+// connects it to the host: to the network, a failure detector, the event stream, the metrics and the HTTP API.
+//
+// The members agree on a "view", their numbered member list, and deliver all messages in the same order. The group's
+// replicated state is a `Worker`, a demo application that folds each message into a colour. `grp gms workers` compares
+// the colours to show that the members agree.
+//
+// The host calls `openGmsRole`, which creates the member. `start` then joins the group (joiner.ts), and `stop` leaves
+// it. If the node has a data directory, it saves the other members' addresses there, to find them again after a
+// restart.
 import { causeText, type Address, type Cancel, type GrpError } from '@grp/core';
 import { nextTurn, settlesWithin, warn } from '@grp/core/edge';
 import {
@@ -24,23 +34,26 @@ import type { GmsRoleOptions } from './options.ts';
 import { noteGroupEvent, skipGroupLog, tapLinks } from './record.ts';
 import { gmsApi, messageBody, tailLines, viewBody, type GmsRouteOptions } from './routes.ts';
 
-/** The context of the role, with its own options. */
+/** The host's context, plus the options of this role in `own`. */
 interface GmsContext extends RoleContext {
   readonly own: GmsRoleOptions;
 }
 
 const defaultGroup = 'default';
+/** How many of the stored peers the node contacts after a restart. */
 const rememberedMax = 64;
-/** The last vote takes a few round trips, even if no time is left. The host waits that much longer. */
+/**
+ * The shortest wait for a leave. Even if the timeout is 0, the member needs a few round trips to vote for the view
+ * without itself. This fits into the extra time that the host allows (its `leaveSlackMs`).
+ */
 const leaveMsMin = 400;
-// Remembered members are no quorum: the others may run the group behind a partition. So the operator decides.
+// Advice for a restarted or new node that is waiting for a group. Finding some of its former members does not entitle a
+// node to create the group, because the others may be running it behind a partition. So the operator has to decide.
 const joinOnlyAdvice =
   'a node with only --join creates no multicast group: start its seed, or restart the running nodes with --expect and their number';
 const expectAdvice = 'start the other nodes, or restart the running ones with a lower --expect';
 
-/**
- * Connects a group with its port, swim's failure detector, the seeds, the event stream, the metrics and the HTTP API.
- */
+/** Creates the member and returns the role's hooks. The member does not join the group until `start` is called. */
 export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promise<RunningRole<Group>> {
   const context = { ...host, own };
   const { options, clock, recorder } = context;
@@ -68,14 +81,16 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
     start: () => joiner.start(),
     async stop(how) {
       joiner.stop();
-      await peers?.close(); // before the leave, because the member list is empty afterwards
+      // Save the peers before leaving, because the member list is empty afterwards.
+      await peers?.close();
       await stopMember(context, group, how);
       for (const cancel of cancels) cancel();
       tail.close();
       await member.close();
     },
     service: group,
-    peers: () => [...(group.view?.members ?? []), ...former.recent()], // the console asks only the first ones
+    // Former members come last, because the console queries only a limited number of peers.
+    peers: () => [...(group.view?.members ?? []), ...former.recent()],
     hearsPeer: (peer) => former.hears(peer),
     forgetPeer: (peer, { isDeclaredDead }) => former.forget(peer, isDeclaredDead),
     warning: () => slowMember(group, clock.now()),
@@ -83,7 +98,8 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
     notReady() {
       const { status, trouble } = group;
       if (trouble === undefined) return undefined;
-      // A member that has left the view does not explain why the others wait.
+      // Name the addresses that do not respond, as a likely cause. A member that is already in the group names only its
+      // current peers, because the silence of a former member does not explain why it is waiting.
       const isWaitingForView = status === 'joined' || machineOf(group).isMinority;
       const silent = member
         .silentPeers()
@@ -110,8 +126,10 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
   };
 }
 
+/** How many unresponsive addresses `notReady` names. */
 const silentNamedMax = 3;
 
+/** Returns a warning if a member was recently found to be slow. */
 function slowMember(group: GroupHandle, now: number) {
   const problem = machineOf(group).slowMemberAt(now);
   return problem === undefined ? undefined : { code: 'slow-peer', reason: `${problem}; check its network` };
@@ -125,7 +143,10 @@ interface Followed {
   readonly tail: EventHub;
 }
 
-/** Passes the events of the group to the event stream, the metrics and the log. */
+/**
+ * Subscribes to the group's events, and passes them on to the worker, the event streams, the counters, the peers file
+ * and the log. Returns the functions that unsubscribe.
+ */
 function followGroup(context: GmsContext, { group, worker, peers, counts, tail }: Followed): readonly Cancel[] {
   const { logger, recorder } = context;
   const publish = (event: NodeEventBody): void => {
@@ -161,6 +182,7 @@ function followGroup(context: GmsContext, { group, worker, peers, counts, tail }
       publish(body);
       tail.publish(body);
     }),
+    // The group has met another group of the same name that takes precedence, and this member moves to that group.
     group.on('yielded', ({ view, to }) => {
       counts.yields++;
       publish({ noun: 'gms', type: 'yielded', view, to });
@@ -168,7 +190,10 @@ function followGroup(context: GmsContext, { group, worker, peers, counts, tail }
   ];
 }
 
-/** Nodes before 0.1.0 may have stored only the members of swim. */
+/**
+ * Reads the members that this node stored before its restart. If there are none, falls back to the peers file of swim,
+ * because releases before 0.1.0 may have stored only that.
+ */
 async function rememberedPeers(context: GmsContext) {
   const read = async (file: string): Promise<readonly Peer[]> =>
     (await loadPeers(context, file)).slice(0, rememberedMax);
@@ -178,11 +203,12 @@ async function rememberedPeers(context: GmsContext) {
   return { members, nodes: nodes.map(({ address }) => address) };
 }
 
-/** The file with the members of the group for the next start. */
+/** Returns the name of the file that stores the group's members for the next start. */
 function peersFileOf({ own }: GmsContext): string {
   return `gms-peers-${encodeURIComponent(own.group ?? defaultGroup).slice(0, 100)}.json`;
 }
 
+/** Creates the member together with its links (reliable, ordered connections to its peers) and failure detector. */
 function createMember(context: GmsContext, worker: Worker) {
   const { name, id, own, clock, random, logger, recorder } = context;
   const ownLinks = createLinks({
@@ -193,9 +219,9 @@ function createMember(context: GmsContext, worker: Worker) {
     defer: nextTurn,
     config: { announcesAddress: true, ...own.link },
   });
-  const judge = detectorOf(context, ownLinks);
-  const { detector } = judge;
-  const links = recorder === undefined ? judge.links : tapLinks(judge.links, recorder);
+  const detection = detectorOf(context, ownLinks);
+  const { detector } = detection;
+  const links = recorder === undefined ? detection.links : tapLinks(detection.links, recorder);
   const group = createGroup(
     { links, detector, clock, random: random.fork('gms'), logger, defer: nextTurn },
     {
@@ -214,7 +240,7 @@ function createMember(context: GmsContext, worker: Worker) {
   return {
     group,
     hasHeardOthers: (): boolean => ownLinks.stats().peers.some(({ messagesDelivered }) => messagesDelivered > 0),
-    /** The addresses that do not respond to the greeting of a link. */
+    /** Returns the addresses that have not responded to the handshake of their link. */
     silentPeers: (): readonly Address[] =>
       ownLinks
         .stats()
@@ -222,20 +248,23 @@ function createMember(context: GmsContext, worker: Worker) {
         .toSorted(),
     async close(): Promise<void> {
       await group.close();
-      judge.stop();
+      detection.stop();
       await ownLinks.close();
     },
   };
 }
 
-/** When all nodes stop together, an unconfirmed leave is normal. So it only goes to the log. */
+/**
+ * Reports an error of the member to the host's `onError`. An unconfirmed leave is only logged, because it is normal
+ * when all nodes stop at the same time.
+ */
 function onMemberError({ options, logger }: GmsContext, error: GrpError): unknown {
   const { onError = warn } = options.given;
   if (error.code !== 'GMS_LEAVE_UNCONFIRMED') return onError(error);
   return logger.log('warn', 'gms.leave-failed', { message: error.message });
 }
 
-/** The role's datagrams and streams, encrypted if the node has a key. */
+/** Returns the role's datagram transport and streams, which are encrypted if the node has a cluster key. */
 function carriersOf(context: GmsContext) {
   const { options, logger } = context;
   const { transport, streams } = context.network();
@@ -246,7 +275,10 @@ function carriersOf(context: GmsContext) {
   return { transport: sealed, streams: encrypted(context, streams) };
 }
 
-/** Uses swim as failure detector if the node has it; otherwise, heartbeats over the group's own links. */
+/**
+ * Chooses the failure detector: swim if the node has that role, and otherwise heartbeats over the group's own links.
+ * The group must use the returned `links`, because the heartbeat detector wraps them.
+ */
 function detectorOf({ service, id, clock, own }: GmsContext, links: Links) {
   const member = service(swim);
   if (member !== undefined) return { detector: member, links, stop: () => {} };
@@ -254,6 +286,7 @@ function detectorOf({ service, id, clock, own }: GmsContext, links: Links) {
   return { detector, links: detector.links, stop: () => detector.close() };
 }
 
+/** Lets the group copy the worker's colour from an existing member to a joining member. */
 function workerState(worker: Worker): StateTransfer {
   return {
     capture: () => [worker.capture()],
@@ -265,11 +298,17 @@ function workerState(worker: Worker): StateTransfer {
   };
 }
 
-/** Leaves the group. If this takes too long or is cancelled, stops like a crash. */
+/**
+ * Leaves the group, if `how` asks for that. If the leave takes too long or is cancelled, this returns anyway, and the
+ * other members see the stop as a crash.
+ */
 async function stopMember({ clock, logger }: GmsContext, group: GroupHandle, how: RoleStop): Promise<void> {
   const { leave, timeoutMs, signal } = how;
-  if (!leave || machineOf(group).isMinority) return; // a member that still joins may count for the majority
+  // A minority cannot agree on a view without this member, so it does not try. A member that is still joining does
+  // leave, because the others may already count it towards their majority.
+  if (!leave || machineOf(group).isMinority) return;
   try {
+    // After its own timeout, `leave` may need up to `lastVoteMs` more. Reserve that time, but at most half of ours.
     const leaving = group.leave({ timeoutMs: timeoutMs - Math.min(lastVoteMs, timeoutMs / 2), signal });
     const left = await settlesWithin(clock, leaving, { ms: Math.max(timeoutMs, leaveMsMin), signal });
     if (!left) logger.log('warn', 'gms.leave-cut-short', { timeoutMs });
@@ -278,7 +317,10 @@ async function stopMember({ clock, logger }: GmsContext, group: GroupHandle, how
   }
 }
 
-/** `/v1/gms/…`. `tail` returns delivered messages as lines. They are also in `/v1/events`. */
+/**
+ * Registers the routes of `gmsApi`, and `/v1/gms/tail`, which streams the delivered messages as lines of JSON. The same
+ * messages also appear in `/v1/events`.
+ */
 export function gmsRoutes(app: Router, options: GmsRouteOptions): void {
   const { tail, tailClientsMax: max } = options;
   serve(app, gmsApi, options);
@@ -288,17 +330,17 @@ export function gmsRoutes(app: Router, options: GmsRouteOptions): void {
   });
 }
 
-/** What has happened here since the start. */
+/** Counters for the metrics, since the role was opened. */
 interface GmsCounts {
   deliveries: number;
   deliveredBytes: number;
   views: number;
+  /** How often this member's group gave way to another group of the same name. */
   yields: number;
 }
 
 const statuses: readonly GroupStatus[] = ['joining', 'joined', 'blocked', 'excluded', 'left', 'closed'];
 
-/** The metrics of one member of a group. */
 function gmsMetrics(group: GroupHandle, counts: GmsCounts, registry: Registry): void {
   registry.add(() => group, {
     grp_gms_view: ['Id of the view in force here; 0 before the first.', ({ view }) => view?.id ?? 0],

@@ -1,3 +1,11 @@
+// The HTTP API of the role gms (`/v1/gms/…`), and the JSON form of the group's events.
+//
+// `gmsApi`, at the end of the file, defines the routes. The node serves them (role.ts), and the `grp gms` commands use
+// the same definitions to send typed requests. Because the command line imports this file, it takes only types from
+// @grp/gms.
+//
+// A "view" is the group's numbered member list, whose first member is the leader. The field `founding` is an id that
+// the group gets when it is created, and that tells apart two groups of the same name.
 import { GrpError } from '@grp/core';
 import type { Delivery, Group, GroupHandle, GroupMember, QuorumRule, Receipt, View, Worker } from '@grp/gms';
 import {
@@ -17,7 +25,7 @@ import {
 /** Response of `GET /v1/gms/view`. */
 export type ViewDocument = ReturnType<typeof viewDocument>;
 
-/** `/v1/gms/view`: the current view, its leader, and the messages that this member has delivered. */
+/** Builds the response of `/v1/gms/view`: the current view, the member's status, and how far it has delivered. */
 function viewDocument({ group, name, delivery, quorum = 'majority' }: GroupFacts) {
   const { view, self, status, delivered, foundingId: founding, trouble: waitingFor } = group;
   return asDocument('gms.view', {
@@ -33,7 +41,10 @@ function viewDocument({ group, name, delivery, quorum = 'majority' }: GroupFacts
   });
 }
 
-/** `/v1/gms/workers`: the colour that this node has in the demonstration of a multicast group. */
+/**
+ * Builds the response of `/v1/gms/workers`. The worker is a demo application whose colour changes with each message, so
+ * members that have delivered the same messages in the same order have the same colour.
+ */
 function workerDocument({ group, worker }: GroupFacts) {
   const { view, self, status, delivered, foundingId: founding } = group;
   return asDocument('gms.workers', {
@@ -49,8 +60,11 @@ function workerDocument({ group, worker }: GroupFacts) {
 }
 
 /**
- * `/v1/gms/tail`: one line for each message. `type: "dropped"` contains the number of lines that were dropped because
- * the reader was too slow. With `reason: "excluded"`, the node itself misses messages, and does not know how many.
+ * The format of `/v1/gms/tail`, which has one line for each delivered message. A line with `type: "dropped"` marks a
+ * gap, for one of two reasons:
+ * - The reader was too slow. `count` is the number of lines that it missed.
+ * - The node was excluded from the group (`reason: "excluded"`). It does not know how many messages it misses, so
+ *   `count` is null.
  */
 export const tailLines: HubStyle = {
   format: jsonLines,
@@ -63,7 +77,7 @@ export const tailLines: HubStyle = {
   },
 };
 
-/** A delivered message as an event and as a line of `gms tail`. */
+/** Converts a delivered message to an event, for `/v1/events` and `/v1/gms/tail`. */
 export function messageBody(
   { sequence, view, sender, payload }: Delivery,
   { colour, founding }: { readonly colour: string; readonly founding: string | undefined },
@@ -81,7 +95,7 @@ function viewFields({ id, members }: View) {
   return { id, leader: members[0]?.id ?? null, members: shown };
 }
 
-/** The data of a group member for `/v1/gms/…`. */
+/** The member and its options, from which the responses are built. */
 interface GroupFacts {
   readonly group: GroupHandle;
   readonly name: string;
@@ -96,11 +110,17 @@ export interface GmsRouteOptions {
   readonly tail: EventHub;
   readonly tailClientsMax: number;
   readonly multicastTimeoutMs: number;
-  /** Crashes this process, now or during the `afterSends`-th send from now. */
+  /**
+   * Kills this process, to test a crash. With 0, it does so immediately. Otherwise, the member first makes `afterSends`
+   * more sends as the leader, so that a multicast can reach only some of the members.
+   */
   readonly crash: (afterSends: number) => void;
 }
 
-/** Undelivered messages at the same time: enough to fill the batches, but too few to fill the group's queue. */
+/**
+ * How many messages `multicastMany` keeps in flight. This is enough for the protocol to fill its batches, but too few
+ * to overflow the group's send queue.
+ */
 const outstandingMax = 256;
 
 interface Multicasts {
@@ -110,14 +130,17 @@ interface Multicasts {
   readonly timeoutMs: number;
 }
 
-/** Multicasts the same payload `count` times, and resolves when the last one has been delivered here. */
+/**
+ * Multicasts the same payload `count` times, and resolves when the last message has been delivered on this node.
+ * `timeoutMs` applies to all messages together. Returns the receipts of the first and the last message.
+ */
 async function multicastMany(group: Group, { payload, count, signal, timeoutMs }: Multicasts) {
   const endsAt = performance.now() + timeoutMs;
   let first: Receipt | undefined;
   let last: Receipt | undefined;
   for (let sent = 0; sent < count; sent += outstandingMax) {
     const size = Math.min(outstandingMax, count - sent);
-    // They are delivered in order, so only the last one needs a timer.
+    // Messages are delivered in order, so only the last message of a batch needs the timeout and the signal.
     const wait = { signal, timeoutMs: sent === 0 ? timeoutMs : Math.max(0, Math.ceil(endsAt - performance.now())) };
     const batch = Array.from({ length: size }, (_, index) => group.multicast(payload, index === size - 1 ? wait : {}));
     const receipts = await Promise.all(batch).catch((cause: unknown) => {
@@ -129,7 +152,10 @@ async function multicastMany(group: Group, { payload, count, signal, timeoutMs }
   return { first: first as Receipt, last: last as Receipt };
 }
 
-/** The error of one message would say "Nothing was sent", although others were. */
+/**
+ * Rewords the error of one message so that it describes the whole request. The original error might say "Nothing was
+ * sent", although earlier messages were delivered.
+ */
 function partFailure(cause: unknown, context: Readonly<Record<'sent' | 'count' | 'timeoutMs', number>>): unknown {
   if (!(cause instanceof GrpError) || cause.kind === 'usage') return cause;
   const { code, kind } = cause;
@@ -139,7 +165,7 @@ function partFailure(cause: unknown, context: Readonly<Record<'sent' | 'count' |
   return new GrpError({ code, kind, message, hint, context, cause });
 }
 
-/** `/v1/gms/…`, except `tail`, which is a stream. */
+/** The routes under `/v1/gms/`, except `tail`, which is a stream and is registered by the role itself. */
 export const gmsApi = {
   view: get('/v1/gms/view', {
     summary: 'Show the members of the multicast group',
@@ -169,7 +195,8 @@ export const gmsApi = {
     flags: { afterSends: whole('', 0, 1_000_000) },
     status: 202,
     answer: ({ facts, crash }: GmsRouteOptions, { afterSends = 0 }, { onAnswered }) => {
-      onAnswered(() => crash(afterSends)); // after the response, because a crashed process cannot send it
+      // Send the response first, because a crashed process could not send it.
+      onAnswered(() => crash(afterSends));
       return asDocument('gms.kill', { self: facts.group.self.id, afterSends });
     },
   }),

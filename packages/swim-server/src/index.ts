@@ -12,11 +12,14 @@ import { swimHelp, type SwimRoleOptions } from './options.ts';
 
 export type { SwimRoleOptions } from './options.ts';
 
-/** The role swim: the membership of a host, on its base port. Its service is a `Swim`. */
+/**
+ * The role swim, which tracks the cluster's members and detects failures. It uses the node's base port. Its service is
+ * a `Swim`.
+ */
 export const swim = defineRole<SwimRoleOptions, Swim>({
   ...swimHelp,
   settings: { config: async () => (await import('@grp/swim/portable')).swimConfig },
-  // The member checks the tags themselves.
+  // The values of the tags are validated later, when the member is created.
   options: { tags: is.recordOf(is.anything), create: is.function },
   port: { offset: 0, protectedBy: 'key', answersStatus: true },
   provides: 'membership',

@@ -1,3 +1,13 @@
+// The role swim, which gives a node its member list and failure detection. The SWIM protocol itself is in @grp/swim.
+// This file connects it to the host: to the network, the data directory, the event stream, the metrics and the HTTP
+// API.
+//
+// The host calls `openSwimRole`, which creates the member. `start` then joins the cluster through the seeds (the
+// addresses given with `--join`), and `stop` leaves it. If the node has a data directory, it saves its peers' addresses
+// there, so that it can rejoin after a restart even if its seeds are down.
+//
+// The member advertises the ports of the node's other roles in its tag `ports`. This is how those roles find their
+// counterparts on other nodes.
 import { causeText, defined, type GrpError } from '@grp/core';
 import { serve, type Registry, type RoleContext, type RoleStop, type RunningRole, type Unready } from '@grp/host';
 import { byLabel, nodeError, type Sample } from '@grp/host/api';
@@ -11,10 +21,11 @@ import { noteMemberEvent, tapDatagrams } from './record.ts';
 import { swimApi } from './routes.ts';
 import { swimEventBody, SwimRequests } from './swim-requests.ts';
 
+/** Limits both the stored addresses that a restarted node contacts, and the departed Raft servers that it stores. */
 const rememberedMax = 16;
 const peersFile = 'peers.json';
 
-/** Connects swim with its port, the seeds, the data directory, the event stream, the metrics and the HTTP API. */
+/** Creates the member and returns the role's hooks. The member does not run until `start` is called. */
 export async function openSwimRole(context: RoleContext, own: SwimRoleOptions): Promise<RunningRole<Swim>> {
   const { options, clock, random, logger, publish, recorder } = context;
   const swim = createMember(context, own);
@@ -44,8 +55,8 @@ export async function openSwimRole(context: RoleContext, own: SwimRoleOptions): 
     publish(body);
     peers?.changed();
     joiner.noteMembers();
-    const end = endOf(event);
-    if (end !== undefined) context.fail(end);
+    const error = fatalErrorOf(event);
+    if (error !== undefined) context.fail(error);
   });
 
   return {
@@ -56,7 +67,8 @@ export async function openSwimRole(context: RoleContext, own: SwimRoleOptions): 
     },
     async stop(how) {
       joiner.stop();
-      await peers?.close(); // before the leave, because the member list is empty afterwards
+      // Save the peers before leaving, because the member list is empty afterwards.
+      await peers?.close();
       await stopMember(context, swim, how);
       cancel();
     },
@@ -108,7 +120,10 @@ function createMember(context: RoleContext, { tags: ownTags, config, create = cr
   );
 }
 
-/** Leaves the cluster. If this takes too long or is cancelled, stops like a crash. */
+/**
+ * Stops the member, after leaving the cluster if `how` asks for that. If the leave takes too long or is cancelled, the
+ * member stops anyway, which the others may see as a crash.
+ */
 async function stopMember({ clock, logger }: RoleContext, swim: Swim, how: RoleStop): Promise<void> {
   const { leave, timeoutMs, signal } = how;
   if (leave) {
@@ -130,19 +145,24 @@ function livingPeers(swim: Swim): readonly Peer[] {
 }
 
 /**
- * Returns the function that lists the peers for the next start: the live members, and those that have gone but are still
- * Raft servers. Example: b and c were each stopped while the other was down. Without a, they are still a majority.
+ * Returns the function that lists the peers to store for the next start. These are the live members, plus earlier peers
+ * that are gone but may still be servers of a Raft group.
+ *
+ * For example, a, b and c are Raft servers, and b and c were each stopped while the other was down. If they stored only
+ * live members, each would know only a. With a down, they could not find each other, although they are a majority.
  */
 function peersToStore({ host }: RoleContext, swim: Swim, stored: readonly Peer[]): () => readonly Peer[] {
   let known = stored;
   const mayBeServer = (name: string): boolean =>
     host.groups().some(({ manager }) => {
-      const servers = manager.servers(); // none while the log is not open
+      // The list is empty until the group has opened its log. Until then, any peer may be a server.
+      const servers = manager.servers();
       return servers.length === 0 || servers.some((id) => manager.nodeOf(id) === name);
     });
 
   return () => {
     const living = livingPeers(swim);
+    // An empty list leaves the file unchanged, so an isolated node does not forget its cluster.
     if (living.length === 0) return [];
     const names = new Set(living.map(({ name }) => name));
     known = [...living, ...known.filter(({ name }) => !names.has(name) && mayBeServer(name)).slice(0, rememberedMax)];
@@ -150,15 +170,18 @@ function peersToStore({ host }: RoleContext, swim: Swim, stored: readonly Peer[]
   };
 }
 
-/** Stored addresses of other members, except this node and the seeds. */
+/** Returns the stored addresses to try in addition to the seeds. */
 function rememberedSeeds(context: RoleContext, swim: Swim, stored: readonly Peer[]): string[] {
   const known: ReadonlySet<string> = new Set([swim.self.address, ...context.options.seeds]);
   const addresses = stored.map(({ address }) => address);
   return addresses.filter((address) => !known.has(address)).slice(0, rememberedMax);
 }
 
-/** The error if swim has stopped by itself: the name is taken, or there is a bug. */
-function endOf(event: SwimEvent): GrpError | undefined {
+/**
+ * Returns the error with which the node must stop if the event means that swim has stopped itself. That happens when
+ * another member has this node's name, or after a bug in swim.
+ */
+function fatalErrorOf(event: SwimEvent): GrpError | undefined {
   if (event.type === 'conflict') {
     return nodeError('SWIM_NAME_TAKEN', { context: { name: event.name, address: event.address } });
   }
@@ -169,7 +192,8 @@ function endOf(event: SwimEvent): GrpError | undefined {
 const statuses = ['alive', 'suspect', 'down', 'left'] as const;
 
 /**
- * The metrics of one member. The number of labels is limited, because they come from fixed lists and limited counters.
+ * Registers the metrics of a member. Their cardinality is bounded, because all label values come from fixed lists or
+ * from counters with a limited number of keys.
  * @param events the number of events so far, by type
  */
 export function swimMetrics(swim: Swim, events: Readonly<Record<string, number>>, registry: Registry): void {

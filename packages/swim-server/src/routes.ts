@@ -1,3 +1,9 @@
+// The HTTP API of the role swim (`/v1/swim/…`), and the functions that format its responses for a terminal.
+//
+// Each entry of `swimApi` serves both the node and the command line. The node calls `answer`, which mostly delegates to
+// `SwimRequests`. The command line sends the request, and builds a `grp swim` command from the entry's help texts and
+// its `text` function. Entries without `text` have a handwritten command in @grp/cli, which is why their parameters
+// have empty descriptions here.
 import { sanitizeText, type Traffic } from '@grp/core';
 import {
   asDocument,
@@ -18,9 +24,10 @@ import {
 } from '@grp/host/api';
 import type { BandwidthDocument, MembersDocument, SwimRequests } from './swim-requests.ts';
 
+/** The limit that the API puts on the payload of a user event or a query. */
 const eventBytesMax = 8_192;
 
-/** `/v1/swim/…` except `leave`, which stops the node and is therefore a route of the host. */
+/** The routes under `/v1/swim/`, except `leave`, which stops the node and is therefore a route of the host. */
 export const swimApi = {
   members: get('/v1/swim/members', {
     summary: 'Show the member list of a node',
@@ -159,7 +166,10 @@ export const swimApi = {
   }),
 };
 
-/** A member list as a table with a line of totals. An id is the name and the start time. */
+/**
+ * Formats a member list as a table, followed by the number of members with each status. `showsIds` adds a column with
+ * each member's id, which consists of its name and its start time.
+ */
 export function membersText(
   { self, members }: MembersDocument,
   { table, dim, state }: Terminal,
@@ -181,14 +191,14 @@ export function membersText(
   return `${drawn}\n${dim(`${totals.join(', ')}   (* the node that was asked)`)}`;
 }
 
-/** `rack=a,zone=b`. */
+/** Formats tags as `rack=a,zone=b`. */
 export function tagsText(tags: Readonly<Record<string, string>>): string {
   return Object.entries(tags)
     .map(([key, value]) => `${key}=${value}`)
     .join(',');
 }
 
-/** Bandwidth in total, by message type and by peer. Earlier versions do not send `streams` and `dropped`. */
+/** Formats a bandwidth report: the average rates up to `now` (Unix ms), and the traffic by message type and by peer. */
 export function bandwidthText(report: BandwidthDocument, now: number, { table }: Terminal): string {
   const seconds = Math.max(0.001, (now - Date.parse(report.since)) / 1_000);
   const { total, messages, peers } = report;
@@ -201,6 +211,7 @@ export function bandwidthText(report: BandwidthDocument, now: number, { table }:
       { title: 'BYTES IN', text: ({ bytesIn }) => bytesText(bytesIn), align: 'right' },
       { title: 'PACKETS IN', text: ({ packetsIn }) => String(packetsIn), align: 'right' },
     ]);
+  // Nodes of earlier releases do not send `dropped`.
   const dropped = Object.entries(report.dropped ?? {}).filter(([, count]) => count > 0);
   return [
     `${rate}, over ${timeText(seconds * 1_000)} (datagrams, with their IP and UDP headers)`,

@@ -1,3 +1,7 @@
+// Carries out the requests of the HTTP API (routes.ts) on the node's swim member, and converts the results to JSON
+// documents. It also converts swim's events for the node's event stream.
+//
+// The return types of these methods define the API's responses, so changing a field here changes what clients receive.
 import { asDocument } from '@grp/host';
 import { httpError, isoTime, payloadFields, type NodeEventBody } from '@grp/host/api';
 import { isSeed, keyFingerprint, parseKey } from '@grp/host/internal';
@@ -13,10 +17,11 @@ export type KeysDocument = Awaited<ReturnType<SwimRequests['keys']>>;
 export interface SwimRequestOptions {
   readonly swim: Swim;
   readonly config: { readonly joinTimeoutMs: number };
+  /** Called after a join through the API has succeeded. */
   readonly onJoined: () => void;
 }
 
-/** The requests of the HTTP API to the membership. */
+/** The handlers of the routes in `swimApi`. */
 export class SwimRequests {
   readonly swim: Swim;
   readonly #options: SwimRequestOptions;
@@ -37,7 +42,7 @@ export class SwimRequests {
     return asDocument('swim.members', { self: self.id, members });
   }
 
-  /** Adds the member's name to the address of each peer. */
+  /** Returns the traffic counters. They identify peers by address, so this adds the names of those that are members. */
   bandwidth() {
     const report = this.swim.bandwidth();
     const names = new Map<string, string>(this.swim.members().map(({ address, name }) => [address, name]));
@@ -63,13 +68,17 @@ export class SwimRequests {
     return asDocument('swim.join', result);
   }
 
+  /** Deletes and sets the given tags, and keeps all others. A tag that is both deleted and set ends up set. */
   changeTags({ set, delete: dropped = [] }: { readonly set?: Tags; readonly delete?: readonly string[] }) {
     const kept = Object.entries(this.swim.self.tags).filter(([name]) => !dropped.includes(name));
     this.swim.setTags({ ...Object.fromEntries(kept), ...set });
     return asDocument('swim.tags', { tags: this.swim.self.tags });
   }
 
-  /** Returns only fingerprints of keys, because readers of the API must not be able to join the cluster. */
+  /**
+   * Lists the cluster's encryption keys, or applies `change` on all members. The response contains only fingerprints,
+   * because anybody who sees a key could use it to join the cluster.
+   */
   async keys(change?: { readonly action: 'install' | 'use' | 'remove'; readonly key: string }) {
     const { keys, ...report } = await this.#keyReport(change);
     const counts = Object.entries(keys).map(([key, count]) => [keyFingerprint(key), count]);
@@ -95,7 +104,7 @@ function memberFields({ id, name, address, status, incarnation, tags }: Member) 
   return { id, name, address, status, incarnation, tags };
 }
 
-/** The body of an event for the stream, without `schema` and `at`. */
+/** Converts an event of swim for the node's event stream, which adds the fields `schema` and `at` itself. */
 export function swimEventBody(event: SwimEvent): NodeEventBody {
   const noun = 'swim';
   if ('member' in event) return { noun, type: event.type, member: memberFields(event.member) };

@@ -1,2 +1,2 @@
-// The routes of the role. This loads nothing of the protocol.
+// The role's HTTP routes. Importing them does not load the tracker itself.
 export { policyText, trackerApi } from './routes.ts';

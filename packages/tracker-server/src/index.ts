@@ -10,7 +10,10 @@ import type { Tracker, TrackerConfig } from '@grp/tracker';
 
 /** The options of the role tracker. */
 export interface TrackerRoleOptions {
-  /** Settings of the tracker: `trackerConfig`. For more than 16,384 connections, also raise `network.maxStreams` of the host. */
+  /**
+   * Settings of the tracker: `trackerConfig`. To allow more than 16,384 connections, also raise the host's
+   * `network.maxStreams`.
+   */
   readonly config?: Partial<TrackerConfig> | undefined;
 }
 
@@ -20,7 +23,8 @@ export const tracker = defineRole<TrackerRoleOptions, Tracker>({
   summary: 'Keeps the channels of messengers',
   settings: { config: async () => (await import('@grp/tracker/portable')).trackerConfig },
   options: {},
-  // The network's limits are at least those of the tracker, so the tracker's own limits apply.
+  // The port allows at least as many streams as the tracker does by default, so clients meet the tracker's limits
+  // first.
   port: { offset: 3, isForClients: true, streams: { maxStreams: 16_384, maxStreamsPerPeer: 2_048 } },
   module: import.meta.url,
   open: async (context, { config }) => (await import('./role.ts')).openTrackerRole(context, config),

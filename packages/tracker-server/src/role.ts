@@ -1,3 +1,8 @@
+// The role tracker, which runs the server that messenger clients connect to. The tracker keeps the chat channels
+// (called "groups" in the code), their members and their rules, and is implemented in @grp/tracker. This file connects
+// it to the host: to its port, the data directory, the metrics and the HTTP API.
+//
+// The tracker saves its channels in a journal in the data directory. Without one, a restart loses them.
 import { join } from 'node:path';
 import { defined, parseAddress, type Streams } from '@grp/core';
 import { serve, type Registry, type RoleContext, type RunningRole } from '@grp/host';
@@ -10,9 +15,10 @@ import type { Network } from '@grp/transport-udp';
 import { trackerApi } from './routes.ts';
 import { TrackerRequests } from './tracker-requests.ts';
 
+/** The tracker's directory within the data directory. */
 const folder = 'tracker';
 
-/** Connects a tracker with its port, the data directory, the metrics and the HTTP API. */
+/** Creates the tracker and returns the role's hooks. The role is ready once `start` has read the journal. */
 export function openTrackerRole(context: RoleContext, config: Partial<TrackerConfig> = {}): RunningRole<Tracker> {
   const { dataDir, logger, noteReady } = context;
   const disk = dataDir && nodeDisk(join(dataDir.folder, folder));
@@ -27,25 +33,25 @@ export function openTrackerRole(context: RoleContext, config: Partial<TrackerCon
   );
   const cancel = tracker.on('fault', ({ error }) => context.fail(error));
   let isReady = false;
-  let why: string | undefined = 'it has not started yet';
+  let notReadyReason: string | undefined = 'it has not started yet';
   return {
     service: tracker,
     async start() {
-      why = 'it reads the channels of its last run';
+      notReadyReason = 'it reads the channels of its last run';
       await tracker.start();
       isReady = true;
-      why = undefined;
+      notReadyReason = undefined;
       noteReady();
     },
     async stop() {
       isReady = false;
-      why = 'it was stopped';
+      notReadyReason = 'it was stopped';
       cancel();
       await tracker.close();
       disk?.close();
     },
     ready: () => isReady,
-    notReady: () => (why === undefined ? undefined : { code: 'starting', reason: why }),
+    notReady: () => (notReadyReason === undefined ? undefined : { code: 'starting', reason: notReadyReason }),
     reload({ cert, key }) {
       if ('renew' in streams) streams.renew({ cert: String(cert), key: String(key) });
     },
@@ -55,8 +61,8 @@ export function openTrackerRole(context: RoleContext, config: Partial<TrackerCon
 }
 
 /**
- * With a certificate, the tracker uses TLS. Without one, connections are not encrypted, and a warning is logged if
- * other hosts can connect.
+ * Returns the streams on which the tracker accepts clients. They use TLS if the node has a certificate. Otherwise, they
+ * are not encrypted, and this logs a warning if other hosts can connect.
  */
 function streamsOf({ options, clock, logger }: RoleContext, network: Network): Streams | RenewableStreams {
   const { tls } = options;
@@ -70,9 +76,9 @@ function streamsOf({ options, clock, logger }: RoleContext, network: Network): S
   return streams;
 }
 
-/** The tracker's metrics. They are read at each scrape. */
+/** Registers the tracker's metrics. They are read at each scrape, and omitted while the tracker is not ready. */
 function trackerMetrics(tracker: Tracker, isReady: () => boolean, registry: Registry): void {
-  const each =
+  const perGroup =
     (read: (group: TrackerMetrics['groups'][number]) => number) =>
     ({ groups }: TrackerMetrics) =>
       groups.map((group): Sample => [{ group: group.group }, read(group)]);
@@ -92,10 +98,10 @@ function trackerMetrics(tracker: Tracker, isReady: () => boolean, registry: Regi
     grp_tracker_journal_bytes: ['Size of the journal on the disk.', ({ journalBytes }) => journalBytes],
     grp_tracker_events_total: ['What happened since the start.', ({ health }) => byLabel('event', health.counts)],
     grp_tracker_refused_total: ['Refused commands, by error code.', ({ health }) => byLabel('code', health.refused)],
-    grp_tracker_group_members: ['Members of a channel (group).', each(({ members }) => members)],
-    grp_tracker_group_view: ['Number of the view in force.', each(({ view }) => view)],
-    grp_tracker_group_sent_total: ['Messages sent, as members report.', each(({ sent }) => sent)],
-    grp_tracker_group_received_total: ['Messages received, as members report.', each(({ received }) => received)],
+    grp_tracker_group_members: ['Members of a channel (group).', perGroup(({ members }) => members)],
+    grp_tracker_group_view: ['Number of the view in force.', perGroup(({ view }) => view)],
+    grp_tracker_group_sent_total: ['Messages sent, as members report.', perGroup(({ sent }) => sent)],
+    grp_tracker_group_received_total: ['Messages received, as members report.', perGroup(({ received }) => received)],
     grp_tracker_group_latency_seconds: ['Latency of messages, as members report.', latencies(1_000)],
     grp_tracker_group_latency_ms: ['Deprecated: use grp_tracker_group_latency_seconds.', latencies(1)],
   });

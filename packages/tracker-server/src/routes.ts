@@ -1,3 +1,10 @@
+// The HTTP API with which an operator inspects and moderates a tracker (`/v1/tracker/…`). The tracker is the server
+// that keeps the messengers' channels. What users call a channel is a `group` in the code and in the JSON.
+//
+// Each entry of `trackerApi` serves both the node and the command line. The node calls `answer`, which mostly passes a
+// command to the tracker through `TrackerRequests`. The command line sends the request, and builds a `grp tracker`
+// command from the entry's help texts and its `text` function. The two policy routes share a handwritten command in
+// @grp/cli, which is why the flags of `changePolicy` have empty descriptions here.
 import { sanitizeText } from '@grp/core';
 import {
   asDocument,
@@ -15,12 +22,12 @@ import {
 import type { GroupInfo, ResultOf } from '@grp/tracker';
 import type { PolicyDocument, TrackerRequests } from './tracker-requests.ts';
 
-// The tracker checks the names and values, and responds with an error if one is wrong.
+// These parameters only limit the length. The tracker validates the values themselves.
 const group = text('name of the channel (group)', 256);
 const nick = text('who', 256);
 const reason = text('reason that the members see', 256, 'TEXT');
 
-/** `/v1/tracker/…` */
+/** The routes under `/v1/tracker/`. */
 export const trackerApi = {
   groups: get('/v1/tracker/groups', {
     summary: 'List the channels (groups) of a tracker',
@@ -210,13 +217,17 @@ export const trackerApi = {
     summary: 'Set the message that everybody gets who connects',
     description: 'Connected members get it at once. An empty text removes it.',
     examples: { 'Set it': 'grp tracker motd "Be kind"', 'Remove it': 'grp tracker motd ""' },
+    // The schema is replaced so that it accepts an empty text, which removes the message.
     args: { text: { ...text('the message', 1_000, 'TEXT'), schema: { type: 'string', maxLength: 1_000 } } },
     answer: (tracker: TrackerRequests, input) => tracker.execute('motd', input),
     text: () => 'The message of the day is changed.',
   }),
 };
 
-/** The policy of a group, as the terminal shows it. */
+/**
+ * Formats a channel's rules as a table, omitting empty rows. Adds a warning if the allow list has nicks that anybody
+ * could take.
+ */
 export function policyText(policy: PolicyDocument, { table }: Terminal): string {
   const list = (items: readonly string[] | undefined): string => (items ?? []).join(', ');
   const rows: readonly (readonly [string, string])[] = [
@@ -243,6 +254,7 @@ export function policyText(policy: PolicyDocument, { table }: Terminal): string 
   return `${shown}\nWarning: anybody can enter under these nicks, because they are not reserved: ${unreserved}. Ask their people to run "grp messenger --reserve", or allow key:PUBLIC_KEY.`;
 }
 
+/** Names the order in which a channel delivers messages. `isis` is total order by the ISIS algorithm. */
 function orderWord({ order, isis }: GroupInfo): string {
   return isis === true ? 'isis' : order;
 }

@@ -2,22 +2,25 @@ import { defined } from '@grp/core';
 import { asDocument } from '@grp/host';
 import type { Command, CommandName, GroupInfo, ListedMember, ResultOf, Tracker } from '@grp/tracker';
 
+/** `members` reads at most this many pages. */
 const pagesMax = 1_000;
+/** The lists of a policy that can continue on further pages. */
 const listNames = ['allow', 'deny', 'bans', 'invited', 'absent', 'unreserved'] as const;
 
+/** Response of `/v1/tracker/policy`. */
 export interface PolicyDocument extends GroupInfo {
   readonly schema: string;
   readonly allow?: readonly string[];
   readonly deny?: readonly string[];
   readonly bans?: readonly string[];
   readonly invited?: readonly string[];
-  /** Members that are out of the view because of an outage, and may return. */
+  /** The members that have dropped out of the channel because of an outage, and may return. */
   readonly absent?: readonly string[];
-  /** Allowed nicks that anybody can take while their people are away. */
+  /** The nicks on the `allow` list that are not reserved, so that anybody can take them while they are not in use. */
   readonly unreserved?: readonly string[];
 }
 
-/** The requests of the HTTP API to a tracker. Everybody who can use this API is an administrator of the tracker. */
+/** The handlers of the routes in `trackerApi`. They run commands with the rights of the tracker's administrator. */
 export class TrackerRequests {
   readonly tracker: Tracker;
 
@@ -26,8 +29,9 @@ export class TrackerRequests {
   }
 
   /**
-   * The response also contains the values of the command, so that it is complete. The schemas accept only fields of the
-   * command, and the tracker checks them again.
+   * Runs the tracker command `name`. The response repeats the request's `group` and `nick`, so that it can be
+   * understood on its own. Casting `input` is safe, because the route's schema accepts only the command's fields, and
+   * the tracker validates them again.
    */
   async execute<Result extends object = object>(name: CommandName, input: object) {
     const { group, nick } = input as { readonly group?: string; readonly nick?: string };
@@ -35,7 +39,10 @@ export class TrackerRequests {
     return asDocument(`tracker.${name}`, { ...defined({ group, nick }), ...response });
   }
 
-  /** Reads or changes a policy. The response has all pages of its lists. */
+  /**
+   * Returns a channel's policy, after applying the changes in `input` if it has any. The tracker returns long lists in
+   * pages, which this method joins.
+   */
   async policy(input: { readonly group: string }) {
     const { next, ...first } = await this.execute<PolicyDocument & { readonly next?: number }>('policy', input);
     const policy = { ...first };
@@ -47,7 +54,7 @@ export class TrackerRequests {
     return policy;
   }
 
-  /** All pages of a list. */
+  /** Returns the members of a channel, joining the tracker's pages. `number` is the version of the member list. */
   async members(group: string) {
     const members: ListedMember[] = [];
     let page = await this.tracker.execute({ do: 'members', group });

@@ -1,2 +1,2 @@
-// The flags of the role. This loads nothing of the chat.
+// The role's command-line flags. Importing them does not load the chat.
 export { webHelp } from './options.ts';

@@ -1,3 +1,7 @@
+// The web server's connection to the chat. The web server has no accounts of its own: it forwards each request to a
+// chat server, with the session token from the user's cookie. All users share the connections of one `ChatClient`.
+//
+// Routes call `as` to get a client that acts for a user, and `check` to find out whose session a token belongs to.
 import { isIP } from 'node:net';
 import { ChatClient, type ChatClientOptions } from '@grp/chat';
 import { silentLogger, tryParseAddress, type Clock } from '@grp/core';
@@ -5,35 +9,35 @@ import { httpError } from '@grp/host/api';
 import type { PageSession } from './session.ts';
 
 interface ChatAccessOptions {
-  /** The chat servers that this node knows now, as `host:port`. */
+  /** Returns the chat servers that this node currently knows, as `host:port`. */
   readonly servers: () => readonly string[];
-  /** This node's own server, if it has one. */
+  /** Returns the chat server in this process, if there is one. */
   readonly local: () => ChatClientOptions['local'];
-  /** For the other servers. */
+  /** Returns the TLS options for connections to chat servers on other nodes. */
   readonly tls: () => ChatClientOptions['tls'];
-  /** Proves to the other servers that a visitor's address comes from a node. */
+  /** Returns a proof that a node of the cluster reported this visitor's IP address, so that chat servers trust it. */
   readonly vouch: (address: string) => string;
   readonly clock: Clock;
 }
 
 /**
- * After the chat has confirmed a session, it counts as valid for this time, so that uploads and downloads need not ask
- * another node each time.
+ * How long `check` caches a session that the chat has confirmed, so that not every upload and download has to ask
+ * another node.
  */
 const trustedMs = 10_000;
 const trustedMax = 10_000;
-/** Long enough for a slow failover. */
+/** This timeout is long enough to outlast a slow failover of the chat. */
 const whoAmITimeoutMs = 7_000;
 
 export type ChatAccess = ReturnType<typeof createChatAccess>;
 
-/** Sends the requests of all users of the page to the chat, over shared connections. */
 export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAccessOptions) {
+  /** The cache of `check`, by token. The entry that was confirmed longest ago comes first. */
   const trusted = new Map<string, { readonly name: string; readonly until: number }>();
   let shared: ChatClient | undefined;
-  /** The client with the previous TLS files, whose requests and streams continue. */
+  /** The client that `renew` replaced. It stays open so that its requests and streams can continue. */
   let previous: ChatClient | undefined;
-  /** The addresses that `shared` was given. */
+  /** The server addresses with which `shared` was created. */
   let given: readonly string[] = [];
 
   function close(): void {
@@ -41,13 +45,14 @@ export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAcce
   }
 
   /**
-   * Returns a client for one session, or for the login.
-   * @param ip of the visitor, by which the chat counts wrong passwords
-   * @throws GrpError NODE_WEB_NO_CHAT
+   * Returns a client that acts for `session`. Without a session, it can be used to log in or register.
+   * @param ip the visitor's address, by which the chat limits wrong passwords
+   * @throws GrpError NODE_WEB_NO_CHAT if no chat server is known
    */
   function as(session: PageSession | undefined, ip?: string): ChatClient {
     const known = servers();
-    // Only its given servers can lead a client to a restored or recovered chat. The pages open their streams again.
+    // A client accepts a restored or recovered chat only from the servers that it was created with. If all of those are
+    // gone, replace the client. This ends its message streams, which the browsers then reopen.
     if (known.length > 0 && !known.some((server) => given.includes(server))) {
       close();
       previous = shared = undefined;
@@ -59,7 +64,7 @@ export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAcce
     }
     if (ip === undefined) return shared.as(session?.token);
 
-    // Some proxies add the port, which would make each connection another visitor.
+    // Some proxies append the port to the address. Strip it, or each connection would look like a new visitor.
     const host = isIP(ip) === 0 ? (tryParseAddress(ip, 0)?.host ?? '') : ip;
     const address = isIP(host) === 0 ? 'unknown' : host;
     return shared.as(session?.token, { address, proof: vouch(address) });
@@ -68,12 +73,14 @@ export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAcce
   return {
     as,
     /**
-     * Returns the name of the account. It comes only from the chat, because a user can change the one in the cookie.
+     * Verifies a session, and returns the name of its account. The name comes from the chat, because a user can edit
+     * the name in the cookie.
      * @throws GrpError CHAT_NOT_LOGGED_IN, CHAT_UNREACHABLE, …
      */
     async check(session: PageSession): Promise<string> {
       const now = clock.now();
       const known = trusted.get(session.token);
+      // Bypass the cache while this node's own chat server can be asked.
       if (known !== undefined && known.until > now && local()?.isReady() !== true) return known.name;
       const name = await as(session).whoAmI({ timeoutMs: whoAmITimeoutMs });
       trusted.delete(session.token);
@@ -82,9 +89,9 @@ export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAcce
       if (trusted.size > trustedMax && oldest !== undefined) trusted.delete(oldest);
       return name;
     },
-    /** Forgets a session after the logout. */
+    /** Removes a session from the cache, so that the next `check` asks the chat. */
     forget: ({ token }: PageSession) => trusted.delete(token),
-    /** Uses the current TLS files for further requests. */
+    /** Makes the next request create a new client, which uses the current TLS files. */
     renew(): void {
       if (shared === undefined) return;
       previous?.close();
@@ -94,5 +101,8 @@ export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAcce
   };
 }
 
-/** Without a majority, or for a new kind of change during an upgrade, people should not wait for half a minute. */
+/**
+ * Call options with a short timeout. The chat cannot respond while it has no majority, or during an upgrade if a change
+ * needs the new release. People should then see an error soon, instead of waiting for half a minute.
+ */
 export const changeOptions = { timeoutMs: 5_000 };

@@ -1,3 +1,17 @@
+// Gives the users of the web page access to the file store (the role dfs), and enforces who may use which file.
+//
+// The file store supplies the routes, but knows nothing about sessions or rooms. `fileScope` wraps those routes in
+// hooks that ask the chat. There are two kinds of files:
+// - A room's files are in `.rooms/ID/`. Whoever can read the room can read and change them (design record 18 in
+//   docs/adr). The directory may also hold files of an earlier room with the same id. Those are "closed": they are
+//   refused and hidden from listings. All other files of the room are "open". room-files.ts has the exact rule.
+// - All other files are "common". Every account can use them if the option `files` is set, and nobody can otherwise.
+//
+// A request passes through these hooks:
+// 1. `onRequest` checks that the route is offered to users, and that the session is valid.
+// 2. `preHandler` checks access to the room and to the file. For an upload, it arranges a second check at the end.
+// 3. `preSerialization` removes from a listing whatever the user must not see.
+// 4. `onSend` sets the content type of pictures, so that the page can show them in messages.
 import { chatError, type ChatClient } from '@grp/chat';
 import type { Clock } from '@grp/core';
 import type { ListDocument } from '@grp/dfs-server/api';
@@ -9,22 +23,25 @@ import { changeOptions, type ChatAccess } from './chat-access.ts';
 import { firstMessagesMax, isOpen, isSinceRoom, type FileVersion, type RoomVisit } from './room-files.ts';
 import { requireSession } from './session.ts';
 
-// The routes of the file store for users. Repair and inventories are only for operators.
+// The file store's routes that users may call. The others, such as repair and inventory, are only for operators.
 const offered: readonly RegExp[] = [
   /^(GET|HEAD) \/v1\/dfs\/(files|versions)$/,
   /^(GET|HEAD|PUT|DELETE) \/v1\/dfs\/files\/\*$/,
   /^POST \/v1\/dfs\/restore-version$/,
 ];
 
-/** The files of rooms. Each room has a directory with its id, such as `.rooms/general/`. */
+/** Each room has a directory in this folder, named after its id, such as `.rooms/general/`. */
 const roomsFolder = '.rooms/';
 
-/** The id of the room to which a file belongs. Undefined: it belongs to everybody. */
+/** Returns the id of the room that a file name or a prefix belongs to, or undefined for a common file. */
 function roomOfFile(file: string): string | undefined {
   return /^\.rooms\/([^/]+)\//.exec(file)?.[1];
 }
 
-/** Removes the files of rooms from the list of all files. The next page begins after them. */
+/**
+ * Removes the files of all rooms from a listing of common files. If the cursor `next` points into `roomsFolder`, it
+ * would reveal a name, so it is moved past that folder. (U+10FFFF is the highest code point.)
+ */
 function withoutRooms<Listed>(payload: Listed): Listed {
   const { files, next } = payload as Partial<ListDocument>;
   if (files === undefined) return payload;
@@ -32,12 +49,12 @@ function withoutRooms<Listed>(payload: Listed): Listed {
   return { ...payload, files: common, ...(next?.startsWith(roomsFolder) && { next: `${roomsFolder}\u{10ffff}` }) };
 }
 
-/** Types that a browser shows in a message. SVG is missing, because it can contain scripts. */
+/** The extensions of pictures that the page shows in messages. SVG is left out, because it can contain scripts. */
 const pictureType = /\.(?:(png|gif|webp|avif)|(jpe?g))$/i;
 
 export interface FileScopeParts {
   readonly routes: NonNullable<RunningRole['userRoutes']>;
-  /** Undefined: another role than the file store has the routes. */
+  /** The file store. Undefined if `routes` come from a role other than dfs. Closed files are then not detected. */
   readonly store: Store | undefined;
   readonly chat: ChatAccess;
   readonly clock: Clock;
@@ -49,21 +66,23 @@ type Store = Pick<DfsClient, 'list' | 'versions'>;
 type ListedFile = ListDocument['files'][number];
 type ListedVersion = Pick<FileVersion, 'version' | 'author'> & { readonly at: string };
 
-/** As many as the store returns at once. */
+/** The most versions that the store returns in one call. */
 const versionsMax = 1_000;
-/** As long as the routes of the store wait for a leader. */
+/** The timeout of our own calls to the store. It matches how long the store's routes wait for a leader. */
 const timeoutMs = 10_000;
 
-/** The routes of the file store for logged-in users. Who can read a room can read and change its files. */
+/** Registers the file store's routes in a Fastify scope of their own, so that the hooks apply only to them. */
 export function fileScope(app: FastifyInstance, parts: FileScopeParts): void {
   const { routes, store, chat, hasCommon } = parts;
+  // What the early hooks find out for the later ones: the user's account name, and the room if there is one.
   const authors = new WeakMap<HttpRequest, string>();
   const visits = new WeakMap<HttpRequest, RoomVisit>();
   app.register(async (scope) => {
     scope.addHook('onRequest', async (request, reply) => {
       if (!isOffered(request)) throw unknownRoute(request);
       authors.set(request, await chat.check(requireSession(request)));
-      // Files come from other users. So a browser must save them and never open them as a page of this origin.
+      // Files come from other users, so a browser must never open one as a page of this origin, where its scripts could
+      // use the session.
       reply.headers({
         'content-disposition': 'attachment',
         'content-security-policy': "sandbox; default-src 'none'",
@@ -74,6 +93,7 @@ export function fileScope(app: FastifyInstance, parts: FileScopeParts): void {
       const id = roomOfFile(fileIn(request));
       if (id === undefined) {
         if (!hasCommon) throw unknownRoute(request);
+        // The session may end during a long upload, so check it again, bypassing the cache.
         return confirmUploadWith(request, async () => {
           chat.forget(requireSession(request));
           await chat.check(requireSession(request));
@@ -83,9 +103,13 @@ export function fileScope(app: FastifyInstance, parts: FileScopeParts): void {
       const enter = (): Promise<RoomVisit> => visitRoom(parts, request, id, authors.get(request) ?? '');
       const visit = await enter();
       visits.set(request, visit);
-      if (store !== undefined && request.routeOptions.url !== '/v1/dfs/files') await checkFile(store, visit, request);
+      const isListing = request.routeOptions.url === '/v1/dfs/files';
+      if (store !== undefined && !isListing) await checkFile(store, visit, request);
       return confirmUploadWith(request, async () => {
-        const [before, now] = [visit.room.incarnation, (await enter()).room];
+        // During the upload, the user may have lost access, which makes `enter` throw. The room may also have been
+        // deleted or replaced, which changes its `incarnation`. Servers that send no `createdAt` cannot tell us that.
+        const before = visit.room.incarnation;
+        const now = (await enter()).room;
         if (before !== undefined && now.createdAt !== undefined && now.incarnation !== before) {
           throw chatError('CHAT_ROOM_DENIED');
         }
@@ -106,12 +130,18 @@ export function fileScope(app: FastifyInstance, parts: FileScopeParts): void {
   });
 }
 
-/** The file store calls `check` when the body of an upload has arrived, and stores nothing if it rejects. */
+/**
+ * If the request is an upload, makes the file store call `check` once the whole body has arrived. If `check` rejects,
+ * nothing is stored.
+ */
 function confirmUploadWith(request: FastifyRequest, check: () => Promise<void>): void {
   if (request.method === 'PUT') Object.assign(request, { confirmUpload: check });
 }
 
-/** @throws GrpError CHAT_ROOM_DENIED, CHAT_NOT_LOGGED_IN */
+/**
+ * Checks that the user can read the room `id`, and returns what `isOpen` needs to know about the room.
+ * @throws GrpError CHAT_ROOM_DENIED, CHAT_NOT_LOGGED_IN
+ */
 async function visitRoom(
   { chat, clock }: FileScopeParts,
   request: FastifyRequest,
@@ -120,10 +150,12 @@ async function visitRoom(
 ): Promise<RoomVisit> {
   const client = chat.as(requireSession(request));
   const room = await client.describeRoom(id, { ...changeOptions, identity: true });
-  // A deleted room of the same name had another id, and other members.
+  // The chat describes the current room of that name. If its id differs, the directory belongs to a different room,
+  // such as a deleted one, which had other members.
   if (room.id !== id) throw chatError('CHAT_ROOM_DENIED');
 
   const read: RoomVisit['firstMessages'] = async () => {
+    // `createdAt` is 0 if the room does not exist.
     const name = room.createdAt === 0 ? undefined : await resolveName(client, room, user);
     return name === undefined ? [] : client.history(name, { from: 1, limit: firstMessagesMax, ...changeOptions });
   };
@@ -133,7 +165,10 @@ async function visitRoom(
   return { user, room, nowMs: clock.wallMs(), firstMessages: () => (messages ??= read()), wasRegistered };
 }
 
-/** The person's name for a room. Undefined: it is a conversation that does not exist. */
+/**
+ * Converts a room's id to the name by which `user` addresses it: `general:2` becomes `general`, and the id of a private
+ * conversation becomes `@bob`. Returns undefined if the user has no such conversation.
+ */
 async function resolveName(
   client: ChatClient,
   { id, members }: RoomVisit['room'],
@@ -143,14 +178,18 @@ async function resolveName(
   const other = members.find((member) => member !== user);
   if (other !== undefined) return `@${other}`;
 
-  // The other person has left the conversation, or their account is closed.
+  // The other person has left the conversation, or their account is closed. Search the user's rooms for the id.
   for (const { name, members: count } of await client.rooms(changeOptions)) {
     if (name.startsWith('@') && count < 2 && (await client.describeRoom(name, changeOptions)).id === id) return name;
   }
   return undefined;
 }
 
-/** Checks the version that a request reads, and the newest one if it changes the file. @throws GrpError CHAT_FILE_DENIED */
+/**
+ * Checks that the versions that a request uses are open. A request uses the version that it names, or else the newest.
+ * If it changes the file, it uses the newest version in any case.
+ * @throws GrpError CHAT_FILE_DENIED
+ */
 async function checkFile(store: Store, visit: RoomVisit, request: FastifyRequest): Promise<void> {
   const { version: wanted } = (request.method === 'POST' ? request.body : request.query) as {
     readonly version?: number;
@@ -158,16 +197,18 @@ async function checkFile(store: Store, visit: RoomVisit, request: FastifyRequest
   const isRead = request.method === 'GET' || request.method === 'HEAD';
   const versions = await fetchVersions(store, fileIn(request), wanted === undefined ? 1 : versionsMax);
 
-  // For a version beyond this list, the oldest one in it says nothing.
+  // A version that is older than all those that we fetched cannot be checked, so refuse it.
   if (versions.length === versionsMax && Number(wanted) < (versions.at(-1)?.version ?? 0)) {
     throw chatError('CHAT_FILE_DENIED');
   }
   for (const [at, one] of versions.entries()) {
     const isUsed = one.version === Number(wanted) || (at === 0 && !(isRead && wanted));
+    // A version without a blob is a deletion marker, which has no content to protect.
     if (isUsed && one.blob !== undefined && !(await isOpen(visit, one))) throw chatError('CHAT_FILE_DENIED');
   }
 }
 
+/** Returns the versions of a file, newest first, or an empty list if the file does not exist. */
 function fetchVersions(store: Store, name: string, limit: number): ReturnType<Store['versions']> {
   return store.versions(name, { limit, timeoutMs }).catch((cause: { readonly code?: string }) => {
     if (cause.code === 'DFS_NOT_FOUND') return [];
@@ -175,7 +216,10 @@ function fetchVersions(store: Store, name: string, limit: number): ReturnType<St
   });
 }
 
-/** Removes what does not belong to the room from a list of files or versions. @param name the prefix, or the file */
+/**
+ * Removes the closed entries from a listing of files or versions. Returns other responses unchanged.
+ * @param name the prefix of the listed files, or the file whose versions are listed
+ */
 async function withoutClosed(store: Store, visit: RoomVisit, name: string, payload: object): Promise<object> {
   const { versions } = payload as { readonly versions?: readonly ListedVersion[] };
   if (versions !== undefined) {
@@ -189,13 +233,14 @@ async function withoutClosed(store: Store, visit: RoomVisit, name: string, paylo
   for (const file of files) if (await isListed(store, visit, file)) shown.push(file);
   if (next === undefined || next === shown.at(-1)?.name) return { ...payload, files: shown };
 
-  // `next` would name a closed file, so the page continues up to an open one.
+  // The cursor `next` would reveal the name of a closed file. Extend the page to the next open file instead.
   for await (const file of filesAfter(store, name, next)) {
     if (await isListed(store, visit, file)) return { ...rest, files: [...shown, file], next: file.name };
   }
   return { ...rest, files: shown };
 }
 
+/** Whether a listed file is open. A listing has no authors, so a file older than the room needs another lookup. */
 async function isListed(store: Store, visit: RoomVisit, { name, at }: ListedFile): Promise<boolean> {
   if (isSinceRoom(visit, Date.parse(at ?? ''))) return true;
   const [newest] = await fetchVersions(store, name, 1);

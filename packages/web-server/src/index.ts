@@ -14,7 +14,10 @@ import { webHelp, type WebPageOptions } from './options.ts';
 
 export type { WebPageOptions } from './options.ts';
 
-/** The web page where people chat and share files. It uses the chat servers of the cluster, and the files of this node. */
+/**
+ * The role that serves the web page where people chat and share files. It can use any chat server of the cluster, but
+ * offers files only if this node has the role dfs.
+ */
 export const webPage = defineRole<WebPageOptions>({
   ...webHelp,
   options: { address: required(is.string), page: required(is.string) },

@@ -6,11 +6,13 @@ import type { ChatAccess } from './chat-access.ts';
 import { neededRoom, pageMessage } from './fields.ts';
 import { requireSession } from './session.ts';
 
+/** `retry` tells the browser to reconnect one second after it loses the stream. */
 const format = { ...serverSentEvents, opening: 'retry: 1000\n\n' };
 
 /**
- * `/api/stream?room=ROOM&after=N`: the messages after the one with the sequence N, then the new ones as they come. A
- * browser that was disconnected sends the sequence of its last message, and continues after it.
+ * Registers `/api/stream?room=ROOM&after=N`, a stream of server-sent events. It sends the room's messages after the
+ * sequence number N, and then new messages as they arrive. When a browser reconnects, it sends the number of its last
+ * message as `Last-Event-ID`, which takes precedence over `after`.
  */
 export function messageStream(app: FastifyInstance, chat: ChatAccess): void {
   app.get<{ Querystring: Query }>('/api/stream', { exposeHeadRoute: false }, async (request, reply) => {
@@ -29,6 +31,7 @@ export function messageStream(app: FastifyInstance, chat: ChatAccess): void {
   });
 }
 
+/** Formats messages as events. An error becomes a final event `ended`, because the HTTP status is already sent. */
 async function* streamEvents(messages: AsyncIterable<ChatMessage>): AsyncGenerator<string, void, void> {
   try {
     for await (const message of messages) {

@@ -2,17 +2,20 @@ import { text, toggle } from '@grp/host/api';
 
 /** The options of the web page. */
 export interface WebPageOptions {
-  /** `host:port`. Other hosts may reach it only with TLS, or behind a proxy. */
+  /** The `host:port` to listen on. Any address other than loopback requires TLS or `behindProxy`. */
   readonly address: string;
   /** The directory of the built page. */
   readonly page: string;
-  /** Whether everybody with a chat account can read and change all files of the role dfs (default false). */
+  /**
+   * Whether everybody with a chat account can read and change the files of the role dfs (default false). Files in rooms
+   * and buckets keep their own access rules.
+   */
   readonly files?: boolean | undefined;
-  /** Whether a proxy in front of the page uses TLS to browsers (default false). */
+  /** Whether browsers reach the page through a proxy that provides TLS (default false). */
   readonly behindProxy?: boolean | undefined;
 }
 
-/** The web page in the help of the command line. */
+/** The role's name, summary and flags, for the command line and its help. */
 export const webHelp = {
   name: 'web',
   summary: 'The web page where people chat',

@@ -1,3 +1,13 @@
+// The role web, an HTTP server for the page on which people chat and share files. It has a port of its own, so that
+// users can reach it without reaching the operator's API.
+//
+// The server stores nothing itself. It serves the page's static files, and translates the page's requests into calls to
+// the chat (chat-access.ts), whose servers may run on other nodes. This file creates the server, guards it against
+// requests from other origins, finds the chat servers, and registers the routes:
+// - session-routes.ts: login, registration and logout
+// - room-routes.ts: rooms, messages and invitations
+// - message-stream.ts: new messages, as server-sent events
+// - file-routes.ts: files, if this node has a file store
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { ChatClientOptions, LocalChat } from '@grp/chat';
@@ -16,17 +26,18 @@ import { roomRoutes } from './room-routes.ts';
 import { sessionRoutes } from './session-routes.ts';
 
 /**
- * Accepts requests of this page and links to it. Requests from other origins are refused, also from other ports of this
- * host, because browsers send the same cookie to them.
+ * Refuses requests from other origins, except for links to the page and liveness probes. Other ports of the same host
+ * are refused too: browsers treat them as the same site, so the cookie's `SameSite` does not keep them out.
  */
 function guardPage(app: FastifyInstance): void {
   app.addHook('onRequest', async (request) => {
-    if (!isLivenessProbe(request) && !isLink(request) && !isOwn(request)) throw httpError('NODE_ORIGIN_REFUSED');
+    if (!isLivenessProbe(request) && !isLink(request) && !isFromOwnOrigin(request))
+      throw httpError('NODE_ORIGIN_REFUSED');
   });
 }
 
-/** A proxy may change the host name, so the browser's own information about the origin has priority. */
-function isOwn({ headers, host }: FastifyRequest): boolean {
+/** Prefers the browser's `Sec-Fetch-Site` to comparing `Origin` with `Host`, because a proxy may rewrite the host. */
+function isFromOwnOrigin({ headers, host }: FastifyRequest): boolean {
   const site = headers['sec-fetch-site'];
   return site === undefined ? isSameOrigin(headers.origin, host) : !isCrossSite(site);
 }
@@ -37,7 +48,10 @@ function recordRefusals(app: FastifyInstance, listener: ClientListener<Socket>):
   });
 }
 
-/** With more proxies than `hops`, all visitors would share the address of one of them. */
+/**
+ * Logs one warning if `X-Forwarded-For` has more entries than the configured number of proxies. If there really are
+ * more proxies, a proxy's address is mistaken for the visitor's, and all visitors share one rate limit.
+ */
 function warnOfLongerChain(app: FastifyInstance, hops: number, logger: Logger): void {
   let hasWarned = false;
   app.addHook('onRequest', async ({ headers, ip }) => {
@@ -52,10 +66,13 @@ function warnOfLongerChain(app: FastifyInstance, hops: number, logger: Logger): 
 const closeGraceMs = 500;
 const othersMax = 16;
 
-/** The chat of the same node tells its clients `pageUrl`. The node does not know the address of a proxy. */
+/**
+ * The chat server on this node passes `pageUrl` to its clients, which build invitation links from it. Behind a proxy,
+ * it returns undefined, because the node does not know the public address.
+ */
 type RunningPage = RunningRole<undefined> & { pageUrl(): string | undefined };
 
-/** The web page for chat and files. It has its own port, which does not offer the operator's API. */
+/** Creates the HTTP server and returns the role's hooks. The port is opened later, by `listen`. */
 export function openWebRole(context: RoleContext, own: WebPageOptions): RunningPage {
   const { options, clock, membership, host, report } = context;
   const { given, config, logger, tls } = options;
@@ -69,12 +86,12 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningP
   const { app } = server;
   recordRefusals(app, listener);
   if (behindProxy) warnOfLongerChain(app, proxyHops, logger);
-  // For browsers whose node has stopped.
+  // The URLs of the page on other nodes. A browser moves to one of them if this node stops.
   const others = () =>
     othersWith(membership, 'web')
       .slice(0, othersMax)
       .map((address) => `${scheme}://${address}`);
-  const chat = createChatAccess(chatWays(context));
+  const chat = createChatAccess(chatAccessOptions(context));
   const files = [...host.roles.values()].find((role) => role.userRoutes !== undefined);
   const routes = files?.userRoutes?.bind(files);
   const hasCommon = own.files === true && routes !== undefined;
@@ -101,7 +118,7 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningP
       port = listening.port;
       const isEverywhere = isWildcard(at.host);
       const advertised = tryParseAddress(given.advertise ?? '', 0) ?? (await reachableHost(at.host));
-      // People open it on their own devices.
+      // People open the URL on other devices, so replace a wildcard address with one that they can reach.
       url =
         isEverywhere && advertised !== undefined
           ? `${scheme}://${formatAddress(advertised.host, port)}`
@@ -123,7 +140,10 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningP
   };
 }
 
-/** The chat servers: from this node's own chat group, or without this role, from the tags of other members. */
+/**
+ * Returns the addresses of the chat servers. They come from the chat's Raft group if this node runs it and it lists
+ * any, and otherwise from the tags of the other members.
+ */
 function chatServers({ host, membership }: RoleContext): readonly string[] {
   const known =
     host
@@ -133,6 +153,10 @@ function chatServers({ host, membership }: RoleContext): readonly string[] {
   return known.length > 0 ? known : othersWith(membership, 'chat');
 }
 
+/**
+ * Returns the `host:port` at which each other live member offers `service`. The host is the member's TLS name if it has
+ * announced one, and otherwise its IP address.
+ */
 function othersWith(membership: Membership | undefined, service: 'chat' | 'web'): readonly string[] {
   return (membership?.members() ?? []).flatMap(({ id, address, tags, status }) => {
     const port = portOfRole(tags['ports'], service);
@@ -141,7 +165,7 @@ function othersWith(membership: Membership | undefined, service: 'chat' | 'web')
   });
 }
 
-function chatWays(context: RoleContext): Parameters<typeof createChatAccess>[0] {
+function chatAccessOptions(context: RoleContext): Parameters<typeof createChatAccess>[0] {
   return {
     servers: () => chatServers(context),
     local: () => (context.host.roles.get('chat') as { readonly local?: LocalChat } | undefined)?.local,
@@ -151,7 +175,10 @@ function chatWays(context: RoleContext): Parameters<typeof createChatAccess>[0] 
   };
 }
 
-/** Without `tlsTrust`, a node with a self-signed certificate expects that the other nodes have the same one. */
+/**
+ * Returns the TLS options for connecting to other chat servers. If the option `tlsTrust` is not set and this node's
+ * certificate is self-signed, the other nodes are expected to use the same certificate.
+ */
 function chatTls({ clients, options }: RoleContext): ChatClientOptions['tls'] {
   const files = clients.tls();
   if (files === undefined) return undefined;

@@ -1,5 +1,11 @@
-// Which files in the directory of a room belong to it. After a restore of the chat, the directory can have the files of
-// a lost room with the same id. But the files of a first message are older than their room, too.
+// Decides which files in a room's directory belong to that room. Such a file is "open" to the room's readers, and any
+// other file is "closed". file-routes.ts enforces the result.
+//
+// The chat and the file store keep their data separately. If the chat is restored from a backup, it loses its newer
+// rooms, but their files remain. Anybody can then create a room with the same id, and must not get those files.
+//
+// It is not enough to close all files that are older than the room. A room can be created by its first message, and the
+// attachments of that message were uploaded before it.
 import type { ChatMessage, ChatRoomDetails } from '@grp/chat';
 
 /** A version of a file. */
@@ -11,43 +17,58 @@ export interface FileVersion {
   readonly author?: string | undefined;
 }
 
-/** A person who can read a room. */
+/** A user who can read a room, together with what the chat knows about that room. */
 export interface RoomVisit {
   readonly user: string;
   readonly room: ChatRoomDetails;
   /** Unix ms. */
   readonly nowMs: number;
-  /** Returns the first `firstMessagesMax` messages. */
+  /** Returns the room's first `firstMessagesMax` messages. */
   readonly firstMessages: () => Promise<readonly Pick<ChatMessage, 'from' | 'text' | 'at'>[]>;
-  /** Whether the account that has this name now was registered by this time. */
+  /** Whether the account that currently has this name was registered at or before `byMs` (Unix ms). */
   readonly wasRegistered: (name: string, byMs: number) => Promise<boolean>;
 }
 
 export const firstMessagesMax = 1_000;
-/** A room that begins further in the future was created by a wrong clock. */
+/** If a room's creation time is further in the future than this, it came from a wrong clock, and is ignored. */
 const clockErrorMaxMs = 600_000;
-/** The clock of the file store may be so far behind that of the chat. A restore and a registration take longer. */
+/**
+ * How far the file store's clock may lag behind the chat's. Restoring the chat and registering a name again takes
+ * longer than this, so the tolerance does not let in a new account with an old name.
+ */
 const clockSkewMaxMs = 1_000;
 
-/** Whether a version was stored since the room exists. */
+/**
+ * Whether a version with the time `at` was stored during the life of the room. If the room does not exist (`createdAt`
+ * is 0), no version was. If it exists but its creation time is unknown or wrong, every version passes.
+ */
 export function isSinceRoom({ room, nowMs }: RoomVisit, at: number): boolean {
   const { createdAt, invitedOnly, members } = room;
-  // Servers up to 0.4.0 do not send the time.
+  // Servers up to 0.4.0 do not send `createdAt`, so we can only check that the room appears to exist.
   if (createdAt === undefined) return invitedOnly || members.length > 0;
   return createdAt > 0 && (at >= createdAt || createdAt > nowMs + clockErrorMaxMs);
 }
 
 /**
- * Invariant: if the chat may have lost rooms, a version from before the room is open to others only if its own author has
- * sent it to this room. For example, cleo takes the name of ann's lost room, and names ann's file in a message. It stays
- * closed to her. A chat that was begun anew counts as an original, but all its accounts are younger than such files.
+ * Whether a version of a file belongs to the room. That is the case if it is no older than the room or one of the
+ * room's first messages. An older version is open only if its author's name still belongs to the same account, and one
+ * of these holds:
+ * - The chat was never restored, recovered or forked (`isOriginalChat`), so it cannot have lost a room.
+ * - The user is the author.
+ * - The author has attached this version to one of the room's first messages.
+ *
+ * For example, Cleo creates a room with the name of Ann's lost room, and names Ann's file in a message. The file stays
+ * closed to Cleo, because she is not its author.
+ *
+ * A chat that was wiped and started afresh also reports `isOriginalChat`. The old files stay closed in that case,
+ * because all its accounts are newer than they are.
  */
 export async function isOpen(visit: RoomVisit, file: FileVersion): Promise<boolean> {
   if (isSinceRoom(visit, file.at)) return true;
   const needsNoMessage = visit.room.isOriginalChat === true || file.author === visit.user;
   if (needsNoMessage && (await hasSameAuthor(visit, file))) return true;
 
-  // A message is older than its room if the clock has been set back since.
+  // A message can be older than its room's `createdAt` if the clock was set back after the room was created.
   const messages = await visit.firstMessages();
   if (messages.some(({ at }) => at <= file.at)) return true;
   return (
@@ -55,12 +76,18 @@ export async function isOpen(visit: RoomVisit, file: FileVersion): Promise<boole
   );
 }
 
-/** A restore can lose the author's account, too. Then anybody can register its name. */
+/**
+ * Whether the account with the author's name already existed when the file was stored. A restore can lose accounts too,
+ * and anybody can then register the same name.
+ */
 async function hasSameAuthor({ room, wasRegistered }: RoomVisit, { author = '', at }: FileVersion): Promise<boolean> {
   return room.createdAt === undefined || wasRegistered(author, Math.ceil(at) + clockSkewMaxMs);
 }
 
-/** The page writes `NAME (version 8, …)`. Before 0.1.0, it wrote `NAME` or `NAME 80x60`. */
+/**
+ * Whether a message has this version as an attachment. The page writes an attachment as a line `NAME (version 8, …)`.
+ * Before 0.1.0, it wrote `NAME` or `NAME 80x60`, and such lines match any version.
+ */
 function isAttached(text: string, { name, version }: FileVersion): boolean {
   if (!text.includes(name)) return false;
 

@@ -8,13 +8,18 @@ import { requireSession } from './session.ts';
 
 const sequenceMax = Number.MAX_SAFE_INTEGER;
 const messagesMax = 200;
+/** A search text is cut off after this many characters. */
 const searchedMax = 200;
 const dayMs = 86_400_000;
 const room = { type: 'string', maxLength: 128 } as const;
 const sequence = { type: 'integer', minimum: 1, maximum: sequenceMax } as const;
 
-/** `/api/rooms`, `/api/messages`, `/api/users`, `/api/invitations`: the chat for the web page. */
+/**
+ * Registers the routes for rooms, invitations, messages, search and users. Each forwards the request to the chat with
+ * the user's session, and the chat decides whether it is allowed.
+ */
 export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
+  // These two helpers validate a request and require a session. `known` lists the allowed query parameters.
   const post = <Given extends Fields>(
     path: string,
     fields: Given,
@@ -72,10 +77,11 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
     const { messages, more } = await client.search(text.slice(0, searchedMax), options);
     return { messages: messages.map(pageMessage), more };
   });
-  // A message that is sent again with the same id is stored only once.
+  // The page gives each message an id, so that a retry does not store the message twice.
   const id = { type: 'string', pattern: '^[0-9a-f]{32}$' } as const;
   const text = { type: 'string', minLength: 1, maxLength: 65_536 } as const;
-  // A header names the room that the page has open, because nodes of older releases refuse unknown fields.
+  // The header `grp-incarnation` identifies the exact room that the page has open, so that the message cannot end up in
+  // a new room of the same name. It is a header because nodes of older releases refuse unknown fields in the body.
   app.post('/api/messages', { room, text, id }, async (client, body, request) => {
     const options = { requestId: Buffer.from(body.id, 'hex'), incarnation: headerOf(request, 'grp-incarnation') };
     return pageMessage(await client.send(body.room, body.text, options));

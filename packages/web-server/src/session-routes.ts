@@ -1,3 +1,9 @@
+// The web page's routes for sessions and accounts. The chat checks passwords and issues session tokens, and these
+// routes keep the token in a cookie (session.ts).
+// - `/api/session`: GET returns the logged-in user, POST logs in, and DELETE logs out.
+// - `/api/account` creates an account for an invited person, logs them in, and joins the invitation's room.
+// - `/api/invitations/find` looks up an invitation, and needs no session.
+// - `/api/password` changes the password.
 import { goneSignal } from '@grp/host/internal';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { changeOptions, type ChatAccess } from './chat-access.ts';
@@ -6,7 +12,7 @@ import { proofOf, parseSession, requireSession, setSession, type PageSession } f
 
 interface SessionRouteParts {
   readonly chat: ChatAccess;
-  /** Whether browsers use TLS. */
+  /** Whether browsers connect with TLS, to this node or to a proxy. If so, the cookie is marked `Secure`. */
   readonly isSecure: boolean;
   /** Whether the page also shows the files that belong to everybody. */
   readonly files: boolean;
@@ -22,17 +28,14 @@ const invited = { ...login, invitation };
 const findable = { invitation };
 const passwords = { old: password, new: password };
 
-/**
- * `/api/session`: GET returns the logged-in user, POST logs in, DELETE logs out. `/api/account` creates an account for
- * an invited person, and `/api/password` changes the password.
- */
 export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): void {
   const { chat, isSecure, others, ...offers } = parts;
   const describe = ({ name: user, token }: PageSession) => {
     return { name: user, ...offers, others: others(), proof: proofOf(token) };
   };
 
-  // The page asks who is logged in right after such a refusal.
+  // When the chat rejects a session on any route, drop it from the cache. The page reacts by asking who is logged in,
+  // and must not get a stale response.
   app.addHook('onError', async (request, _reply, { code }) => {
     const session = parseSession(request);
     if (code === 'CHAT_NOT_LOGGED_IN' && session !== undefined) chat.forget(session);
@@ -55,7 +58,7 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
     const client = chat.as(undefined, request.ip);
     const signal = goneSignal(reply);
     const token = await client.login(user, request.body.password, { signal });
-    // Uses the spelling of the registration, because the user may have typed `ann` for `Ann`.
+    // Look up the name as it was registered, because the user may have typed `ann` for `Ann`.
     const [registered = user] = await client.users(user, { signal });
     const session = { token, name: registered };
     setSession(reply, session, isSecure);
@@ -67,13 +70,14 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
 
   app.post<{ Body: BodyOf<typeof invited> }>('/api/account', withBody(invited), async (request, reply) => {
     const { body } = request;
+    // This throws if the invitation is not valid, before an account is created.
     await chat.as(undefined).findInvitation(body.invitation);
     await chat.as(undefined, request.ip).register(body.name.trim(), body.password, { invitation: body.invitation });
     const { client, response } = await logIn(request, reply);
     await client.join('', { invitation: body.invitation });
     return response;
   });
-  // The token is in no URL, because URLs are logged.
+  // This is a POST so that the invitation's token stays out of the URL, which may be logged.
   app.post<{ Body: BodyOf<typeof findable> }>('/api/invitations/find', withBody(findable), ({ body }) =>
     chat.as(undefined).findInvitation(body.invitation, changeOptions),
   );

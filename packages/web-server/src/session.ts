@@ -1,3 +1,5 @@
+// The session cookie of the web page. These functions only read and write it. Whether its token is valid is for the
+// chat to decide (see chat-access.ts).
 import { createHash } from 'node:crypto';
 import { chatError } from '@grp/chat';
 import { headerOf } from '@grp/host/internal';
@@ -10,10 +12,10 @@ export interface PageSession {
 }
 
 const cookieName = 'grp-session';
-/** As long as a session of the chat is valid. */
+/** The cookie lasts as long as a session of the chat. */
 const maxAgeS = 30 * 86_400;
 
-/** Reads the session of a request; undefined: the user is not logged in. */
+/** Reads the session from a request's cookie. Returns undefined if the cookie is missing or malformed. */
 export function parseSession({ headers }: FastifyRequest): PageSession | undefined {
   const cookies = (headers.cookie ?? '').split(';').map((cookie) => cookie.trim());
   const value = cookies.find((cookie) => cookie.startsWith(`${cookieName}=`))?.slice(cookieName.length + 1);
@@ -33,15 +35,19 @@ export function setSession(reply: FastifyReply, session: PageSession | undefined
 }
 
 /**
- * When a page moves to another node, it takes unsent messages along in the URL. With this value, the new page can see that
- * they come from the same session, and not from a link on another website.
+ * Returns a hash of the token, with which the page's scripts can identify a session without knowing its token.
+ *
+ * The page sends it with its requests (see `requireSession`). It also puts it into the URL that carries unsent messages
+ * along when it moves to another node. That proves to the new page that the messages come from the same session, and
+ * not from a link on another website.
  */
 export function proofOf(token: string): string {
   return createHash('sha256').update(`grp page ${token}`).digest('base64url');
 }
 
 /**
- * A page names the session for which it asks, because another tab may have replaced the cookie.
+ * Returns the session in a request's cookie. If the request has the header `grp-session`, it must match the cookie.
+ * This prevents a page from acting as a different user after a login in another tab has replaced the cookie.
  * @throws GrpError CHAT_NOT_LOGGED_IN
  */
 export function requireSession(request: FastifyRequest): PageSession {
