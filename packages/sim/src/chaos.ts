@@ -1,3 +1,14 @@
+// Injects random faults into a simulated world. A test calls `chaos`, which starts a "storm": a series of faults that
+// is determined by the world's seed.
+//
+// A storm first draws its "plan", which lists the kinds of faults that this seed uses and gives each a strength. It
+// then injects one fault at a time, at random intervals. There are two groups of faults:
+// - Loss, duplication, reordering and delay are settings of all links. They apply from the start of the storm to its
+//   end, and each such fault only draws new values for them.
+// - Every other fault, such as a crash or a partition, is undone after a random time. These faults can overlap.
+//
+// A storm ends with `stop` or with `world.calm()`. Seeds are only reproducible as long as the storm draws its random
+// numbers in the same order, so an additional draw changes the faults of existing tests.
 import { below, chance, fraction, pick, sample, type Millis, type Random } from '@grp/core';
 import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
 import { exponential, seededRandom } from './random.ts';
@@ -6,7 +17,7 @@ import { networkOf, type Network } from './network.ts';
 import type { TraceKind } from './trace.ts';
 import type { World } from './world.ts';
 
-/** The kinds of faults of a chaos run. */
+/** The kinds of faults that `chaos` can inject, apart from `bandwidth`. */
 export const faultKinds = [
   'loss',
   'duplication',
@@ -23,7 +34,7 @@ export const faultKinds = [
   'disk',
 ] as const;
 
-/** A kind of fault of a chaos run. */
+/** A kind of fault that `chaos` can inject. */
 export type FaultKind = (typeof faultKinds)[number];
 
 /** `bandwidth` is not among `faultKinds`, so that the seeds of existing tests keep their faults. */
@@ -36,36 +47,41 @@ export interface ChaosOptions {
    * and `bandwidth`, which limits the links of a node to between 1 and 10 Mbit/s.
    */
   readonly kinds?: readonly (FaultKind | 'bandwidth')[];
-  /** Whether each seed uses about half of the kinds (default), or all of them. */
+  /** If true (default), each seed uses a random subset of about half of the kinds. If false, it uses all of them. */
   readonly swarm?: boolean;
-  /** How long new faults start (default: until `calm`). */
+  /**
+   * How long new faults keep starting (default: until `stop` or `world.calm()`). Loss, duplication, reordering and
+   * delay keep their last values after this time.
+   */
   readonly durationMs?: Millis;
   /** Mean time between two faults (default 1,000 ms). */
   readonly everyMs?: Millis;
   /** Mean duration of a fault (default 3,000 ms). */
   readonly lastsMs?: Millis;
-  /** Most nodes that are crashed or paused at the same time (default: less than half). */
+  /** The maximum number of nodes that are crashed or paused at the same time (default: fewer than half). */
   readonly downMax?: number;
   /** Nodes that only network faults affect. */
   readonly spare?: readonly string[];
 }
 
-/** The random faults of a running world. */
+/** A running series of random faults, as returned by `chaos`. */
 export interface Chaos {
-  /** The kinds of faults of this seed, and the strength of each, from 0 to 1. Print it with a failure. */
+  /** The kinds of faults that this seed uses, each with a strength from 0 to 1. Print it when a test fails. */
   readonly plan: Readonly<Partial<Record<FaultKind | 'bandwidth', number>>>;
-  /** How often each fault has happened. A kind of the plan with 0 was not tested. */
+  /** Returns how often each kind of fault has happened. If a kind is in the plan but has 0 here, it was not tested. */
   report(): Readonly<Record<FaultKind, number> & { bandwidth?: number }>;
   /**
-   * Causes no new faults from now on. Loss, duplication, reordering and delay end at once. Other faults last until their
+   * Stops injecting new faults. Loss, duplication, reordering and delay end immediately. Other faults last until their
    * time is over, or until `world.calm()`.
    */
   stop(): void;
 }
 
 /**
- * Causes random faults, which follow from the world's seed. `world.calm()` ends them. Check safety before, and liveness
- * afterwards. With any `kinds`, even none, streams also split and join writes at any byte.
+ * Starts injecting random faults, which are determined by the world's seed. `world.calm()` ends them. Check safety
+ * properties while the faults last, and liveness after they have ended.
+ *
+ * Whatever `kinds` contains, even if it is empty, byte streams also split and merge writes at arbitrary positions.
  * @example
  * const storm = chaos(world, { durationMs: 60_000 });
  * await world.run(60_000);
@@ -87,12 +103,12 @@ const chaosChecks: OptionChecks<ChaosOptions> = {
   spare: is.listOf(is.string),
 };
 
-/** The faults that are settings of all links. They have no duration: each one replaces the last. */
+/** The faults that are settings of all links. They have no duration: the values apply until new ones are drawn. */
 const linkKinds = ['loss', 'duplication', 'reorder', 'delay'] as const;
 
 const withoutDisk = faultKinds.filter((kind) => kind !== 'wipe' && kind !== 'disk');
 
-// The trace events that show that a fault of this kind has happened.
+/** For each kind of fault, the trace events that `report` counts as evidence that it has happened. */
 const witnesses: Readonly<Record<FaultKind, readonly TraceKind[]>> = {
   loss: ['drop.loss'],
   duplication: ['duplicate'],
@@ -114,18 +130,23 @@ class Storm implements Chaos {
   readonly #world: World<unknown>;
   readonly #options: ChaosOptions;
   readonly #random: Random;
-  readonly #before: Readonly<Record<TraceKind, number>>;
+  /** The trace's event counts when the storm began. `report` subtracts them. */
+  readonly #countsAtStart: Readonly<Record<TraceKind, number>>;
   readonly #endsAt: Millis;
+  /** Undefined if the world's `NetworkControl` was not created by the simulator. */
   readonly #network: Network | undefined;
+  /** Whether the storm has stopped injecting faults. */
   #isOver = false;
+  /** Whether `world.calm()` has ended all faults, which leaves nothing for the storm to undo. */
   #isCalm = false;
-  #slowCount = 0;
+  /** Counted here because a bandwidth limit has no trace event of its own. */
+  #bandwidthFaultCount = 0;
 
   constructor(world: World<unknown>, options: ChaosOptions) {
     this.#world = world;
     this.#options = options;
     this.#random = seededRandom(world.seed).fork('chaos');
-    this.#before = world.counts();
+    this.#countsAtStart = world.counts();
     this.#endsAt = world.now + (options.durationMs ?? Infinity);
     this.plan = drawPlan(this.#random.fork('plan'), options);
     this.#network = networkOf(world.network);
@@ -136,7 +157,7 @@ class Storm implements Chaos {
       this.stop();
     });
     world.note('chaos', this.plan);
-    this.#setNetwork();
+    this.#drawLinkSettings();
     this.#scheduleNext();
   }
 
@@ -145,6 +166,7 @@ class Storm implements Chaos {
     this.#isOver = true;
     if (this.#network === undefined) return;
     this.#network.stormCount--;
+    // Restore only the settings that this storm has changed.
     const before = this.#network.settingsBeforeStorms;
     const changed = linkKinds.filter((kind) => kind in this.plan);
     this.#network.links.set(Object.fromEntries(changed.map((kind) => [kind, before?.[kind]])));
@@ -152,16 +174,18 @@ class Storm implements Chaos {
 
   report(): ReturnType<Chaos['report']> {
     const now = this.#world.counts();
-    const since = (kind: TraceKind): number => now[kind] - this.#before[kind];
+    const since = (kind: TraceKind): number => now[kind] - this.#countsAtStart[kind];
     const happened = (kind: FaultKind): number => {
-      // Every change of the network counts as one of its delay, unless this seed has no such thing.
+      // The trace has no event for a delay, so every change of the network settings is counted as one. That would be
+      // misleading if the plan has no delays.
       if (kind === 'delay' && this.plan.delay === undefined) return 0;
       return witnesses[kind].reduce((sum, witness) => sum + since(witness), 0);
     };
     const counts = Object.fromEntries(faultKinds.map((kind) => [kind, happened(kind)])) as Record<FaultKind, number>;
-    return this.plan.bandwidth === undefined ? counts : { ...counts, bandwidth: this.#slowCount };
+    return this.plan.bandwidth === undefined ? counts : { ...counts, bandwidth: this.#bandwidthFaultCount };
   }
 
+  /** Schedules the next fault, which in turn schedules the one after it. */
   #scheduleNext(): void {
     const at = this.#world.now + (this.#options.everyMs ?? 1_000) * exponential(this.#random);
     if (at > this.#endsAt) return;
@@ -171,14 +195,14 @@ class Storm implements Chaos {
       if (kind === 'partition') this.#partition();
       else if (kind === 'bandwidth') this.#limitBandwidth();
       else if (kind === 'cut') this.#cut();
-      else if (linkKinds.some((one) => one === kind)) this.#setNetwork();
-      else if (kind !== undefined) this.#hit(kind);
+      else if (linkKinds.some((one) => one === kind)) this.#drawLinkSettings();
+      else if (kind !== undefined) this.#injectNodeFault(kind);
       this.#scheduleNext();
     });
   }
 
-  // Faults of one node.
-  #hit(kind: FaultKind): void {
+  /** Injects a fault into a random running node that is not listed in `spare`. */
+  #injectNodeFault(kind: FaultKind): void {
     const world = this.#world;
     const { spare = [] } = this.#options;
     const name = pick(
@@ -187,38 +211,40 @@ class Storm implements Chaos {
     );
     if (name === undefined) return;
     const strength = this.plan[kind] ?? 1;
-    if (kind === 'clock') this.#skew(name, strength);
+    if (kind === 'clock') this.#skewClock(name, strength);
     else if (kind === 'cpu') {
       world.setCpuMs(name, strength * 5 * fraction(this.#random));
-      this.#later(() => world.setCpuMs(name, 0));
+      this.#scheduleUndo(() => world.setCpuMs(name, 0));
     } else if (kind === 'disk') this.#harmDisk(name, strength);
     else this.#takeDown(name, kind);
   }
 
+  /** Pauses or crashes the node and brings it back later. Does nothing if `downMax` nodes are already down. */
   #takeDown(name: string, kind: FaultKind): void {
     const world = this.#world;
     const down = world.names.filter((other) => world.state(other) !== 'running').length;
     if (down >= (this.#options.downMax ?? Math.floor((world.names.length - 1) / 2))) return;
     if (kind === 'pause') {
       world.pause(name);
-      this.#later(() => world.resume(name));
+      this.#scheduleUndo(() => world.resume(name));
       return;
     }
     world.crash(name, kind === 'host-crash' ? 'host' : 'process');
     const disk = kind === 'wipe' ? 'empty' : 'same';
-    // A quick restart is a special case, so some restarts are quick.
-    const back = (): void => {
+    const restart = (): void => {
       if (world.state(name) === 'crashed') world.restart(name, { disk });
     };
-    this.#later(back, chance(this.#random, 0.3) ? 50 : undefined);
+    // Restart 30% of the nodes after only 50 ms, to cover the case that a node is back before its peers miss it.
+    this.#scheduleUndo(restart, chance(this.#random, 0.3) ? 50 : undefined);
   }
 
-  #skew(name: string, strength: number): void {
+  /** At full strength, moves the wall clock by up to an hour either way and changes the clock's rate by up to 50%. */
+  #skewClock(name: string, strength: number): void {
     const world = this.#world;
     const jumpMs = Math.trunc((fraction(this.#random) - 0.5) * 7_200_000 * strength);
     const rate = 1 + (fraction(this.#random) - 0.5) * strength;
     world.setClock(name, { jumpMs, rate });
-    this.#later(() => world.setClock(name, { jumpMs: -jumpMs, rate: 1 }));
+    this.#scheduleUndo(() => world.setClock(name, { jumpMs: -jumpMs, rate: 1 }));
   }
 
   #harmDisk(name: string, strength: number): void {
@@ -232,23 +258,25 @@ class Storm implements Chaos {
       { lostSync: strength },
     ];
     this.#world.disk(name).setFaults(pick(this.#random, choices) ?? {});
-    this.#later(() => this.#world.disk(name).setFaults({}));
+    this.#scheduleUndo(() => this.#world.disk(name).setFaults({}));
   }
 
+  /** Splits the nodes into two random groups. The later `heal` also ends any other partition or cut. */
   #partition(): void {
     const { names, network } = this.#world;
     if (names.length < 2) return;
     const side = sample(this.#random, names, 1 + below(this.#random, names.length - 1));
     network.partition(side);
-    this.#later(() => network.heal());
+    this.#scheduleUndo(() => network.heal());
   }
 
+  /** Blocks one direction between two random nodes. The later `heal` also ends any other partition or cut. */
   #cut(): void {
     const { names, network } = this.#world;
     const [from, to] = sample(this.#random, names, 2);
     if (from === undefined || to === undefined) return;
     network.cut({ from, to });
-    this.#later(() => network.heal());
+    this.#scheduleUndo(() => network.heal());
   }
 
   #limitBandwidth(): void {
@@ -258,12 +286,14 @@ class Storm implements Chaos {
     const limit = (bandwidth: number): void => {
       for (const pair of [{ from: name }, { to: name }]) network.set({ bandwidth }, pair);
     };
-    this.#slowCount++;
+    this.#bandwidthFaultCount++;
+    // 125,000 bytes/s is 1 Mbit/s. The lowest strength, 0.1, gives 10 Mbit/s.
     limit(125_000 / (this.plan.bandwidth ?? 1));
-    this.#later(() => limit(Infinity));
+    this.#scheduleUndo(() => limit(Infinity));
   }
 
-  #setNetwork(): void {
+  /** Draws new values for those `linkKinds` that are in the plan, and applies them to all links. */
+  #drawLinkSettings(): void {
     const random = this.#random;
     const { loss, duplication, reorder, delay } = this.plan;
     const upTo = (strength: number): number => fraction(random) * strength;
@@ -275,7 +305,8 @@ class Storm implements Chaos {
     if (Object.keys(settings).length > 0) this.#world.network.set(settings);
   }
 
-  #later(undo: () => void, afterMs?: Millis): void {
+  /** Calls `undo` after `afterMs`, or by default after a random time with the mean `lastsMs`. */
+  #scheduleUndo(undo: () => void, afterMs?: Millis): void {
     const ms = afterMs ?? (this.#options.lastsMs ?? 3_000) * exponential(this.#random);
     this.#world.at(this.#world.now + ms, () => {
       if (!this.#isCalm) undo();
@@ -283,8 +314,12 @@ class Storm implements Chaos {
   }
 }
 
-// Each seed uses only some kinds, because faults can hide each other. For example, a network that is always partitioned
-// would hide the effects of a crash alone.
+/**
+ * Chooses the kinds of faults for this seed, and a strength from 0.1 to 1 for each.
+ *
+ * By default a seed uses only some of the kinds ("swarm testing"), because faults can mask each other. For example, a
+ * network that is always partitioned would hide the effects of a crash alone.
+ */
 function drawPlan(random: Random, options: ChaosOptions): Chaos['plan'] {
   const { kinds = withoutDisk, swarm = true } = options;
   const chosen = kinds.filter(() => !swarm || chance(random, 0.5));

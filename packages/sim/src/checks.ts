@@ -1,10 +1,11 @@
-// What a test may pass to the simulator. A wrong value would make a run pass although it has tried nothing.
+// Validates the options that a test passes to the simulator. Without these checks, an invalid value could silently
+// disable a fault, and the test would pass without having tested anything.
 import { is, type Check, type OptionChecks } from '@grp/core/edge';
 import type { DiskSettings } from './disk.ts';
 import type { LinkSettings } from './links.ts';
 import type { StreamSettings } from './streams.ts';
 
-/** A virtual time, or a length of it. A time in the past means now. */
+/** Accepts a virtual time or a duration. Negative values are allowed: `world.at` treats a time in the past as now. */
 export const timeCheck: Check = is.number({ min: -Infinity, max: Infinity });
 
 const amount = is.number({ min: 0, max: Infinity });

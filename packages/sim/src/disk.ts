@@ -1,3 +1,14 @@
+// Simulates the disk of one host, including what a crash or a power cut does to data that was not synced. A process
+// uses it through the `Disk` interface of @grp/core, and a test injects faults through `DiskControl`.
+//
+// There are three layers:
+// - `SimDisk` adds timing and faults. Each operation takes a random time, and takes effect atomically at its end.
+// - `DiskImage` maps names to files. Creating, renaming or removing a file becomes durable with `syncDirectory`.
+// - `FileImage` holds the bytes of one file. Writes become durable with `sync`.
+//
+// Both images keep two versions of their state: the visible one, which processes read (the page cache of a real
+// system), and the durable one. A process crash loses neither. A power cut makes a random part of the unsynced changes
+// durable, and then resets the visible version to the durable one.
 import { chance, below, type Disk, type Random, type Millis } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { warnOfUnknown } from './warnings.ts';
@@ -7,15 +18,16 @@ import { diskError } from './errors.ts';
 import type { SimProcess } from './process.ts';
 import type { TracedHost } from './trace.ts';
 
-/** An operation of a process. */
+/** A call that a process has made to its disk. */
 interface Operation<Result> {
+  /** Selects the fault that can fail the operation: `readError`, `writeError` or `syncError`. */
   readonly kind: 'read' | 'change' | 'sync';
-  /** For messages. */
+  /** The name of the `Disk` method, for errors and the trace. */
   readonly name: string;
   readonly file: string;
-  /** Executes the operation, at one instant. */
+  /** Applies the operation to the disk image and returns its result. */
   readonly effect: () => Result;
-  /** The additional bytes that it needs. */
+  /** Returns how many bytes of free space the operation needs. */
   readonly growth?: (() => number) | undefined;
 }
 
@@ -28,15 +40,17 @@ interface DiskOptions {
 
 const faultNames = ['readError', 'writeError', 'syncError', 'lostSync', 'rot', 'slowMs', 'hang', 'full'] as const;
 
-/** The disk of one host. It keeps all data when a process crashes, but not in a power cut. */
+/** The disk of one host. It outlives the host's processes. */
 export class SimDisk implements DiskControl {
   readonly #options: DiskOptions;
   readonly #image = new DiskImage();
   #faults: DiskFaults = {};
-  #holder: SimProcess | undefined;
+  #lockHolder: SimProcess | undefined;
+  /** When the most recently started sync will end. Syncs run one after another. */
   #flushedAt = 0;
-  /** Functions that complete the operations that have begun. */
-  readonly #running = new Set<() => void>();
+  /** The operations in flight, each represented by the function that finishes it. */
+  readonly #inFlight = new Set<() => void>();
+  /** The operations in flight that are due, but are held up by the `hang` fault. */
   #hanging: (() => void)[] = [];
 
   constructor(options: DiskOptions) {
@@ -51,7 +65,7 @@ export class SimDisk implements DiskControl {
     if (faults.hang === true) return;
     const released = this.#hanging;
     this.#hanging = [];
-    for (const finish of released) engine.schedule(engine.now, { run: () => this.#arrive(finish) });
+    for (const finish of released) engine.schedule(engine.now, { run: () => this.#finishOrHang(finish) });
   }
 
   rot(file: string, offset: number): void {
@@ -79,19 +93,19 @@ export class SimDisk implements DiskControl {
     if (lostCount > 0) engine.trace.event('disk.torn', engine.now, owner, lostCount);
   }
 
-  /** The disk for one process. */
+  /** Creates the `Disk` through which one process uses this disk. */
   port(proc: SimProcess): Disk {
     const image = this.#image;
-    const does =
+    const starterFor =
       (kind: Operation<unknown>['kind']) =>
       <Result>(name: string, file: string, effect: () => Result, growth?: () => number): Promise<Result> =>
         this.#begin(proc, { kind, name, file, effect, growth });
-    const read = does('read');
-    const change = does('change');
-    const sync = does('sync');
+    const read = starterFor('read');
+    const change = starterFor('change');
+    const sync = starterFor('sync');
     proc.atEnd(() => {
       this.#abandon();
-      if (this.#holder === proc) this.#holder = undefined;
+      if (this.#lockHolder === proc) this.#lockHolder = undefined;
     });
     return {
       read: (file, offset, lengthBytes) => read('read', file, () => this.#read(file, offset, lengthBytes)),
@@ -124,8 +138,9 @@ export class SimDisk implements DiskControl {
     };
   }
 
+  /** Starts an operation, and schedules its completion after a random delay. */
   #begin<Result>(proc: SimProcess, operation: Operation<Result>): Promise<Result> {
-    // The promise of an ended process never resolves.
+    // Code of a dead process must not continue, so its operations never settle.
     if (!proc.alive) return new Promise(() => {});
     const { engine, random, settings } = this.#options;
     let at = engine.now + drawDelay(random, settings.operation) + (this.#faults.slowMs ?? 0);
@@ -134,7 +149,7 @@ export class SimDisk implements DiskControl {
       this.#flushedAt = at;
     }
     const { promise, resolve, reject } = withResolvers<Result>();
-    // The process learns the result when it is not paused or busy.
+    // Deliver the result through the process, so that it is held back while the process is paused or busy.
     const notify = (settle: () => void): void => {
       const perform = (): void => {
         engine.settled = true;
@@ -151,29 +166,31 @@ export class SimDisk implements DiskControl {
         notify(() => reject(cause));
       }
     };
-    this.#running.add(finish);
-    engine.schedule(at, { run: () => this.#arrive(finish) });
+    this.#inFlight.add(finish);
+    engine.schedule(at, { run: () => this.#finishOrHang(finish) });
     return promise;
   }
 
-  #arrive(finish: () => void): void {
-    if (!this.#running.has(finish)) return; // the process has ended
+  /** Called when an operation is due. Finishes it, unless the `hang` fault is active. */
+  #finishOrHang(finish: () => void): void {
+    if (!this.#inFlight.has(finish)) return; // The operation was abandoned in a crash.
     if (this.#faults.hang === true) {
       this.#hanging.push(finish);
       return;
     }
-    this.#running.delete(finish);
+    this.#inFlight.delete(finish);
     finish();
   }
 
-  // Operations that a crashed process had started may have been executed or not.
+  /** Handles a crash: each operation in flight either takes effect or is dropped, with equal probability. */
   #abandon(): void {
     const { random } = this.#options;
-    for (const finish of this.#running) if (chance(random, 0.5)) finish();
-    this.#running.clear();
+    for (const finish of this.#inFlight) if (chance(random, 0.5)) finish();
+    this.#inFlight.clear();
     this.#hanging = [];
   }
 
+  /** Executes the operation and returns its result, or throws if a fault or a lack of space makes it fail. */
   #complete<Result>({ kind, name, file, effect, growth }: Operation<Result>): Result {
     const { engine, owner, random } = this.#options;
     const { readError = 0, writeError = 0 } = this.#faults;
@@ -205,24 +222,25 @@ export class SimDisk implements DiskControl {
 
   #sync(file: string): void {
     const image = this.#image;
-    image.size(file); // throws when there is no such file
-    if (this.#flushFails()) {
+    image.size(file); // Throws if the file does not exist.
+    if (this.#drawSyncError()) {
       image.forget(file);
       throw this.#error('DISK_IO', { operation: 'sync', file });
     }
-    if (!this.#flushIsLost()) image.sync(file);
+    if (!this.#drawLostSync()) image.sync(file);
   }
 
   #syncDirectory(prefix: string): void {
-    if (this.#flushFails()) throw this.#error('DISK_IO', { operation: 'syncDirectory', file: prefix });
-    if (!this.#flushIsLost()) this.#image.syncDirectory(prefix);
+    if (this.#drawSyncError()) throw this.#error('DISK_IO', { operation: 'syncDirectory', file: prefix });
+    if (!this.#drawLostSync()) this.#image.syncDirectory(prefix);
   }
 
-  #flushFails(): boolean {
+  #drawSyncError(): boolean {
     return chance(this.#options.random, this.#faults.syncError ?? 0);
   }
 
-  #flushIsLost(): boolean {
+  /** Decides whether a sync reports success without making anything durable, and if so records that in the trace. */
+  #drawLostSync(): boolean {
     const { engine, owner, random } = this.#options;
     if (!chance(random, this.#faults.lostSync ?? 0)) return false;
     engine.trace.event('disk.lost-sync', engine.now, owner);
@@ -234,10 +252,10 @@ export class SimDisk implements DiskControl {
   }
 
   #lock(proc: SimProcess): () => Promise<void> {
-    if (this.#holder?.alive === true) throw diskError('DISK_LOCKED');
-    this.#holder = proc;
+    if (this.#lockHolder?.alive === true) throw diskError('DISK_LOCKED');
+    this.#lockHolder = proc;
     return async () => {
-      if (this.#holder === proc) this.#holder = undefined;
+      if (this.#lockHolder === proc) this.#lockHolder = undefined;
     };
   }
 }
@@ -245,36 +263,40 @@ export class SimDisk implements DiskControl {
 /** The size of a sector, which a disk writes completely or not at all. */
 const sectorBytes = 512;
 
-/** One file: its content as processes see it, the content on the disk, and the sectors that differ. */
+/** One file: its visible content, its durable content, and the sectors that are waiting to be synced. */
 class FileImage {
+  /** The visible content. The buffer may be longer than `size`. */
   bytes = new Uint8Array(0);
   size = 0;
   durable = new Uint8Array(0);
   durableSize = 0;
-  /** Sectors that are not on disk yet, in the order in which they were first changed. */
+  /** The sectors that the next sync will write, in the order in which they were first changed. */
   readonly dirty = new Set<number>();
   isSizeDirty = false;
-  /** From here on, both contents have only zeros. They are never copied, because most of a log's segment is zeros. */
+  /**
+   * From this offset on, both `bytes` and `durable` contain only zeros. Copies skip that part, which saves time because
+   * a preallocated log segment consists mostly of zeros.
+   */
   #zerosFrom = 0;
 
   write(offset: number, bytes: Uint8Array): void {
     this.setSize(Math.max(this.size, offset + bytes.length));
     this.#zerosFrom = Math.max(this.#zerosFrom, offset + bytes.length);
     this.bytes.set(bytes, offset);
-    this.#touch(offset, offset + bytes.length);
+    this.#markDirty(offset, offset + bytes.length);
   }
 
   setSize(size: number): void {
     if (size === this.size) return;
     if (size > this.bytes.length) this.bytes = this.#copy(this.bytes, Math.max(size, this.bytes.length * 2, 4_096));
     if (size < this.size) this.bytes.fill(0, size, Math.min(this.size, this.#zerosFrom));
-    this.#touch(Math.min(size, this.size), Math.max(size, this.size));
+    this.#markDirty(Math.min(size, this.size), Math.max(size, this.size));
     this.size = size;
     this.isSizeDirty = true;
   }
 
-  /** Writes these sectors to disk, and optionally the size. */
-  flush(sectors: Iterable<number>, withSize: boolean): void {
+  /** Makes these sectors durable, and with `withSize` also the file's size. */
+  flush(sectors: Iterable<number>, { withSize }: { readonly withSize: boolean }): void {
     if (withSize) this.durableSize = this.size;
     if (this.durable.length < this.bytes.length) this.durable = this.#copy(this.durable, this.bytes.length);
     for (const sector of sectors) {
@@ -283,13 +305,13 @@ class FileImage {
     }
   }
 
-  /** Marks all data as written, whether it is on the disk or not. */
+  /** Marks all changes as synced, whether or not they have become durable. */
   clean(): void {
     this.dirty.clear();
     this.isSizeDirty = false;
   }
 
-  /** After a power cut, all data that is not on the disk is lost. */
+  /** Resets the visible content to the durable content, as a power cut does. */
   reload(): void {
     this.clean();
     this.size = this.durableSize;
@@ -304,38 +326,41 @@ class FileImage {
     this.#zerosFrom = Math.max(this.#zerosFrom, offset + 1);
   }
 
-  /** A copy that is cut to this length, or filled up with zeros. */
+  /** Returns a copy that is truncated or padded with zeros to this length. */
   #copy(bytes: Uint8Array, length: number): Uint8Array<ArrayBuffer> {
     const copy = new Uint8Array(length);
     copy.set(bytes.subarray(0, Math.min(length, this.#zerosFrom)));
     return copy;
   }
 
-  #touch(from: number, to: number): void {
+  #markDirty(from: number, to: number): void {
     for (let sector = Math.floor(from / sectorBytes); sector * sectorBytes < to; sector++) this.dirty.add(sector);
   }
 }
 
+/** A change of a directory entry: a file was created (`link`), removed (`unlink`) or renamed. */
 type EntryChange =
   | { readonly type: 'link'; readonly name: string; readonly file: FileImage }
   | { readonly type: 'unlink'; readonly name: string }
   | { readonly type: 'rename'; readonly from: string; readonly to: string };
 
-/** The contents of one disk, as processes see them and as they are after a power cut. */
+/** The files of one disk. Directories exist only as prefixes of file names. */
 class DiskImage {
+  /** The directory entries that processes see. */
   readonly #files = new Map<string, FileImage>();
+  /** The directory entries that are certain to survive a power cut. */
   readonly #durable = new Map<string, FileImage>();
-  /** Changes of names that are not on disk yet, oldest first. */
+  /** The changes that have been applied to `#files` but not yet to `#durable`, oldest first. */
   #pending: EntryChange[] = [];
 
-  /** Bytes of all files together, as processes see them. */
+  /** The total visible size of all files. */
   get usedBytes(): number {
     let bytes = 0;
     for (const { size } of this.#files.values()) bytes += size;
     return bytes;
   }
 
-  /** How many bytes more the disk would hold if the file had this size. */
+  /** Returns how many additional bytes the file needs in order to reach this size. */
   growth(name: string, size: number): number {
     return Math.max(0, size - (this.#files.get(name)?.size ?? 0));
   }
@@ -373,15 +398,19 @@ class DiskImage {
 
   sync(name: string): void {
     const file = this.#file(name);
-    file.flush(file.dirty, true);
+    file.flush(file.dirty, { withSize: true });
     file.clean();
   }
 
-  /** A failed flush: the kernel forgets which pages it had to write. */
+  /**
+   * Models a failed fsync on Linux, which marks the dirty pages as clean without writing them. The data remains
+   * readable, but a later sync does not write it and a power cut loses it.
+   */
   forget(name: string): void {
     this.#file(name).clean();
   }
 
+  /** Makes the pending changes of entries in this directory durable, including those in its subdirectories. */
   syncDirectory(prefix: string): void {
     const folder = prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`;
     const isBelow = (change: EntryChange): boolean =>
@@ -393,12 +422,12 @@ class DiskImage {
   }
 
   rename(from: string, to: string): void {
-    this.#file(from);
+    this.#file(from); // Throws if the file does not exist.
     if (from !== to) this.#change({ type: 'rename', from, to });
   }
 
   remove(name: string): void {
-    this.#file(name);
+    this.#file(name); // Throws if the file does not exist.
     this.#change({ type: 'unlink', name });
   }
 
@@ -417,9 +446,9 @@ class DiskImage {
   }
 
   /**
-   * Cuts the power. Some sectors that were not synced survive: the first ones, or random ones. Of the changes of names
-   * that were not synced, some of the first survive, because file systems keep their order. Returns how many sectors and
-   * changes are lost.
+   * Simulates a power cut. Of the unsynced changes of directory entries, a random prefix survives, because a journaling
+   * file system keeps them in order. `tear` decides what survives of each file's content. Returns the number of lost
+   * changes and sectors.
    */
   losePower(random: Random): number {
     const kept = this.#pending.length === 0 ? 0 : below(random, this.#pending.length + 1);
@@ -440,6 +469,7 @@ class DiskImage {
     return file;
   }
 
+  /** Returns the file, after creating it if it does not exist. */
   #create(name: string): FileImage {
     const found = this.#files.get(name);
     if (found !== undefined) return found;
@@ -459,36 +489,39 @@ function apply(entries: Map<string, FileImage>, change: EntryChange): void {
   else if (change.type === 'unlink') entries.delete(change.name);
   else {
     const file = entries.get(change.from);
-    // The creation may be unsaved in another directory: then there is nothing to rename yet.
+    // The durable entries lack the file if it was created in a different directory that has not been synced yet.
     if (file !== undefined) entries.set(change.to, file);
     entries.delete(change.from);
   }
 }
 
-// How many sectors the cut took.
+/**
+ * Applies a power cut to one file, and returns how many dirty sectors were lost. The sectors that survive are either a
+ * prefix, as if the disk had written them in order, or a random subset. A new size survives half of the time.
+ */
 function tear(file: FileImage, random: Random): number {
   if (file.dirty.size > 0 || file.isSizeDirty) {
     const sectors = [...file.dirty];
     const survivors = chance(random, 0.5)
       ? sectors.slice(0, below(random, sectors.length + 1))
       : sectors.filter(() => chance(random, 0.5));
-    file.flush(survivors, chance(random, 0.5));
+    file.flush(survivors, { withSize: chance(random, 0.5) });
     const lost = sectors.length - survivors.length;
     file.reload();
     return lost;
   }
-  // Failed or lost syncs are not in `dirty`, so the content on disk counts here, too.
+  // Even a file without dirty sectors can differ from its durable content, because a failed sync clears `dirty`.
   file.reload();
   return 0;
 }
 
-/** The disks of a world without faults. */
+/** The capacity and speed of every disk in a world, in the absence of faults. */
 export interface DiskSettings {
-  /** Bytes of all files together (default 1 GiB). */
+  /** The maximum total size of the files on one disk (default 1 GiB). */
   readonly capacityBytes: number;
-  /** How long an operation takes that needs no flush (default 0.05 … 0.2 ms). Operations side by side may overtake. */
+  /** How long an operation takes (default 0.05 to 0.2 ms). Concurrent operations may finish in any order. */
   readonly operation: Delay;
-  /** How long a flush takes (default 1 … 4 ms). Flushes of one disk queue up. */
+  /** How much longer a sync takes (default 1 to 4 ms). The syncs of one disk run one after another. */
   readonly sync: Delay;
 }
 
@@ -498,37 +531,37 @@ export const defaultDiskSettings: DiskSettings = {
   sync: { minMs: 1, maxMs: 4 },
 };
 
-/** The faults of one disk. Probabilities are 0 … 1 for each operation. */
+/** The faults of one disk. Probabilities range from 0 to 1, and apply to each operation separately. */
 export interface DiskFaults {
-  /** Reads that fail with DISK_IO. */
+  /** The probability that a read fails with DISK_IO. Also applies to `size`, `list`, `freeBytes` and `lock`. */
   readonly readError?: number;
-  /** Writes, and other changes, that fail with DISK_IO and change nothing. */
+  /** The probability that a write or another change fails with DISK_IO, without changing anything. */
   readonly writeError?: number;
   /**
-   * Syncs that fail with DISK_IO. The kernel then considers the data as written, so a second sync succeeds without
-   * writing it.
+   * The probability that a sync fails with DISK_IO. As on Linux, the file's data is then marked as written, so a second
+   * sync succeeds without writing it.
    */
   readonly syncError?: number;
-  /** Syncs that succeed although the data is only in the disk's cache. */
+  /** The probability that a sync reports success without making anything durable. */
   readonly lostSync?: number;
-  /** Reads that find one bit flipped, permanently. */
+  /** The probability that a read finds one of its bits flipped. The damage is permanent. */
   readonly rot?: number;
-  /** More time for each operation. */
+  /** Extra time that each operation takes. */
   readonly slowMs?: Millis;
-  /** No operation ends until this is false again. */
+  /** While this is true, no operation finishes. */
   readonly hang?: boolean;
-  /** There is no room left. */
+  /** While this is true, the disk has no free space: operations that need more fail with DISK_FULL. */
   readonly full?: boolean;
 }
 
-/** One disk as a test sees it. */
+/** Lets a test inspect one disk and inject faults into it. */
 export interface DiskControl {
   /** Replaces all faults; `{}` ends them. */
   setFaults(faults: DiskFaults): void;
   /** Flips the lowest bit of one byte of a file, on disk and in memory. @throws GrpError DISK_NOT_FOUND */
   rot(file: string, offset: number): void;
-  /** The bytes a process would read now. @throws GrpError DISK_NOT_FOUND */
+  /** Returns the bytes that a process would read from the file now. @throws GrpError DISK_NOT_FOUND */
   peek(file: string): Uint8Array;
-  /** File names, sorted. */
+  /** Returns the names of all files, sorted. */
   files(): readonly string[];
 }

@@ -1,8 +1,14 @@
+// The discrete-event loop at the core of a simulated world. Everything that happens later, such as a timer or the
+// arrival of a datagram, is a `Task` in one queue. The engine takes the earliest task, advances virtual time to it, and
+// runs it. Tasks that are due at the same time run in the order in which they were scheduled, so runs are
+// deterministic.
+//
+// The engine knows nothing about nodes. The `Runner` (runner.ts) drives it, and lets promises settle between tasks.
 import type { Millis, Random } from '@grp/core';
 import { seededRandom } from './random.ts';
 import { Trace, type TraceOptions } from './trace.ts';
 
-/** The core of a world: virtual time, scheduled events, random numbers and the trace. It knows no nodes. */
+/** Holds what all parts of a world share: virtual time, the event queue, the random numbers and the trace. */
 export class Engine {
   /** Virtual ms since the start of the world. */
   now: Millis = 0;
@@ -10,13 +16,16 @@ export class Engine {
   readonly queue = new EventQueue();
   readonly trace: Trace;
   readonly random: Random;
-  /** Whose callback is running, for the message when it throws. */
+  /** The name of the node whose callback is running, so that an exception can be attributed to it. */
   running: string | undefined;
-  /** A promise of the world was settled, and code that awaits it has not run yet. */
+  /**
+   * Set when the simulator settles one of its promises. It tells the `Runner` to yield, so that the code that awaits
+   * the promise can run. The `Runner` clears this flag and the next two when it yields.
+   */
   settled = false;
-  /** A disk operation has ended, and code that awaits it has not run yet. */
+  /** Like `settled`, but only for disk operations. A synchronous run cannot yield, so it fails if this is set. */
   diskSettled = false;
-  /** A process was called since the last turn of promises. */
+  /** Set when a callback of a process or an action of `world.at` runs, which may settle promises of its own. */
   called = false;
 
   constructor(seed: number | string, trace?: TraceOptions) {
@@ -25,12 +34,12 @@ export class Engine {
     this.random = seededRandom(seed);
   }
 
-  /** Runs the task at an instant, or as the next thing of this one when it has passed. */
+  /** Schedules the task for the time `at`. A time in the past is treated as now. */
   schedule(at: Millis, task: Task): void {
     this.queue.push(at > this.now ? at : this.now, task);
   }
 
-  /** Runs the next task if it is due by `until`. */
+  /** Runs the next task if it is due by `until`. Returns whether a task ran. */
   step(until: Millis): boolean {
     const at = this.queue.nextAt;
     if (at > until) return false;
@@ -39,34 +48,38 @@ export class Engine {
     return true;
   }
 
-  /** Runs everything that is due by `until`, and lets the time come. */
+  /** Runs all tasks that are due by `until`, and then sets the time to `until`. */
   runTo(until: Millis): void {
     while (this.step(until));
     this.now = until;
   }
 }
 
-/** Something that happens at an instant. A cancelled task stays in the queue and does nothing when its time comes. */
+/** A scheduled event. The queue cannot remove a task, so a cancelled task stays in it and does nothing when it runs. */
 export interface Task {
   run(): void;
 }
 
 /**
- * The scheduled events, in order of time, and of scheduling within an instant. It is a heap with four children per
- * place over plain number arrays: comparisons touch no objects, and one event costs O(log₄ n).
+ * A priority queue of tasks, ordered by time and then by the order in which they were pushed.
+ *
+ * It is a 4-ary min-heap: the children of slot i are the slots 4i + 1 to 4i + 4. Each slot is spread over three
+ * parallel arrays, so that comparisons read only typed arrays and never touch the task objects.
  */
 export class EventQueue {
   #times = new Float64Array(1_024);
+  /** The sequence number of each task, which breaks ties between equal times. */
   #orders = new Float64Array(1_024);
   readonly #tasks: (Task | undefined)[] = [];
   #size = 0;
+  /** The sequence number for the next task. */
   #order = 0;
 
   get size(): number {
     return this.#size;
   }
 
-  /** When the next task is due; Infinity when there is none. */
+  /** The time at which the next task is due, or Infinity if the queue is empty. */
   get nextAt(): Millis {
     return this.#size === 0 ? Infinity : (this.#times[0] as number);
   }
@@ -80,7 +93,7 @@ export class EventQueue {
     while (slot > 0) {
       const parent = (slot - 1) >> 2;
       const parentAt = times[parent] as number;
-      if (parentAt <= at) break; // at the same instant the parent was scheduled first
+      if (parentAt <= at) break; // The parent wins a tie, because it was pushed earlier.
       times[slot] = parentAt;
       orders[slot] = orders[parent] as number;
       tasks[slot] = tasks[parent];
@@ -91,7 +104,7 @@ export class EventQueue {
     tasks[slot] = task;
   }
 
-  /** Takes out the next task. Only when `size` is above 0. */
+  /** Removes and returns the next task. The queue must not be empty. */
   pop(): Task {
     const top = this.#tasks[0] as Task;
     const size = --this.#size;
@@ -101,12 +114,14 @@ export class EventQueue {
     return top;
   }
 
-  /** Every task that waits, in no order: for rare changes such as a clock that runs faster from now on. */
+  /** Yields all queued tasks, in no particular order. Used to reschedule timers when a clock's rate changes. */
   *tasks(): Generator<Task> {
     for (let slot = 0; slot < this.#size; slot++) yield this.#tasks[slot] as Task;
   }
 
-  // Puts the former last task back in, from the top.
+  /**
+   * Refills the root after a `pop`: sifts down the heap's former last task, whose time and order are at index `size`.
+   */
   #sink(size: number, task: Task): void {
     const times = this.#times;
     const orders = this.#orders;

@@ -1,29 +1,39 @@
+// Records what happened in a simulated run, so that checkers can verify it. There are two kinds of history:
+// - A `History` takes events of any type, and passes each to its `Checker`s as it is recorded. Each checker watches one
+//   property, such as "at most one leader per term", and reports `Violation`s at the end.
+// - An `OperationHistory` records when each client operation began and ended, and with what result. It is the input for
+//   consistency checks such as `checkLinearizability`. Its terms (`process`, `f`, `ok`, `fail`, `info`) are Jepsen's.
+//
+// The ready-made checkers are in checkers/.
 import { defined, type Millis } from '@grp/core';
 import { warnOfNothingChecked, warnOfUnknown } from './warnings.ts';
 
-/** Something that should never have happened. */
+/** A breach of a property, as reported by a checker. */
 export interface Violation {
   /** The checker's name. */
   readonly checker: string;
-  /** One sentence with the evidence in it. */
+  /** One sentence that describes the violation and includes the evidence. */
   readonly message: string;
-  /** Virtual ms. */
+  /** When the violation happened, in virtual ms. */
   readonly at?: Millis;
   readonly node?: string;
 }
 
-/** Checks one property of a run. It sees every event in order, with the world's time, and never asks the nodes. */
+/** Checks one property of a run. A checker sees every recorded event in order, and never queries the nodes. */
 export interface Checker<Event> {
-  /** The property, in the words of its paper. */
+  /** The name of the property. For a published protocol, this is the name that its paper uses. */
   readonly name: string;
   observe(event: Event): void;
-  /** Everything that was wrong; called once, after the last event. */
+  /** Returns the violations that were found. Called once, after the last event. */
   finish(): readonly Violation[];
 }
 
 const findingsMax = 20;
 
-/** Makes a checker, and keeps its first violations. Later ones add no information. */
+/**
+ * A helper for writing a checker: call `add` for each violation, and `checker` to build the `Checker` that reports
+ * them. Only the first 20 violations are kept, because later ones rarely add information.
+ */
 export class Findings {
   readonly #checker: string;
   readonly #list: Violation[] = [];
@@ -36,7 +46,10 @@ export class Findings {
     if (this.#list.length < findingsMax) this.#list.push({ checker: this.#checker, message, ...defined({ at, node }) });
   }
 
-  /** @param finish looks for violations that only the end shows */
+  /**
+   * Builds a checker that reports the violations passed to `add`.
+   * @param finish runs after the last event, to look for violations that show only at the end
+   */
   checker<Event>(observe: (event: Event) => void, finish: () => void = () => {}): Checker<Event> {
     return {
       name: this.#checker,
@@ -51,13 +64,13 @@ export class Findings {
 
 /** The checkers of a history, and how many events it keeps. */
 export interface HistoryOptions<Event> {
-  /** Each of them sees every event. */
+  /** The checkers, each of which sees every event. */
   readonly checkers?: readonly Checker<Event>[];
-  /** Events to keep (default 100,000); checkers see all of them. */
+  /** How many events `events` retains (default 100,000). The checkers see all events regardless. */
   readonly keepMax?: number;
 }
 
-/** The events of a run, for checkers and for people. */
+/** Passes the events of a run to checkers, and retains the first events for debugging. */
 export class History<Event> {
   readonly #checkers: readonly Checker<Event>[];
   readonly #keepMax: number;
@@ -77,7 +90,7 @@ export class History<Event> {
     for (const checker of this.#checkers) checker.observe(event);
   }
 
-  /** All events that were recorded, kept or not. */
+  /** The number of recorded events, including those that were not retained. */
   get count(): number {
     return this.#count;
   }
@@ -87,7 +100,7 @@ export class History<Event> {
     return this.#events;
   }
 
-  /** Asks every checker. Warns if there is no event or no checker. */
+  /** Finishes all checkers and returns their violations. Warns if there were no events or no checkers. */
   finish(): readonly Violation[] {
     if (this.#count === 0) warnOfNothingChecked('A history', 'it has no events');
     else if (this.#checkers.length === 0) warnOfNothingChecked('A history', 'it has no checkers');
@@ -95,7 +108,7 @@ export class History<Event> {
   }
 }
 
-/** Runs one checker over events from elsewhere. */
+/** Runs one checker over events that were collected elsewhere, and returns its violations. */
 export function checkEvents<Event>(events: Iterable<Event>, checker: Checker<Event>): readonly Violation[] {
   const history = new History({ checkers: [checker], keepMax: 0 });
   for (const event of events) history.record(event);
@@ -104,40 +117,48 @@ export function checkEvents<Event>(events: Iterable<Event>, checker: Checker<Eve
 
 /** One operation of one client, for consistency checkers. */
 export interface Operation<Value = unknown> {
-  /** A client that has one operation at a time. After `info` it continues under a new name. */
+  /**
+   * The client, which runs one operation at a time. After an operation that ended as `info`, the client continues under
+   * a new name: `a` becomes `a~1`, then `a~2`.
+   */
   readonly process: string;
   /** The kind of operation: `read`, `write`, `append`, … */
   readonly f: string;
   readonly key: string;
+  /** The operation's argument, such as the value to write, or null if it has none. */
   readonly value: Value | null;
-  /** Virtual ms when it began. */
+  /** When the operation began, in virtual ms. */
   readonly call: Millis;
-  /** Virtual ms of the response; null when there was none. */
+  /** When the response arrived, in virtual ms, or null if there was none. */
   readonly return: Millis | null;
+  /** The operation's result, such as the value that was read, or null if it has none. */
   readonly out: Value | null;
   /** `ok`: executed. `fail`: certainly not executed. `info`: unknown; it may even be executed later. */
   readonly type: 'ok' | 'fail' | 'info';
   /**
-   * How many calls and responses came before the call at the same instant (default 0). `OperationHistory` sets it. If two
-   * events of an instant have the same number, all events of that instant count as concurrent.
+   * Orders events that have the same virtual time: the number of calls and responses that preceded this call at that
+   * time (default 0). `OperationHistory` sets it. If two events have the same time and the same number, all events at
+   * that time are treated as concurrent.
    */
   readonly callOrder?: number;
-  /** The same for the response. */
+  /** Like `callOrder`, for the response. */
   readonly returnOrder?: number;
 }
 
-/** An operation that has not ended yet. Only the first result counts. */
+/** An operation in progress. Call one method to record its outcome (see `Operation.type`). Later calls are ignored. */
 export interface OngoingOperation<Value> {
   ok(out?: Value): void;
   fail(): void;
   info(): void;
 }
 
-/** Records the operations of clients, with the order of their calls and responses. Use one for all clients. */
+/** Records client operations and the order of their calls and responses. All clients should share one instance. */
 export class OperationHistory<Value = unknown> {
   readonly #now: () => Millis;
   readonly #operations: Operation<Value>[] = [];
+  /** The operations in progress, by sequence number. Each is stored as `info` until its outcome is known. */
   readonly #open = new Map<number, Operation<Value>>();
+  /** How often each client has had to take a new name because an operation ended as `info`. */
   readonly #restarts = new Map<string, number>();
   #number = 0;
   #lastEvent = { at: -Infinity, order: 0 };
@@ -146,6 +167,7 @@ export class OperationHistory<Value = unknown> {
     this.#now = now;
   }
 
+  /** Records that a client has begun an operation. Use the returned object to record the outcome. */
   begin(asked: {
     readonly process: string;
     readonly f: string;
@@ -173,7 +195,8 @@ export class OperationHistory<Value = unknown> {
       this.#open.delete(number);
       if (type === 'info') {
         this.#operations.push(operation);
-        // The operation may still take effect later, so the next one of this client must not seem to come after it.
+        // The operation may still take effect later, even after the client's next operation. Rename the client, so that
+        // the history does not imply an order between the two.
         this.#restarts.set(asked.process, restarts + 1);
         return;
       }
@@ -189,20 +212,21 @@ export class OperationHistory<Value = unknown> {
     return { ok: (out) => end('ok', out), fail: () => end('fail'), info: () => end('info') };
   }
 
-  /** All operations, in order of their calls. Operations that have not ended yet count as `info`. */
+  /** Returns all operations in the order of their calls. Operations that are still in progress appear as `info`. */
   all(): readonly Operation<Value>[] {
     return [...this.#operations, ...this.#open.values()].toSorted(
       (a, b) => a.call - b.call || (a.callOrder ?? 0) - (b.callOrder ?? 0),
     );
   }
 
-  /** One JSON object a line. */
+  /** Returns all operations as text, with one JSON object per line. */
   toJsonLines(): string {
     return this.all()
       .map((operation) => `${JSON.stringify(operation)}\n`)
       .join('');
   }
 
+  /** Timestamps a call or a response: returns the current time, and the event's position among those at that time. */
   #nextEvent(): { readonly at: Millis; readonly order: number } {
     const at = this.#now();
     const last = this.#lastEvent;

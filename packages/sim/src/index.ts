@@ -1,5 +1,5 @@
 /**
- * Runs a distributed program in virtual time, under faults that a seed repeats.
+ * Runs a distributed program in virtual time, with faults that are reproducible from a seed.
  *
  * {@link createWorld} returns a {@link World} with hosts, network and disks. {@link chaos} injects random faults, and
  * {@link assertSeeds} tests many seeds.
@@ -31,7 +31,7 @@ export { assertSeeds, runSeeds, type SeedFailure, type SeedOutcome } from './see
 export type { SeedsOptions, SeedsReport } from './seeds.ts';
 export { TypedMessages, type TypedTransport } from './typed-messages.ts';
 export type { DiskControl, DiskFaults, DiskSettings } from './disk.ts';
-// Names that this entry keeps for released programs.
+// The names below have moved to other entry points. They are still exported here for backward compatibility.
 export {
   /** @deprecated Import it from `@grp/sim/checkers`. */
   boundedQueues,

@@ -1,27 +1,37 @@
+// Keeps the settings of the simulated network's links, such as delay, loss and bandwidth. A "link" is one direction
+// between two hosts, so a to b and b to a can differ. Datagrams (network.ts) and byte streams (streams.ts) both look up
+// their link here, and share its bandwidth.
+//
+// A link's settings are the common settings, overridden by each "rule" that matches the link. A test creates a rule by
+// calling `world.network.set` for particular nodes. Partitions and cuts are handled in network.ts.
 import { defineConfig, fractional, invariant, setting, type Millis } from '@grp/core';
 import type { Delay } from './random.ts';
 
-/** The settings of one direction between two hosts. Probabilities are from 0 to 1 for each datagram. */
+/**
+ * The settings of one direction between two hosts. Probabilities range from 0 to 1, and apply to each datagram
+ * separately. Only `delay`, `loss` and `bandwidth` also affect byte streams.
+ */
 export interface LinkSettings {
   /**
-   * The delay in one direction, chosen for each datagram. So a variable delay reorders datagrams (default 0.2 to 1 ms,
-   * as in a local network).
+   * The one-way delay (default 0.2 to 1 ms, as in a local network). It is drawn for each datagram, so a variable delay
+   * reorders datagrams.
    */
   readonly delay: Delay;
-  /** Lost datagrams; on a byte stream, segments that are sent again (default 0). */
+  /** The probability that a datagram is lost, or that a stream's segment has to be retransmitted (default 0). */
   readonly loss: number;
-  /** Datagrams that arrive twice (default 0). */
+  /** The probability that a datagram is duplicated (default 0). */
   readonly duplication: number;
-  /** Share of the datagrams that are delayed by up to `reorderMs` more (default 0). */
+  /** The probability that a datagram gets an extra delay of up to `reorderMs` (default 0). */
   readonly reorder: number;
+  /** The longest extra delay of a reordered datagram (default 20 ms). */
   readonly reorderMs: Millis;
-  /** Datagrams that arrive with one bit flipped, as if a checksum had missed it (default 0). */
+  /** The probability that a datagram arrives with one bit flipped, as if the checksum had missed it (default 0). */
   readonly corruption: number;
-  /** Bytes per second. Faster traffic waits in a queue (default: no limit). */
+  /** The link's speed in bytes per second (default: no limit). Excess traffic waits in a queue. */
   readonly bandwidth: number;
-  /** Bytes that may wait for the bandwidth (default 256 KiB); more datagrams are dropped. */
+  /** The capacity of that queue (default 256 KiB). Datagrams that do not fit are dropped. */
   readonly queueBytesMax: number;
-  /** The longest datagram with its 28 bytes of headers (default 1,500 bytes). */
+  /** The size of the largest datagram, including 28 bytes of headers (default 1,500). Larger datagrams are dropped. */
   readonly mtuBytes: number;
 }
 
@@ -31,14 +41,14 @@ const linkConfig = defineConfig({
   loss: probability('Share of the datagrams that are lost.'),
   duplication: probability('Share of the datagrams that arrive twice.'),
   reorder: probability('Share of the datagrams that get an extra delay. A variable delay reorders without this.'),
-  /** Longest extra delay of a reordered datagram: far beyond the usual delay. */
+  /** The longest extra delay of a reordered datagram. The default is far longer than the usual delay. */
   reorderMs: fractional(20, 'ms', [0, 60_000]),
   corruption: probability('Share of the datagrams with a flipped bit. UDP checksums catch nearly all real ones.'),
   /** Speed of a link. Default: no limit. */
   bandwidth: fractional(Infinity, 'bytes/s', [1, Infinity]),
-  /** Bytes that may wait for the bandwidth: the queue of a small router. */
+  /** How many bytes may queue for a link with limited bandwidth. The default resembles a small router. */
   queueBytesMax: setting(262_144, 'bytes', [1_500, 1e9]),
-  /** Longest datagram with its headers, by default as on Ethernet. */
+  /** The size of the largest datagram, including its headers. The default is that of Ethernet. */
   mtuBytes: setting(1_500, 'bytes', [68, 65_535]),
 });
 
@@ -53,13 +63,17 @@ export interface Pair {
 /** One direction between two hosts, with its settings and its queue. */
 export class Link {
   settings: LinkSettings;
+  /** When the link will have transmitted all queued bytes. This time is all that is stored of the queue. */
   #freeAt: Millis = 0;
 
   constructor(settings: LinkSettings) {
     this.settings = settings;
   }
 
-  /** Queues these bytes. Returns the ms until they are sent, or undefined if more than `queueBytesMax` would wait. */
+  /**
+   * Queues `sizeBytes` for transmission, and returns the time in ms until the last of them has been transmitted.
+   * Returns undefined, and queues nothing, if the queue would exceed `queueBytesMax`.
+   */
   enqueue(now: Millis, sizeBytes: number, queueBytesMax: number): Millis | undefined {
     const { bandwidth } = this.settings;
     if (bandwidth === Infinity) return 0;
@@ -70,25 +84,29 @@ export class Link {
   }
 }
 
+/** Overrides some settings for the links between two sets of hosts, given by index. Undefined matches all hosts. */
 interface Rule {
+  /** Identifies `from` and `to`, so that a later change for the same hosts is merged into this rule. */
   readonly key: string;
   readonly from: ReadonlySet<number> | undefined;
   readonly to: ReadonlySet<number> | undefined;
   readonly settings: Partial<LinkSettings>;
 }
 
-/** The hosts of a change of settings. A missing side means all hosts. */
+/** The indices of the hosts to which a change of settings applies. An omitted side means all hosts. */
 export interface RuleHosts {
   readonly from?: readonly number[] | undefined;
   readonly to?: readonly number[] | undefined;
 }
 
-/** The settings of all pairs: common ones, and rules for some pairs. Later rules have priority. */
+/** All links of a world. If several rules set the same value for a link, the latest rule wins. */
 export class Links {
   readonly #initial: LinkSettings;
   #common: LinkSettings;
+  /** The one `Link` that all pairs use while `#uniform` is true. */
   #shared: Link;
   #rules: readonly Rule[] = [];
+  /** The links of individual pairs, created on demand. The key is `from * 65_536 + to`. */
   readonly #pairs = new Map<number, Link>();
   #uniform = true;
 
@@ -99,7 +117,7 @@ export class Links {
     this.#refresh();
   }
 
-  /** The settings of the pairs without a rule. */
+  /** The settings of the links that no rule matches. */
   get common(): LinkSettings {
     return this.#common;
   }
@@ -115,12 +133,15 @@ export class Links {
     return link;
   }
 
-  /** @throws GrpError CONFIG_INVALID */
+  /**
+   * Changes the given settings for the links from `from` to `to`, or for all links if both are omitted.
+   * @throws GrpError CONFIG_INVALID
+   */
   set(settings: Partial<LinkSettings>, { from, to }: RuleHosts = {}): void {
     const resolved = resolveLink(this.#common, settings);
     if (from === undefined && to === undefined) {
       this.#common = resolved;
-      // A change for all pairs also replaces older settings of single pairs.
+      // Remove the changed settings from the rules, which would otherwise override the newer common values.
       this.#rules = this.#rules.map((rule) => ({ ...rule, settings: without(rule.settings, settings) }));
     } else {
       const key = `${from?.join() ?? '*'}>${to?.join() ?? '*'}`;
@@ -131,17 +152,18 @@ export class Links {
     this.#refresh();
   }
 
-  /** Restores the settings from the start of the world. */
+  /** Restores the settings that the world was created with. */
   reset(): void {
     this.#common = this.#initial;
     this.#rules = [];
     this.#refresh();
   }
 
+  /** Updates the cached links after a change of settings. */
   #refresh(): void {
     for (const [key, link] of this.#pairs) {
       const settings = this.#settingsOf(Math.floor(key / 65_536), key % 65_536);
-      // A slow link keeps its queue.
+      // A link with limited bandwidth must keep its queue. Any other link is simply recreated on demand.
       if (settings.bandwidth === Infinity) this.#pairs.delete(key);
       else link.settings = settings;
     }
@@ -159,6 +181,7 @@ export class Links {
   }
 }
 
+/** Validates the given settings, and fills in the missing ones from `base`. */
 function resolveLink(base: LinkSettings, given: Partial<LinkSettings>): LinkSettings {
   const { delay: baseDelay, ...baseNumbers } = base;
   const { delay = baseDelay, ...numbers } = given;

@@ -1,3 +1,14 @@
+// The simulated network: its hosts and ports, which hosts can reach each other, and UDP-like datagrams between them.
+// Byte streams (streams.ts) are built on the same hosts and links.
+//
+// A datagram passes through these steps, and the trace records the reason if one of them drops it:
+// 1. A process sends it through the `Transport` that `openTransport` returned.
+// 2. `Network.send` applies the settings of the link (links.ts), such as loss and delay, and schedules the arrival.
+// 3. `Network.arrive` checks that the destination is still reachable, has power, and has the port open.
+// 4. The destination's socket passes it to the listener, or buffers it while the process is paused or busy.
+//
+// A test changes the network through `NetworkControl`. A "partition" divides the hosts into groups that cannot reach
+// each other, and a "cut" blocks one direction between two hosts.
 import {
   chance,
   fraction,
@@ -16,21 +27,22 @@ import type { Job, SimProcess } from './process.ts';
 import type { TracedEndpoint, TracedHost, TraceKind } from './trace.ts';
 import { simError } from './errors.ts';
 
-/** A listener for datagrams at an address. */
+/** The receiving side of an open datagram port. */
 interface DatagramSocket {
-  /** The network hands over a datagram; the socket delivers it, buffers it, or drops it. */
+  /** Takes a datagram from the network, and delivers, buffers or drops it. */
   arrive(datagram: Datagram): void;
-  /** Calls the listener. The datagram's bytes in the socket's buffer are free again. */
+  /** Passes a datagram to the process's listener, and frees its space in the socket's buffer. */
   deliver(datagram: Datagram): void;
 }
 
 /** One port of one host. */
 export class Endpoint implements TracedEndpoint {
   readonly address: Address;
+  /** A number that identifies the host and the port in the trace hash. */
   readonly code: number;
   readonly host: NetworkHost;
   socket: DatagramSocket | undefined;
-  /** The process that accepts byte streams. The type belongs to the layer above. */
+  /** The `SimStreams` that has this port open, if any. It is untyped because streams.ts depends on this file. */
   listener: unknown;
 
   constructor(host: NetworkHost, port: number) {
@@ -40,17 +52,17 @@ export class Endpoint implements TracedEndpoint {
   }
 }
 
-/** A machine with a network card. Processes on it come and go. */
+/** A machine on the network. It outlives the processes that run on it. */
 export class NetworkHost implements TracedHost {
   readonly name: string;
   readonly index: number;
   readonly ip: string;
-  /** Whether the host has power. Without it, it neither receives nor sends anything. */
+  /** Whether the host has power. Nothing is delivered to a host without power. */
   up = true;
-  /** Hosts in different groups cannot reach each other. */
+  /** The host's side of the current partition. Hosts in different groups cannot reach each other. */
   group = 0;
   readonly endpoints = new Map<number, Endpoint>();
-  #ephemeral = 49_151;
+  #lastEphemeralPort = 49_151;
 
   constructor(name: string, index: number) {
     this.name = name;
@@ -68,25 +80,30 @@ export class NetworkHost implements TracedHost {
     return endpoint;
   }
 
-  /** A free port from the ephemeral range. */
+  /** Returns the next free port in the ephemeral range, 49,152 to 65,535. */
   freePort(): number {
     for (let tries = 0; tries < 16_384; tries++) {
-      this.#ephemeral = this.#ephemeral >= 65_535 ? 49_152 : this.#ephemeral + 1;
-      const endpoint = this.endpoints.get(this.#ephemeral);
-      if (endpoint?.socket === undefined && endpoint?.listener === undefined) return this.#ephemeral;
+      this.#lastEphemeralPort = this.#lastEphemeralPort >= 65_535 ? 49_152 : this.#lastEphemeralPort + 1;
+      const endpoint = this.endpoints.get(this.#lastEphemeralPort);
+      if (endpoint?.socket === undefined && endpoint?.listener === undefined) return this.#lastEphemeralPort;
     }
     throw new InvariantError(`host ${this.name} has no free port`);
   }
 }
 
-/** A datagram in flight. */
+/**
+ * A datagram in flight. It is first the engine's `Task` for its arrival at the host (`run`), and then the process's
+ * `Job` for its delivery to the listener (`perform`).
+ */
 class Datagram implements Task, Job {
   readonly from: Endpoint;
   readonly to: Endpoint;
   readonly payload: Uint8Array;
+  /** Identifies the datagram in the trace. A duplicate has the same number as its original. */
   readonly serial: number;
-  /** The socket that received the datagram, and the bytes that it uses in the socket's buffer. */
+  /** The socket at which the datagram has arrived. */
   socket: DatagramSocket | undefined;
+  /** The bytes that the datagram occupies in that socket's buffer, or 0 if it was not buffered. */
   charge = 0;
   readonly #network: Network;
 
@@ -107,9 +124,9 @@ class Datagram implements Task, Job {
   }
 }
 
-// IPv4 and UDP headers, which count towards the MTU and the bandwidth.
+/** The size of the IPv4 and UDP headers, which count towards the MTU and the bandwidth. */
 const headerBytes = 28;
-// The delay within one host. Nothing is lost there, but messages still arrive later.
+/** The delay between two ports of the same host. Link settings, partitions and cuts do not apply to such traffic. */
 export const loopbackMs: Millis = 0.02;
 
 /** Carries datagrams between hosts, and knows which hosts can reach each other. */
@@ -117,13 +134,14 @@ export class Network {
   readonly engine: Engine;
   readonly hosts: NetworkHost[] = [];
   readonly links: Links;
-  /** While a storm runs, streams split and join writes. */
+  /** The number of running storms (calls of `chaos`). While there is one, streams split and merge writes at random. */
   stormCount = 0;
-  /** The common settings before the first of the running storms. */
+  /** The common link settings from before the first of these storms, which a storm restores when it stops. */
   settingsBeforeStorms: LinkSettings | undefined;
   readonly #byIp = new Map<string, NetworkHost>();
   readonly #byAddress = new Map<string, Endpoint>();
   readonly #random;
+  /** The blocked directions, each as `from.index * 65_536 + to.index`. */
   readonly #cuts = new Set<number>();
   #serial = 0;
 
@@ -141,7 +159,7 @@ export class Network {
     return host;
   }
 
-  /** Undefined: the text is not an address of a host in this world. */
+  /** Returns the endpoint for an address, or undefined if it is not a valid address of a host in this world. */
   resolve(address: string): Endpoint | undefined {
     const known = this.#byAddress.get(address);
     if (known !== undefined) return known;
@@ -169,13 +187,13 @@ export class Network {
     for (const host of this.hosts) host.group = 0;
   }
 
-  /** Takes a copy of the payload and sends it on its way, or drops it. */
+  /** Sends a copy of the payload, subject to partitions, cuts and the link's settings. */
   send(from: Endpoint, to: Endpoint, payload: Uint8Array): void {
     const { engine } = this;
     const serial = ++this.#serial;
     engine.trace.send(engine.now, from, to, payload);
-    // A view of Node's Buffer type would share its bytes if it were sliced; this constructor always copies.
     if (from.host === to.host) {
+      // Copy with the constructor, because `slice` does not copy if the payload is a Node.js Buffer.
       engine.schedule(engine.now + loopbackMs, new Datagram(this, from, to, new Uint8Array(payload), serial));
       return;
     }
@@ -188,14 +206,15 @@ export class Network {
     const waitMs = link.enqueue(engine.now, sizeBytes, settings.queueBytesMax);
     if (waitMs === undefined) return this.#drop('drop.queue-full', from, to, serial);
     if (chance(random, settings.loss)) this.#drop('drop.loss', from, to, serial);
-    else this.#carry(from, to, payload, serial, settings, waitMs);
+    else this.#scheduleArrival(from, to, payload, serial, settings, waitMs);
     if (chance(random, settings.duplication)) {
       engine.trace.datagram('duplicate', engine.now, from, to, serial);
-      this.#carry(from, to, payload, serial, settings, waitMs);
+      this.#scheduleArrival(from, to, payload, serial, settings, waitMs);
     }
   }
 
-  #carry(
+  /** Schedules the arrival of one copy of a datagram. `waitMs` is the time that it spends in the link's queue. */
+  #scheduleArrival(
     from: Endpoint,
     to: Endpoint,
     payload: Uint8Array,
@@ -219,7 +238,7 @@ export class Network {
     engine.schedule(engine.now + delayMs, new Datagram(this, from, to, bytes, serial));
   }
 
-  /** A datagram reached the end of its way. */
+  /** Handles a datagram that has reached its destination. A partition that began while it was in flight drops it. */
   arrive(datagram: Datagram): void {
     const { from, to, serial } = datagram;
     if (!this.reachable(from.host, to.host)) this.#drop('drop.partition', from, to, serial);
@@ -236,53 +255,56 @@ export class Network {
   }
 }
 
-/** A direction between nodes. A missing side means all nodes. */
+/** Selects the traffic from some nodes to others, by name. An omitted side means all nodes. */
 export interface PairNames {
   readonly from?: string | readonly string[];
   readonly to?: string | readonly string[];
 }
 
 /**
- * Controls the network. Partitions and cuts also stop messages in flight. Settings apply to messages that are sent from
- * now on.
+ * Lets a test control the network. Partitions and cuts also affect messages that are already in flight, whereas a
+ * change of settings applies only to messages that are sent after it.
  */
 export interface NetworkControl {
   /**
-   * Splits the nodes into groups that cannot reach each other. Nodes in no group form one more. Replaces an earlier
-   * partition.
+   * Splits the nodes into groups that cannot reach each other. The nodes that are not listed form one more group.
+   * Replaces any earlier partition.
    */
   partition(...groups: readonly (readonly string[])[]): void;
   /**
-   * Drops everything from one node to the other, but not in the other direction. Nodes that are added later are not
+   * Drops all traffic from `from` to `to`, but not in the opposite direction. Nodes that are added later are not
    * affected.
    */
   cut(pair: PairNames): void;
-  /** Ends the cut from one node to the other. A partition between them stays. */
+  /** Ends the cut from `from` to `to`. A partition between them remains. */
   mend(pair: PairNames): void;
   /** Ends all partitions and cuts. */
   heal(): void;
   /**
-   * Changes settings for all or some directions. The last change for a direction counts.
+   * Changes the settings of all links, or of those that `pair` selects. The latest change for a link wins.
    * @throws GrpError CONFIG_INVALID
    */
   set(settings: Partial<LinkSettings>, pair?: PairNames): void;
-  /** Restores all settings from the start of the world. */
+  /** Restores the settings that the world was created with. */
   reset(): void;
-  /** Whether a datagram can get from one node to the other despite partitions and cuts. */
+  /** Returns whether the current partition and cuts allow traffic from one node to the other. */
   reaches(from: string, to: string): boolean;
 }
 
+/** The key under which a `NetworkControl` holds its `Network`, hidden from the public interface. */
 const controlled = Symbol('network');
 
 type OwnControl = NetworkControl & { readonly [controlled]?: Network };
 
-/** The network behind a control; undefined if a program has implemented the control itself. */
+/** Returns the network behind a control, or undefined if the control was not created by `networkControl`. */
 export function networkOf(control: NetworkControl): Network | undefined {
   return (control as OwnControl)[controlled];
 }
 
+/** Creates `world.network`, which translates node names to hosts and records each change in the trace. */
 export function networkControl(engine: Engine, network: Network): OwnControl {
   const byName = (name: string): NetworkHost => {
+    // A node that restarts with a new address gets a new host with the same name, so the last match is the current one.
     const host = network.hosts.findLast((candidate) => candidate.name === name);
     if (host === undefined) throw simError('SIM_NODE_UNKNOWN', { context: { name } });
     return host;
@@ -293,7 +315,7 @@ export function networkControl(engine: Engine, network: Network): OwnControl {
   };
   const indices = (names: string | readonly string[] | undefined): readonly number[] | undefined =>
     names === undefined ? undefined : select(names).map((host) => host.index);
-  const setCuts = (pair: PairNames, isCut: boolean): void => {
+  const setCuts = (pair: PairNames, { isCut }: { readonly isCut: boolean }): void => {
     warnOfUnknown(isCut ? 'network.cut' : 'network.mend', pair, ['from', 'to']);
     const { from, to } = pair;
     for (const source of select(from)) {
@@ -310,11 +332,11 @@ export function networkControl(engine: Engine, network: Network): OwnControl {
       engine.trace.world('partition', groups.length);
     },
     cut(pair) {
-      setCuts(pair, true);
+      setCuts(pair, { isCut: true });
       engine.trace.world('cut');
     },
     mend(pair) {
-      setCuts(pair, false);
+      setCuts(pair, { isCut: false });
       engine.trace.world('heal');
     },
     heal() {
@@ -337,13 +359,16 @@ export function networkControl(engine: Engine, network: Network): OwnControl {
 
 /** Limits of a simulated transport. */
 export interface TransportOptions {
-  /** Default 1,400 bytes. */
+  /** The largest payload that can be sent (default 1,400 bytes). Larger payloads are dropped. */
   readonly maxPayloadBytes?: number;
-  /** The bytes that the kernel buffers for a process that does not read them (default 212,992, as in Linux). */
+  /**
+   * How many bytes are buffered while the process is paused or busy (default 212,992, as on Linux). Each datagram takes
+   * 512 bytes in addition to its payload, and is dropped if it does not fit.
+   */
   readonly socketBufferBytes?: number;
 }
 
-// The kernel also counts its own data for each datagram.
+/** The kernel's overhead for each buffered datagram, which counts towards `socketBufferBytes`. */
 const bookkeepingBytes = 512;
 
 /** Opens the transport of one process, on one port of its host. */
@@ -402,6 +427,7 @@ export function openTransport(
       else network.send(endpoint, target, payload);
     },
     onReceive(given) {
+      // Wrap the listener, so that cancelling this registration cannot remove a later one of the same function.
       const own: typeof given = (from, payload) => given(from, payload);
       listener = own;
       return () => {

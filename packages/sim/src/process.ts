@@ -1,10 +1,20 @@
+// Simulates a process and its clock. Callbacks from the simulator into a node's code, such as timers, incoming messages
+// and disk results, go through `SimProcess.post`. That is how a test can pause, slow down or crash a node without the
+// node's cooperation. A process is in one of these states:
+// - Idle: a callback runs immediately.
+// - Blocked: callbacks are queued. The process is paused, is busy for `cpuMs` after a callback, or still has a backlog
+//   from either. Unless it is paused, a task called the "pump" runs the queued callbacks one at a time.
+// - Ended: callbacks are dropped. A restart creates a new `SimProcess`.
+//
+// There are three time scales. World time (`engine.now`) is the true time. A `HostClock` derives the host's local time
+// from it, which may run faster or slower. A process's monotonic time is the local time since the process started.
 import type { Cancel, Clock, Millis } from '@grp/core';
 import type { Engine, Task } from './engine.ts';
 import type { TracedHost } from './trace.ts';
 
 /**
- * `process`: the kernel continues and closes the connections of the process. `host`: a power cut, without any message
- * to the peers.
+ * How a node crashes. With `process`, the kernel survives and resets the process's connections. `host` is a power cut:
+ * peers are not notified, and the disk may lose data that was not synced.
  */
 export type CrashKind = 'process' | 'host';
 
@@ -13,27 +23,27 @@ export interface Job {
   perform(): void;
 }
 
-/**
- * One start of a process. All callbacks go through this class. An ended process gets none. For a paused or busy one,
- * they wait and are then called in the order of an event loop, timers first.
- */
+/** One incarnation of a node's process, from its start to its crash or exit. */
 export class SimProcess {
   readonly engine: Engine;
   readonly owner: TracedHost;
   readonly hostClock: HostClock;
   readonly incarnation: number;
   alive = true;
-  /** Whether callbacks must wait, because the process is paused or busy, or older ones are waiting. */
+  /** Whether callbacks must be queued, because the process is paused or busy, or earlier callbacks are still queued. */
   blocked = false;
   paused = false;
   /** Each callback keeps the process busy for this long. */
   cpuMs: Millis = 0;
+  /** Whether the pump is already scheduled. */
   #pumping = false;
   readonly #closers = new Set<(crash: CrashKind) => void>();
+  /** The queued timers. As in an event loop, they run before the other queued callbacks, which are in `#jobs`. */
   readonly #timers: Job[] = [];
   readonly #jobs: Job[] = [];
+  /** The host's local time when the process started. */
   readonly #origin: Millis;
-  readonly #pump: Task = { run: () => this.#next() };
+  readonly #pump: Task = { run: () => this.#runNextJob() };
 
   constructor(engine: Engine, owner: TracedHost, hostClock: HostClock, incarnation: number) {
     this.engine = engine;
@@ -48,7 +58,7 @@ export class SimProcess {
     return this.hostClock.local(this.engine.now) - this.#origin;
   }
 
-  /** Calls the process now, or as soon as it is neither paused nor busy. */
+  /** Runs the job now, or queues it if the process is blocked. Drops it if the process has ended. */
   post(job: Job): void {
     if (!this.alive) return;
     if (!this.blocked) this.#perform(job);
@@ -66,7 +76,7 @@ export class SimProcess {
     this.#schedulePump(this.engine.now);
   }
 
-  /** Called once when this process ends, for the work of the kernel. */
+  /** Registers cleanup that a kernel would do when the process ends, such as closing its sockets. */
   atEnd(closer: (crash: CrashKind) => void): void {
     this.#closers.add(closer);
   }
@@ -80,11 +90,11 @@ export class SimProcess {
     this.#jobs.length = 0;
   }
 
-  /** When, in the world's time, `now()` will be at least `at`. */
+  /** Returns the world time at which `now()` will reach `at`, provided that the clock keeps its current rate. */
   worldTime(at: Millis): Millis {
     const { engine, hostClock } = this;
     let due = engine.now + (at - this.now()) / hostClock.rate;
-    // Rounding must not make a timer early.
+    // Rounding may leave `due` slightly too early. Nudge it forward, because a timer must never fire before its time.
     for (let stepMs = 1e-9; hostClock.local(due) - this.#origin < at; stepMs *= 2) due += stepMs;
     return due;
   }
@@ -107,8 +117,11 @@ export class SimProcess {
     this.engine.schedule(at, this.#pump);
   }
 
-  // One callback per event, so that promises settle in between, as in an event loop.
-  #next(): void {
+  /**
+   * The pump: runs one queued callback, or unblocks the process if there is none. Each callback gets its own engine
+   * event, so that promises can settle between callbacks, as they do in a real event loop.
+   */
+  #runNextJob(): void {
     this.#pumping = false;
     if (!this.alive || this.paused) return;
     const job = this.#timers.shift() ?? this.#jobs.shift();
@@ -121,10 +134,15 @@ export class SimProcess {
   }
 }
 
-/** A one-shot wake-up of a process. */
+/**
+ * A one-shot timer of a process. The engine calls `run` when the timer is due, and the process calls `perform` once it
+ * is free to run the callback.
+ */
 export class Timer implements Task, Job {
   readonly proc: SimProcess;
+  /** The deadline, in the process's monotonic time. */
   readonly #at: Millis;
+  /** Undefined once the timer has fired or has been cancelled. */
   #callback: (() => void) | undefined;
 
   constructor(proc: SimProcess, at: Millis, callback: () => void) {
@@ -137,7 +155,10 @@ export class Timer implements Task, Job {
     return this.#callback !== undefined && this.proc.alive;
   }
 
-  /** Sets it, or sets it anew after the clock has changed. */
+  /**
+   * Adds the timer to the engine's queue. The world calls this again when the clock's rate changes. The earlier entry
+   * then stays in the queue, but the callback still runs only once.
+   */
   schedule(): void {
     this.proc.engine.schedule(this.proc.worldTime(this.#at), this);
   }
@@ -163,7 +184,7 @@ export class Timer implements Task, Job {
   }
 }
 
-/** The clock of one process. */
+/** Creates the `Clock` that a process uses. */
 export function processClock(proc: SimProcess): Clock {
   return {
     now: () => proc.now(),
@@ -180,10 +201,11 @@ export function processClock(proc: SimProcess): Clock {
 /** The wall clock of every host at the start of a world: 2026-01-01T00:00:00Z, in ms since 1970. */
 export const epochMs = 1_767_225_600_000;
 
-/** The clock of a host, which continues when processes on it end. */
+/** The clock of a host. It keeps running when the host's processes crash and restart. */
 export class HostClock {
-  /** Ms that pass here while one passes in the world. */
+  /** How many ms pass on this clock for each ms of world time. */
   rate = 1;
+  /** The world time of the last change of rate. `#localAnchor` is the local time at that moment. */
   #anchor: Millis = 0;
   #localAnchor: Millis = 0;
   #wallOffsetMs = 0;
@@ -203,12 +225,12 @@ export class HostClock {
     this.rate = rate;
   }
 
-  /** The wall clock jumps; monotonic time does not. */
+  /** Moves the wall clock by `ms`. Monotonic time is not affected. */
   jump(ms: Millis): void {
     this.#wallOffsetMs += ms;
   }
 
-  /** Sets the wall clock right again. */
+  /** Sets the wall clock to the true time, which undoes all jumps and the drift so far. */
   correct(worldNow: Millis): void {
     this.#wallOffsetMs = worldNow - this.local(worldNow);
   }

@@ -1,18 +1,24 @@
+// The simulator's random numbers: a seeded generator, and the distributions from which delays are drawn.
+//
+// A seed must produce the same run on every JavaScript engine, so this file uses only arithmetic whose result is
+// exactly specified. Each part of a world draws from its own "fork", an independent sequence derived from the seed and
+// a label. An extra draw in one part therefore does not change the numbers of any other part.
 import { checkValue, is, required, type Check } from '@grp/core/edge';
 import { type Random, fraction, type Millis } from '@grp/core';
 
+/** The 128 bits that identify a sequence: a hash of the seed and of the labels of the forks that led to it. */
 type Key = readonly [number, number, number, number];
 
 /**
- * Random numbers from a seed, which are the same on every JavaScript engine. A fork depends only on the seed and its
- * labels, not on how many numbers were drawn before. Not for secrets.
+ * Creates a random number generator that gives the same numbers for the same seed on every JavaScript engine. A fork
+ * depends only on the seed and its labels, not on how many numbers were drawn before. Do not use it for secrets.
  */
 export function seededRandom(seed: number | string): Random {
   checkValue('seededRandom', 'seed', seed, seedCheck);
   return new Stream(mix([0x9e3779b9, 0x243f6a88, 0xb7e15162, 0x93c467e3], `${typeof seed}:${seed}`));
 }
 
-// sfc32, Chris Doty-Humphrey's Small Fast Counting generator (PractRand): 128 bits of state, integers only.
+/** The generator sfc32 (Small Fast Counting), from Chris Doty-Humphrey's PractRand. It has 128 bits of state. */
 class Stream implements Random {
   readonly #key: Key;
   #a: number;
@@ -23,7 +29,8 @@ class Stream implements Random {
   constructor(key: Key) {
     this.#key = key;
     [this.#a, this.#b, this.#c] = [key[0] ^ key[3], key[1], key[2]];
-    for (let round = 0; round < 12; round++) this.nextU32(); // spreads the key over the whole state
+    // Discard the first numbers, so that the key spreads over the whole state.
+    for (let round = 0; round < 12; round++) this.nextU32();
   }
 
   nextU32(): number {
@@ -41,11 +48,12 @@ class Stream implements Random {
   }
 }
 
-// Four lanes, each with its own odd multiplier, stirred into one another for each UTF-16 unit and at the end.
+/** Derives a new key by hashing the text into the four words of an existing key. */
 function mix(key: Key, text: string): Key {
   let [a, b, c, d] = key;
   for (let index = 0; index <= text.length; index++) {
-    const unit = index < text.length ? text.charCodeAt(index) : 0x1_0000 + text.length; // the length closes the label
+    // After the last character, mix in the length as a terminator. The offset sets it apart from any UTF-16 code unit.
+    const unit = index < text.length ? text.charCodeAt(index) : 0x1_0000 + text.length;
     a = Math.imul(a ^ unit, 597_399_067) ^ (b >>> 15);
     b = Math.imul(b ^ unit, 2_869_860_233) ^ (c >>> 13);
     c = Math.imul(c ^ unit, 951_274_213) ^ (d >>> 16);
@@ -61,8 +69,11 @@ function mix(key: Key, text: string): Key {
 }
 
 /**
- * How long something takes, in ms: always the same, evenly spread, or with a long tail. An exponential delay is `minMs`
- * plus an exponential of mean `meanMs`; a lognormal one has its median at `medianMs`, and `sigma` (0 … 3) is its spread.
+ * The distribution of a duration, in ms:
+ * - A number is a constant.
+ * - `{ minMs, maxMs }` is uniform between the two.
+ * - `{ minMs, meanMs }` is `minMs` plus an exponentially distributed time with the mean `meanMs`.
+ * - `{ medianMs, sigma }` is log-normal. The larger `sigma` is (0 to 3), the longer the tail.
  */
 export type Delay =
   | Millis
@@ -78,12 +89,12 @@ export function drawDelay(random: Random, delay: Delay): Millis {
   return delay.medianMs * exp(delay.sigma * normal(random));
 }
 
-/** Of mean 1. */
+/** Draws from the exponential distribution with mean 1. */
 export function exponential(random: Random): number {
   return -ln((random.nextU32() + 1) / 0x1_0000_0000);
 }
 
-/** Of mean 0 and standard deviation 1: Marsaglia's polar method. */
+/** Draws from the normal distribution with mean 0 and standard deviation 1, by Marsaglia's polar method. */
 export function normal(random: Random): number {
   for (;;) {
     const x = 2 * fraction(random) - 1;
@@ -93,25 +104,30 @@ export function normal(random: Random): number {
   }
 }
 
-// JavaScript engines can differ in the last bit of Math.log and Math.exp, which would change a whole run. Basic
-// arithmetic and the square root are exact by IEEE 754. So these functions use only them, and give the same results on
-// every engine.
+// JavaScript engines can differ in the last bit of Math.log and Math.exp, which would change a whole run. `ln` and
+// `exp` replace them, using only basic arithmetic. IEEE 754 specifies its results exactly, as it does for square roots.
 const ln2 = 0.6931471805599453;
 
-/** The natural logarithm of a positive number, by the series of the inverse hyperbolic tangent. */
+/**
+ * Returns the natural logarithm of a positive number. Scales the number by powers of two to a mantissa m near 1, and
+ * then sums the series for ln(m) = 2 atanh((m − 1) / (m + 1)).
+ */
 export function ln(value: number): number {
   let mantissa = value;
   let doublings = 0;
   for (; mantissa > 1.5; doublings++) mantissa /= 2;
   for (; mantissa < 0.75; doublings--) mantissa *= 2;
-  const ratio = (mantissa - 1) / (mantissa + 1); // |ratio| ≤ 0.2, so that eleven terms reach 2⁻⁵³
+  const ratio = (mantissa - 1) / (mantissa + 1); // |ratio| ≤ 0.2, so eleven terms give double precision.
   const square = ratio * ratio;
   let sum = 0;
   for (let power = 21; power >= 1; power -= 2) sum = sum * square + 1 / power;
   return 2 * ratio * sum + doublings * ln2;
 }
 
-/** e to the power of −700 … 700, by its own series after halving the argument to below 2⁻³. */
+/**
+ * Returns e to the power of `value`, which must be between −700 and 700. Halves the argument until it is within ±1/8,
+ * sums the Taylor series, and then squares the result once for each halving.
+ */
 export function exp(value: number): number {
   let argument = value;
   let halvings = 0;

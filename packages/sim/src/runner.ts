@@ -1,24 +1,38 @@
+// Advances a world's virtual time. The `Runner` implements the world's methods `run`, `runFor`, `runUntil` and
+// `runUntilSync` by stepping the engine (engine.ts), and attributes exceptions to the node that threw them.
+//
+// The difficulty is that nodes use real promises, whose continuations run only when the simulator yields to the
+// JavaScript runtime. They have to run before the next event, or an `await` would appear to take virtual time.
+// - An asynchronous run therefore yields between events, for one "turn": a macrotask, before which the runtime runs all
+//   pending continuations.
+// - A synchronous run never yields. It is faster, but only suits nodes that use no promises.
 import { GrpError, invariant, type Millis } from '@grp/core';
 import { simError } from './errors.ts';
 import type { Engine } from './engine.ts';
 
 /** The options of `runUntil`. */
 export interface UntilOptions {
-  /** Virtual ms (default 60,000). */
+  /** How long to wait before failing with SIM_TIMEOUT, in virtual ms (default 60,000). */
   readonly withinMs?: Millis;
-  /** How often the condition is checked, in virtual ms (default 10); 0: after each event. */
+  /**
+   * The interval between checks of the condition, in virtual ms (default 10). With 0, it is checked after each event.
+   */
   readonly everyMs?: Millis;
   /** A description of the condition, for the error message. */
   readonly what?: string;
 }
 
-/** Lets virtual time pass, with and without promises. */
 export class Runner {
   readonly #engine: Engine;
+  /** Whether to yield after each event that called a node, or only after the simulator has settled a promise. */
   readonly #eachEvent: boolean;
+  /** Whether the engine is running a task. Guards against a callback that tries to run the world itself. */
   #busy = false;
+  /** The number of synchronous runs that have completed. */
   #syncRunCount = 0;
+  /** The number of asynchronous runs in progress. */
   #pendingRunCount = 0;
+  /** The first rejection of a node's start function. Once it is set, every run throws it. */
   #failure: { readonly cause: unknown } | undefined;
 
   constructor(engine: Engine, promises: 'each-event' | 'settled') {
@@ -27,9 +41,12 @@ export class Runner {
   }
 
   /**
-   * Returns the handler for the rejection of a start that begins now. The present or the next run throws the failure. But
-   * a synchronous run ends before the handler is called, and may be the test's last. Then the handler itself throws, and
-   * the unhandled rejection fails the test.
+   * Returns the rejection handler for a node's asynchronous start function that has just been called.
+   *
+   * Normally the handler only stores the failure, and the current or next run throws it. But a synchronous run ends
+   * before the handler can be called, and may be the test's last run, so the failure would go unnoticed. If such a run
+   * has happened since the start and no asynchronous run is in progress, the handler therefore throws the failure
+   * itself, and the unhandled rejection fails the test.
    */
   watchStart(node: string): (cause: unknown) => void {
     const syncRunsBefore = this.#syncRunCount;
@@ -40,6 +57,10 @@ export class Runner {
     };
   }
 
+  /**
+   * Runs to the time `until` without yielding.
+   * @throws GrpError SIM_NEEDS_ASYNC if a disk operation has finished, because the code that awaits it could not run
+   */
   runSync(until: Millis): void {
     const engine = this.#engine;
     this.#exclusively(() => {
@@ -50,6 +71,7 @@ export class Runner {
     this.#syncRunCount++;
   }
 
+  /** Runs to the time `until`, and lets promises settle between events. */
   async run(until: Millis): Promise<void> {
     await this.#withTurns(async (settle) => {
       const engine = this.#engine;
@@ -61,7 +83,7 @@ export class Runner {
     });
   }
 
-  /** Virtual ms that it took. @throws GrpError SIM_TIMEOUT */
+  /** Runs until the condition is true, and returns the virtual ms that this took. @throws GrpError SIM_TIMEOUT */
   async until(condition: () => boolean, options: UntilOptions = {}): Promise<Millis> {
     const engine = this.#engine;
     const startedAt = engine.now;
@@ -82,7 +104,7 @@ export class Runner {
     return engine.now - startedAt;
   }
 
-  /** As `until`, without promises. */
+  /** Like `until`, but without yielding. */
   untilSync(condition: () => boolean, options: UntilOptions = {}): Millis {
     const engine = this.#engine;
     const startedAt = engine.now;
@@ -98,6 +120,7 @@ export class Runner {
     return engine.now - startedAt;
   }
 
+  /** Wraps an asynchronous run. `body` gets the function `settle`, which yields for one turn. */
   async #withTurns(body: (settle: () => Promise<void>) => Promise<void>): Promise<void> {
     const turns = hostTurns();
     const engine = this.#engine;
@@ -110,7 +133,7 @@ export class Runner {
     };
     this.#pendingRunCount++;
     try {
-      await settle(); // for promises of the test itself
+      await settle(); // Promises that were settled before the run continue before time advances.
       await body(settle);
       await settle();
     } finally {
@@ -128,6 +151,7 @@ export class Runner {
     if (this.#failure !== undefined) throw this.failed(this.#failure.cause);
   }
 
+  /** Runs `work`, which steps the engine. Refuses nested runs, and attributes an exception to the running node. */
   #exclusively(work: () => void): void {
     invariant(!this.#busy, 'a world runs in one place at a time');
     this.#busy = true;
@@ -141,7 +165,10 @@ export class Runner {
     }
   }
 
-  /** Adds the node and the time to an error of a node. Errors of the test's own functions stay unchanged. */
+  /**
+   * Returns the error to throw for `cause`. A node's error is wrapped in SIM_NODE_FAILED, which names the node, the
+   * time and the seed. An error from the test's own code, or one that is already wrapped, is returned unchanged.
+   */
   failed(cause: unknown, node = this.#engine.running): unknown {
     const { now, seed } = this.#engine;
     if (node === undefined || (cause instanceof GrpError && cause.code === 'SIM_NODE_FAILED')) return cause;
@@ -155,10 +182,11 @@ export class Runner {
   }
 }
 
-/** Lets all code run that waits for settled promises. */
+/** Yields to the JavaScript runtime, so that code that awaits settled promises can run. */
 export interface Turns {
+  /** Resolves after the pending promise continuations have run. */
   next(): Promise<void>;
-  /** Releases the resources that keep the process alive. */
+  /** Releases the resources that would keep the real process alive. */
   close(): void;
 }
 
@@ -170,18 +198,19 @@ interface Channel {
   };
   readonly port2: { postMessage(message: unknown): void };
 }
-/** Functions of the JavaScript host. Browsers have no `setImmediate`, and a plain context has neither. */
+/** The runtime's ways to schedule a macrotask. Browsers lack `setImmediate`, and a bare VM context lacks both. */
 export interface Macrotasks {
   readonly setImmediate?: (callback: () => void) => unknown;
   readonly MessageChannel?: new () => Channel;
 }
 
-// Where a host has no macrotasks at all, this many promise turns stand in for one.
+/** If the runtime has no macrotasks, a turn awaits this many microtasks instead. */
 const turnsWithoutMacrotask = 64;
 
 /**
- * One macrotask of the host a turn: when it comes, every promise reaction that could run has run, however deep. Only the
- * fact that it comes is used, never when, so that runs stay the same.
+ * Implements turns with the best means that `host`, the JavaScript runtime, offers. A macrotask runs only after the
+ * microtask queue is empty, so waiting for one lets promise chains of any length finish. How long that takes in real
+ * time has no effect on the simulation, so runs stay deterministic.
  */
 export function hostTurns(host: Macrotasks = globalThis): Turns {
   const { setImmediate: immediate, MessageChannel: Pair } = host;

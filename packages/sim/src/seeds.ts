@@ -1,3 +1,8 @@
+// Runs a simulated scenario with many seeds. `runSeeds` collects the failures, and `assertSeeds` turns them into one
+// error that tells how to replay each failed seed.
+//
+// A seed fails if its run throws or reports a violation. By default each seed runs twice, and it also fails if the two
+// trace hashes differ: the scenario is then not deterministic, so its failures could not be replayed.
 import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
 import { warnOfNothingChecked } from './warnings.ts';
 import type { Violation } from './history.ts';
@@ -8,7 +13,7 @@ export interface SeedOutcome {
   /** `world.traceHash()` at the end. */
   readonly traceHash: string;
   readonly violations?: readonly Violation[];
-  /** How often things happened (`storm.report()`); summed over all seeds. */
+  /** How often each fault or other event happened, such as the result of `Chaos.report`. Summed over all seeds. */
   readonly counts?: Readonly<Record<string, number>>;
 }
 
@@ -16,13 +21,15 @@ export interface SeedOutcome {
 export interface SeedsOptions {
   /** The first seed. */
   readonly from: number;
-  /** The last seed, which runs, too. */
+  /** The last seed (inclusive). */
   readonly to: number;
-  /** Makes a world from the seed, runs it, and checks it. If it throws, this seed has failed. */
+  /** Creates a world from the seed, runs it, and checks it. If this function throws, the seed has failed. */
   readonly run: (seed: number) => Promise<SeedOutcome> | SeedOutcome;
-  /** The command that runs one seed alone, printed with its failure (default: a call of `runSeeds`). */
+  /** Returns the command that reruns one seed, which is printed if the seed fails (default: a call of `runSeeds`). */
   readonly replay?: (seed: number) => string;
-  /** Runs every n-th seed twice and compares the hashes (default 1: every seed; 0: none). */
+  /**
+   * Runs every n-th seed twice and compares the trace hashes. The default, 1, repeats every seed, and 0 repeats none.
+   */
   readonly repeatEvery?: number;
   /** Stops after this many failures (default 10). */
   readonly failuresMax?: number;
@@ -31,18 +38,22 @@ export interface SeedsOptions {
 /** A seed that failed, and why. */
 export interface SeedFailure {
   readonly seed: number;
-  /** The reasons of the failure, one line each. */
+  /** The reasons for the failure. */
   readonly reasons: readonly string[];
+  /** The command that reruns this seed. */
   readonly replay: string;
+  /** The exception, if the run threw. */
   readonly cause?: unknown;
 }
 
 /** The result of a range of seeds. */
 export interface SeedsReport {
+  /** How many seeds ran. Fewer than requested if `failuresMax` was reached. */
   readonly seedCount: number;
+  /** How many of those seeds were chosen to run twice. */
   readonly repeatedCount: number;
   readonly failures: readonly SeedFailure[];
-  /** Sums over all seeds. A fault that is 0 here was never tested. */
+  /** The sums of `SeedOutcome.counts` over all seeds. A fault with the count 0 was never tested. */
   readonly counts: Readonly<Record<string, number>>;
 }
 
@@ -66,8 +77,8 @@ export async function runSeeds(given: SeedsOptions): Promise<SeedsReport> {
 }
 
 /**
- * Throws if a seed has failed, with the reasons and the commands that repeat it, or if a fault in `mustHappen` never
- * happened.
+ * Throws if a seed has failed, or if a name in `mustHappen` has no count above 0 in the report. The error lists each
+ * failed seed with its reasons and the command that replays it.
  * @throws GrpError SIM_SEEDS_FAILED
  */
 export function assertSeeds(report: SeedsReport, options: { readonly mustHappen?: readonly string[] } = {}) {
@@ -85,6 +96,7 @@ export function assertSeeds(report: SeedsReport, options: { readonly mustHappen?
   throw simError('SIM_SEEDS_FAILED', { context, cause: failures[0]?.cause });
 }
 
+/** Runs one seed, twice if `isRepeated`, and returns its failure, if any. Adds the first run's counts to `counts`. */
 async function runSeed(
   { run, replay = (only) => `runSeeds({ …, from: ${only}, to: ${only} })` }: SeedsOptions,
   seed: number,

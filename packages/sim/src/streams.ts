@@ -1,3 +1,24 @@
+// Simulates TCP connections on the simulated network (network.ts). It models what a program can observe: connection
+// setup, ordered delivery, backpressure, retransmission delays, resets and timeouts. There is no congestion control.
+//
+// - `SimStreams` is one process's open port. It dials and accepts connections.
+// - `StreamSocket` is one end of a connection. It does the kernel's work, and calls the process's handlers.
+// - `Flow` carries segments in one direction, reliably and in order. A segment is not encoded: it is a callback,
+//   `land`, that calls the socket at the other end when the segment arrives.
+//
+// A connection normally goes like this, with the receiving method on the right:
+//
+//   dialler -- request (SYN) -------> acceptor    SimStreams.#onRequest
+//   dialler <- confirmation --------- acceptor    #onConfirm
+//   dialler -- data ----------------> acceptor    onData (likewise in the other direction)
+//   dialler <- ack and credit ------- acceptor    onAck
+//   dialler <- end (FIN), each way -> acceptor    onEnd
+//
+// Flow control uses "credit", the number of bytes that a socket may still send. The receiver acknowledges bytes when
+// they arrive, but returns their credit only when its process has read them, so a slow reader stalls the writer.
+//
+// During a "storm" (a call of `chaos`), reads are split and merged at random. This exposes code that expects each write
+// to arrive as one read.
 import {
   below,
   chance,
@@ -22,15 +43,16 @@ export interface SimStreamsOptions {
   readonly network: Network;
   readonly endpoint: Endpoint;
   readonly proc: SimProcess;
+  /** Decides the delay and the loss of segments. */
   readonly random: Random;
-  /** Decides where writes are split and joined. */
+  /** Decides where reads are split and merged during a storm. */
   readonly chunkRandom: Random;
   readonly settings: StreamSettings;
 }
 
 type Acceptor = (stream: ByteStream) => StreamHandlers | undefined;
 
-// How long TCP waits before it repeats a connection request.
+/** How long TCP waits before it first retransmits a connection request. */
 const dialRetryMs: Millis = 1_000;
 
 /** The streams of one process, on one port of its host. */
@@ -41,7 +63,8 @@ export class SimStreams implements Streams {
   readonly #sockets = new Set<StreamSocket>();
   #acceptor: Acceptor | undefined;
   #open = true;
-  #waiting = 0;
+  /** The number of connections that the kernel has accepted, but that the blocked process has not seen yet. */
+  #backlogCount = 0;
 
   constructor(options: SimStreamsOptions) {
     const { endpoint, proc } = options;
@@ -64,14 +87,14 @@ export class SimStreams implements Streams {
     const { network, endpoint } = this.#options;
     const { engine, owner } = this.proc;
     const target = network.resolve(to);
-    const dialler = this.#socket(to, target?.host ?? endpoint.host);
+    const dialler = this.#createSocket(to, target?.host ?? endpoint.host);
     dialler.adopt(handlers);
-    // The process learns this after its current call.
-    if (!this.#open || !this.proc.alive) dialler.break('aborted', false);
-    else if (target === undefined) dialler.break('unreachable', false);
+    // `adopt` has scheduled a dispatch, which reports these failures to the process after `dial` has returned.
+    if (!this.#open || !this.proc.alive) dialler.break('aborted', { sendsReset: false });
+    else if (target === undefined) dialler.break('unreachable', { sendsReset: false });
     else {
       engine.trace.event('stream.dial', engine.now, owner, target.code);
-      // The timer stays when the stream opens first: it then finds nothing to do.
+      // The timer is never cancelled. It does nothing if the stream has opened or closed by then.
       new Timer(this.proc, this.proc.now() + timeoutMs, () => {
         if (dialler.state === 'connecting') dialler.fail('timeout');
       }).schedule();
@@ -81,6 +104,7 @@ export class SimStreams implements Streams {
   }
 
   onAccept(accept: Acceptor): Cancel {
+    // Wrap the function, so that cancelling this registration cannot remove a later one of the same function.
     const own: Acceptor = (stream) => accept(stream);
     this.#acceptor = own;
     return () => {
@@ -101,14 +125,14 @@ export class SimStreams implements Streams {
     if (this.#options.endpoint.listener === this) this.#options.endpoint.listener = undefined;
   }
 
-  #socket(peer: Address, to: NetworkHost): StreamSocket {
+  #createSocket(peer: Address, to: NetworkHost): StreamSocket {
     const flow = new Flow(this.#options, this.#options.endpoint.host, to);
     const socket = new StreamSocket(this.#options, peer, flow, () => this.#sockets.delete(socket));
     this.#sockets.add(socket);
     return socket;
   }
 
-  // The way of a connection request, there and back.
+  /** Sends a connection request. If no process accepts streams at the target, its host responds with a reset. */
   #connect(dialler: StreamSocket, target: Endpoint): void {
     const { settings, endpoint } = this.#options;
     const { host } = endpoint;
@@ -120,14 +144,15 @@ export class SimStreams implements Streams {
     dialler.flow.send(
       {
         sizeBytes: 0,
-        // The kernel keeps a bounded number of streams for a process that does not listen right now.
+        // While the process is paused or busy, the kernel accepts up to `backlogMax` connections for it. It ignores
+        // further requests, which are then retransmitted.
         welcome() {
           const found = listener();
-          return found?.proc.blocked !== true || found.#waiting < settings.backlogMax;
+          return found?.proc.blocked !== true || found.#backlogCount < settings.backlogMax;
         },
         land: () => {
           const found = listener();
-          if (found !== undefined) found.#take(dialler, from, host);
+          if (found !== undefined) found.#onRequest(dialler, from, host);
           else new Flow(this.#options, target.host, host).send({ sizeBytes: 0, land: () => dialler.onReset() });
         },
       },
@@ -135,22 +160,25 @@ export class SimStreams implements Streams {
     );
   }
 
-  // A connection request has arrived. The kernel accepts it also for a paused process, which may close it later.
-  #take(dialler: StreamSocket, from: Address, host: NetworkHost): void {
+  /**
+   * Handles a connection request, and lets the process accept or refuse it. If the process is paused or busy, the
+   * kernel confirms the connection without waiting for it. The dialler then sees a later refusal as a reset.
+   */
+  #onRequest(dialler: StreamSocket, from: Address, host: NetworkHost): void {
     if (dialler.state !== 'connecting') return;
-    const accepted = this.#socket(from, host);
+    const accepted = this.#createSocket(from, host);
     accepted.other = dialler;
     dialler.other = accepted;
     const { engine, owner } = this.proc;
     engine.trace.event('stream.open', engine.now, owner);
-    const isEarly = this.proc.blocked;
-    if (isEarly) {
-      this.#waiting++;
+    const isBacklogged = this.proc.blocked;
+    if (isBacklogged) {
+      this.#backlogCount++;
       accepted.confirm();
     }
     this.proc.post({
       perform: () => {
-        if (isEarly) this.#waiting--;
+        if (isBacklogged) this.#backlogCount--;
         const handlers = this.#acceptor?.(accepted);
         if (handlers === undefined) return accepted.crash('process');
         accepted.adopt(handlers);
@@ -163,39 +191,52 @@ export class SimStreams implements Streams {
 const segmentBytesMax = 65_536;
 
 /**
- * One side of a byte stream. The kernel's part (windows, acknowledgements and buffers) continues while the process is
- * paused. The handlers of the process are called one at a time, and never during a call of the process.
+ * One end of a connection. The kernel's work (buffering, acknowledging and sending) continues while the process is
+ * paused. The process's handlers are called one at a time, and never from within a call that the process makes.
+ *
+ * A socket goes from `connecting` to `open` when the connection is confirmed. It becomes `closed` either normally,
+ * after both sides have ended, or abnormally through `break`.
  */
 class StreamSocket implements ByteStream, Job {
   readonly peer: Address;
   readonly proc: SimProcess;
-  /** The way to the peer. */
+  /** Carries this socket's segments to the peer. */
   readonly flow: Flow;
   readonly #settings: StreamSettings;
   readonly #network: Network;
   readonly #chunkRandom: Random;
   readonly #onGone: () => void;
-  /** The other end. */
+  /** The socket at the other end. Undefined until the connection request has arrived there. */
   other: StreamSocket | undefined;
   #handlers: StreamHandlers = {};
   state: 'connecting' | 'open' | 'closed' = 'connecting';
-  /** Closed abnormally: segments that still arrive get a reset in response. */
+  /** Whether the socket was closed abnormally. It then responds to incoming segments with a reset. */
   #broken = false;
 
-  // Sending. unacked ≤ windowBytes − credit: bytes that were received but not yet read keep their part of the window.
+  // Sending.
+  /** Bytes that the process has written, but that have not been sent yet. */
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
+  /** How many more bytes may be sent: `windowBytes`, less the bytes that are in flight or unread at the peer. */
   #credit: number;
   #unackedBytes = 0;
+  /** The start of the timeout: when the peer last responded, or when bytes were sent while none were in flight. */
   #progressAt: Millis = 0;
+  /** Whether a timeout check is scheduled. */
   #watched = false;
+  /** The state of this side's end marker (FIN). After `end`, it is `queued` until all written bytes have been sent. */
   #ending: 'no' | 'queued' | 'sent' = 'no';
+  /** Whether `write` has returned false, so that the process expects `onDrain`. */
   #drainWanted = false;
 
   // Receiving.
+  /** Bytes that have arrived, but that the process has not read yet. */
   #received: Uint8Array[] = [];
+  /** How many bytes have arrived since the last acknowledgement. */
   #ackBytes = 0;
+  /** How many bytes the process has read since the last acknowledgement. */
   #creditBytes = 0;
+  /** The state of the peer's end marker. `told` means that it has been passed on to the process. */
   #peerEnd: 'no' | 'received' | 'told' = 'no';
   #paused = false;
 
@@ -203,6 +244,7 @@ class StreamSocket implements ByteStream, Job {
   #openDue = false;
   #drainDue = false;
   #closeDue: StreamEnd | undefined;
+  /** Whether this socket is already waiting in the process's queue of jobs. */
   #posted = false;
 
   /** @param onGone called when the socket is closed */
@@ -253,22 +295,26 @@ class StreamSocket implements ByteStream, Job {
 
   abort(): void {
     if (this.state === 'closed' || !this.proc.alive) return;
-    this.break('aborted', true);
+    this.break('aborted', { sendsReset: true });
     this.#scheduleDispatch();
   }
 
-  /** Its process has ended, or does not want it. The kernel informs the peer, unless the power was cut. */
+  /**
+   * Closes the socket because its process has ended or has refused it. The peer gets a reset, except in a power cut.
+   */
   crash(kind: CrashKind): void {
-    if (this.state !== 'closed') this.break(undefined, kind === 'process');
+    if (this.state !== 'closed') this.break(undefined, { sendsReset: kind === 'process' });
   }
 
-  /** Sets the handlers, and then passes on the events so far. */
+  /** Sets the handlers, and schedules the delivery of any events that are already waiting. */
   adopt(handlers: StreamHandlers): void {
     this.#handlers = handlers;
     this.#scheduleDispatch();
   }
 
-  /** Accepts the connection. From now on this side can send. */
+  /**
+   * Opens the accepting side of a connection, and sends the confirmation to the dialler. Does nothing the second time.
+   */
   confirm(): void {
     const other = this.other;
     if (other === undefined || this.state !== 'connecting') return;
@@ -276,21 +322,21 @@ class StreamSocket implements ByteStream, Job {
     this.#open();
   }
 
-  /** Ends the stream for this reason. */
+  /** Closes the socket abnormally and notifies the process, but not the peer. */
   fail(reason: StreamEnd): void {
     if (this.state === 'closed') return;
-    this.break(reason, false);
+    this.break(reason, { sendsReset: false });
     this.#dispatch();
   }
 
-  /** Tells the peer that no process listens here. */
+  /** Tells the peer that this end of the connection no longer exists (RST). */
   #sendReset(): void {
     const { other } = this;
     if (other !== undefined) this.flow.sendOnce(() => other.onReset());
   }
 
   #onConfirm(): void {
-    if (this.#isGone() || this.state !== 'connecting') return;
+    if (this.#rejectIfClosed() || this.state !== 'connecting') return;
     this.#openDue = true;
     this.#open();
     this.#dispatch();
@@ -302,61 +348,66 @@ class StreamSocket implements ByteStream, Job {
   }
 
   onReset(): void {
-    // Bytes that wait only to be joined with others still reach the process.
+    // `fail` discards unread bytes. First deliver any that `onData` has held back only so that they could be merged.
     if (this.#received.length > 0 && !this.proc.blocked) this.#dispatch();
     this.fail(this.state === 'connecting' ? 'refused' : 'reset');
   }
 
   onData(bytes: Uint8Array): void {
-    if (this.#isGone()) return;
+    if (this.#rejectIfClosed()) return;
     this.#received.push(bytes);
     this.#ackBytes += bytes.length;
-    // The process may read only after the other segments of this instant have arrived.
-    if (!this.proc.blocked && this.#stormChooses()) return this.#scheduleDispatch();
+    // In a storm, sometimes defer the read, so that it can be merged with other segments that arrive at the same time.
+    if (!this.proc.blocked && this.#flipStormCoin()) return this.#scheduleDispatch();
     this.#dispatch();
     this.#acknowledge();
   }
 
   onEnd(): void {
-    if (this.#isGone()) return;
+    if (this.#rejectIfClosed()) return;
     this.#peerEnd = 'received';
-    this.#ackBytes++; // the end counts as one byte, as in TCP
+    this.#ackBytes++; // As in TCP, the end marker is acknowledged as one byte.
     this.#dispatch();
     this.#acknowledge();
   }
 
   onAck(ackBytes: number, creditBytes: number): void {
-    if (this.#isGone()) return;
+    if (this.#rejectIfClosed()) return;
     this.#unackedBytes -= ackBytes;
     this.#credit += creditBytes;
     this.#progressAt = this.proc.engine.now;
     this.#flush();
   }
 
-  /** Passes on the waiting events to the process, in order. */
+  /** Runs as a job of the process: passes the waiting events to the handlers, and then acknowledges what was read. */
   perform(): void {
     this.#posted = false;
     const { proc } = this;
     while (proc.alive && this.#dispatchOne()) {
       if (!proc.blocked) continue;
+      // A blocked process handles only one event per job, so queue another job for the remaining events.
       this.#dispatch();
       break;
     }
     this.#acknowledge();
   }
 
+  /** Whether both sides have ended, so that the socket can close normally. */
   get #isEnded(): boolean {
     return this.#ending === 'sent' && this.#peerEnd === 'told' && this.state !== 'closed';
   }
 
-  // A segment for an end that broke off: the kernel knows no such connection.
-  #isGone(): boolean {
+  /** Returns true if the socket is closed and must ignore an incoming segment. A broken socket also sends a reset. */
+  #rejectIfClosed(): boolean {
     if (this.#broken) this.#sendReset();
     return this.state === 'closed';
   }
 
-  /** Ends the stream at once, without notifying the process yet. */
-  break(reason: StreamEnd | undefined, resets: boolean): void {
+  /**
+   * Closes the socket abnormally and discards its buffers. The next dispatch, which the caller has to arrange, passes
+   * `reason` to `onClose`. If `reason` is undefined, `onClose` is not called.
+   */
+  break(reason: StreamEnd | undefined, { sendsReset }: { readonly sendsReset: boolean }): void {
     this.#close(reason);
     this.#broken = true;
     this.#openDue = false;
@@ -364,7 +415,7 @@ class StreamSocket implements ByteStream, Job {
     this.#queue = [];
     this.#queuedBytes = 0;
     this.#received = [];
-    if (resets) this.#sendReset();
+    if (sendsReset) this.#sendReset();
     this.flow.kill();
   }
 
@@ -376,18 +427,20 @@ class StreamSocket implements ByteStream, Job {
     this.#onGone();
   }
 
+  /** Has the process handle the waiting events: immediately, unless it is blocked. */
   #dispatch(): void {
     if (this.#posted) return;
     this.#posted = true;
     this.proc.post(this);
   }
 
+  /** Like `#dispatch`, but in a separate engine event, so that no handler runs inside a call of the process. */
   #scheduleDispatch(): void {
     const { engine } = this.proc;
     engine.schedule(engine.now, { run: () => this.#dispatch() });
   }
 
-  // Calls one handler; false if no event can be passed on now.
+  /** Handles the next waiting event. Returns false if there was none, or if it was the final `onClose`. */
   #dispatchOne(): boolean {
     const handlers = this.#handlers;
     if (this.#closeDue !== undefined) {
@@ -422,24 +475,26 @@ class StreamSocket implements ByteStream, Job {
     handlers.onData?.(bytes);
   }
 
-  /** The next segment. In a storm, a read can take several segments, and end at any byte. */
+  /** Takes the bytes for one `onData`: normally one segment. In a storm, a read can span segments and end anywhere. */
   #read(): Uint8Array {
     const received = this.#received;
     let bytes = received.shift() as Uint8Array;
-    while (received.length > 0 && this.#stormChooses()) bytes = joined([bytes, received.shift() as Uint8Array]);
-    if (bytes.length === 1 || !this.#stormChooses()) return bytes;
+    while (received.length > 0 && this.#flipStormCoin()) bytes = joined([bytes, received.shift() as Uint8Array]);
+    if (bytes.length === 1 || !this.#flipStormCoin()) return bytes;
 
-    // Half of the cuts fall into the first bytes, where a frame has its header.
-    const range = this.#stormChooses() ? Math.min(bytes.length, 16) : bytes.length;
+    // Place half of the splits within the first 16 bytes, where they are likely to hit the header of a frame.
+    const range = this.#flipStormCoin() ? Math.min(bytes.length, 16) : bytes.length;
     const length = 1 + below(this.#chunkRandom, range - 1);
     received.unshift(bytes.subarray(length));
     return bytes.subarray(0, length);
   }
 
-  #stormChooses(): boolean {
+  /** Returns true half of the time during a storm. Otherwise returns false, without drawing a random number. */
+  #flipStormCoin(): boolean {
     return this.#network.stormCount > 0 && chance(this.#chunkRandom, 0.5);
   }
 
+  /** Tells the peer how many bytes have arrived, and how many the process has read, since the last acknowledgement. */
   #acknowledge(): void {
     const other = this.other;
     const ackBytes = this.#ackBytes;
@@ -450,11 +505,12 @@ class StreamSocket implements ByteStream, Job {
     this.flow.send({ sizeBytes: 0, land: () => other.onAck(ackBytes, creditBytes) });
   }
 
+  /** Sends as many queued bytes as the credit allows. Once the queue is empty, signals `onDrain` and sends the end. */
   #flush(): void {
     const other = this.other;
     if (this.state !== 'open' || other === undefined) return;
     while (this.#queuedBytes > 0 && this.#credit > 0) {
-      const bytes = this.#take(Math.min(this.#credit, this.flow.segmentBytes));
+      const bytes = this.#dequeue(Math.min(this.#credit, this.flow.segmentBytes));
       this.#credit -= bytes.length;
       this.#sendCounted(bytes.length, { sizeBytes: bytes.length, land: () => other.onData(bytes) });
     }
@@ -470,10 +526,10 @@ class StreamSocket implements ByteStream, Job {
         if (this.#isEnded) this.#scheduleDispatch();
       }
     }
-    this.#watch();
+    this.#watchForTimeout();
   }
 
-  #take(lengthMax: number): Uint8Array {
+  #dequeue(lengthMax: number): Uint8Array {
     const first = this.#queue[0] as Uint8Array;
     const bytes = first.length > lengthMax ? first.subarray(0, lengthMax) : first;
     if (bytes === first) this.#queue.shift();
@@ -482,14 +538,15 @@ class StreamSocket implements ByteStream, Job {
     return bytes;
   }
 
+  /** Sends a segment that the peer has to acknowledge. */
   #sendCounted(sizeBytes: number, segment: Segment): void {
     if (this.#unackedBytes === 0) this.#progressAt = this.proc.engine.now;
     this.#unackedBytes += sizeBytes;
     this.flow.queue(segment);
   }
 
-  // While bytes wait to be acknowledged, checks from time to time whether any were.
-  #watch(): void {
+  /** While bytes are unsent or unacknowledged, fails the stream if the peer does not respond for `timeoutMs`. */
+  #watchForTimeout(): void {
     if (this.#watched || (this.#unackedBytes === 0 && this.#queuedBytes === 0)) return;
     this.#watched = true;
     const { engine } = this.proc;
@@ -499,16 +556,16 @@ class StreamSocket implements ByteStream, Job {
         if (this.state !== 'open') return;
         const other = this.other as StreamSocket;
         const canProbe = this.flow.reachable && other.flow.reachable;
-        // No bytes are in flight because the peer's window is full. As in TCP, the peer is asked, and a response counts
-        // as progress.
+        // Nothing is in flight, for example because the peer's window is full, so no acknowledgement is due. TCP probes
+        // the peer in this case and treats a response as progress. Here the probe takes no time.
         if (this.#unackedBytes === 0 && canProbe) {
           if (other.#broken) return this.onReset();
           this.#progressAt = engine.now;
         }
-        // This must be exactly the same sum as for the timer. Otherwise, rounding could repeat the check endlessly at
-        // the same instant.
+        // Use exactly the same sum as in `schedule` above. Otherwise, rounding could make the check repeat endlessly at
+        // the same virtual time.
         if (engine.now >= this.#progressAt + this.#settings.timeoutMs) this.fail('timeout');
-        else this.#watch();
+        else this.#watchForTimeout();
       },
     });
   }
@@ -516,17 +573,20 @@ class StreamSocket implements ByteStream, Job {
 
 /** The settings of all streams of a world. */
 export interface StreamSettings {
-  /** Bytes on their way and in the receiver's kernel buffer together, by direction (default 262,144). */
+  /** The limit, in each direction, on bytes that are in flight or that the receiver has not read (default 262,144). */
   readonly windowBytes: number;
-  /** Bytes that `write` queues before it returns false (default 65,536). */
+  /** How many unsent bytes must be queued for `write` to return false (default 65,536). */
   readonly writeBufferBytes: number;
   /** A stream whose bytes are not acknowledged for this long ends with `timeout` (default 924,600 ms). */
   readonly timeoutMs: Millis;
-  /** The first wait before a lost segment is sent again; it doubles up to `retryMsMax` (default 200 ms). */
+  /** The wait before a lost segment is first retransmitted (default 200 ms). It doubles with each attempt. */
   readonly retryMs: Millis;
-  /** Default 120,000 ms: after an outage a stream stays silent for up to as long as the outage lasted. */
+  /**
+   * The longest wait between retransmissions (default 120,000 ms). Because the wait doubles, a stream can stay silent
+   * after an outage for about as long as the outage lasted, up to this limit.
+   */
   readonly retryMsMax: Millis;
-  /** Streams a kernel opens for a process that does not listen right now (default 511). */
+  /** How many connections the kernel accepts on behalf of a process that is paused or busy (default 511). */
   readonly backlogMax: number;
 }
 
@@ -540,33 +600,40 @@ export const defaultStreamSettings: StreamSettings = {
   backlogMax: 511,
 };
 
-/** The effect of a segment at the other end. */
+/** A unit of transmission: data, or a control message such as an acknowledgement. */
 interface Segment {
   readonly sizeBytes: number;
-  /** Whether the other side can accept it now. If not, it counts as lost. */
+  /** Returns whether the receiver can take the segment now. If not, the segment is retransmitted as if it were lost. */
   welcome?(): boolean;
+  /** Delivers the segment to the receiver. */
   land(): void;
 }
 
-// IPv4 and TCP headers.
+/** The size of the IPv4 and TCP headers, which count towards the bandwidth. */
 const headerBytes = 40;
 
 /**
- * One direction of a connection. Segments are sent in order, and again until they arrive. If the network is cut or the
- * other host is down, the first one is repeated and the others wait, for at most `timeoutMs`.
+ * One direction of a connection, which delivers segments in order. It models two kinds of loss:
+ * - Random loss only delays a segment, by the time that the retransmissions would take.
+ * - If the receiver is unreachable when a segment arrives, the flow "stalls". It retries that segment with exponential
+ *   backoff, and later segments wait behind it. After `timeoutMs`, the flow gives up and drops them all.
  */
 class Flow {
   readonly #options: SimStreamsOptions;
   readonly #from: NetworkHost;
   readonly #to: NetworkHost;
   readonly #engine: Engine;
+  /** When the most recently sent segment will arrive. Later segments must not arrive before it. */
   #lastArrival: Millis = 0;
+  /** While the flow is stalled: the segment that could not be delivered, followed by those behind it. */
   #stalled: Segment[] = [];
   #stalledSince: Millis = 0;
+  /** The current interval between the retries of a stalled flow. */
   #waitMs: Millis = 0;
   #dead = false;
-  /** Segments in the sender's kernel, which wait for a slow link. */
+  /** Segments that wait at the sender for a link with limited bandwidth. */
   #queued: Segment[] = [];
+  /** Whether the link is still transmitting the last segment that was taken from `#queued`. */
   #isSending = false;
   readonly #retry: Task = { run: () => this.#tryAgain() };
 
@@ -581,12 +648,18 @@ class Flow {
     return this.#to.up && this.#options.network.reachable(this.#from, this.#to);
   }
 
-  /** On a slow link, bytes arrive bit by bit: a segment is one packet, or as much as the link carries in 5 ms. */
+  /**
+   * The largest size of a data segment: what the link carries in 5 ms, but at least one packet (1,460 bytes) and at
+   * most 64 KiB. On a slow link, a large write therefore arrives gradually.
+   */
   get segmentBytes(): number {
     return Math.min(segmentBytesMax, Math.max(1_460, Math.floor(this.#bandwidth() / 200)));
   }
 
-  /** Sends data. Each flow has one segment at a time on a slow link, so the flows share it. */
+  /**
+   * Sends data or an end marker, after the segments that are already queued. A flow puts only one such segment at a
+   * time on a link with limited bandwidth, so that the flows on that link take turns.
+   */
   queue(segment: Segment): void {
     this.#queued.push(segment);
     this.#sendQueued();
@@ -594,6 +667,7 @@ class Flow {
 
   #sendQueued(): void {
     while (!this.#isSending && this.#queued.length > 0) {
+      // All stalled segments are delivered together when the stall ends, so on a limited link, do not add to them.
       if (this.#stalled.length > 0 && this.#bandwidth() < Infinity) return;
       const waitMs = this.send(this.#queued.shift() as Segment);
       if (waitMs === 0) continue;
@@ -607,14 +681,14 @@ class Flow {
     }
   }
 
-  /** Sends a segment ahead of the queued ones. Returns the ms until the link has taken it. */
+  /** Sends a segment immediately, bypassing `#queued`. Returns the ms until the link has transmitted it. */
   send(segment: Segment, firstRetryMs: Millis = this.#options.settings.retryMs): Millis {
     if (this.#dead) return 0;
-    const waitMs = this.#occupy(segment.sizeBytes);
+    const waitMs = this.#reserveLink(segment.sizeBytes);
     let delayMs = waitMs + this.#delayMs();
     const { random, settings } = this.#options;
     const loss = this.#loss();
-    // A lost segment comes after the next retry; five in a row are as many as TCP would mind.
+    // Each loss delays the segment by one retransmission timeout. A segment is lost at most five times in a row.
     let retryMs = firstRetryMs;
     for (let tries = 0; tries < 5 && chance(random, loss); tries++) {
       delayMs += retryMs;
@@ -625,27 +699,30 @@ class Flow {
     return waitMs;
   }
 
-  /** Sends a segment once, after those that are on their way, and never repeats it. */
+  /**
+   * Sends a segment that is never retransmitted, such as a reset. It arrives after the segments in flight, or is lost.
+   */
   sendOnce(land: () => void): void {
     if (chance(this.#options.random, this.#loss())) return;
-    this.#arriveIn(this.#occupy(0) + this.#delayMs(), () => {
+    this.#arriveIn(this.#reserveLink(0) + this.#delayMs(), () => {
       if (this.reachable) land();
     });
   }
 
-  /** Drops all waiting segments. Segments on their way still arrive. */
+  /** Drops the queued and stalled segments, and disables `send`. Segments in flight can still arrive. */
   kill(): void {
     this.#dead = true;
     this.#stalled = [];
     this.#queued = [];
   }
 
-  /** Undefined within one host. */
+  /** Returns the link that this flow uses, or undefined if both ends are on the same host. */
   #link(): Link | undefined {
     return this.#from === this.#to ? undefined : this.#options.network.links.between(this.#from.index, this.#to.index);
   }
 
-  #occupy(sizeBytes: number): Millis {
+  /** Takes up the link's bandwidth for one segment, and returns the ms until the segment has been transmitted. */
+  #reserveLink(sizeBytes: number): Millis {
     return this.#link()?.enqueue(this.#engine.now, sizeBytes + headerBytes, Infinity) ?? 0;
   }
 
@@ -670,7 +747,7 @@ class Flow {
 
   #arrive(segment: Segment, retryMs: Millis): void {
     if (this.#stalled.length > 0) this.#stalled.push(segment);
-    else if (this.#passes(segment)) segment.land();
+    else if (this.#canDeliver(segment)) segment.land();
     else if (!this.#dead) {
       this.#stalled = [segment];
       this.#stalledSince = this.#engine.now;
@@ -679,17 +756,18 @@ class Flow {
     }
   }
 
-  #passes(segment: Segment): boolean {
+  #canDeliver(segment: Segment): boolean {
     return this.reachable && (segment.welcome?.() ?? true);
   }
 
+  /** Retries the first stalled segment. If it gets through, so do all segments behind it. */
   #tryAgain(): void {
     const { settings } = this.#options;
     const engine = this.#engine;
     const first = this.#stalled[0];
     if (first === undefined) return;
     engine.trace.event('stream.retry', engine.now, this.#from);
-    if (this.#passes(first)) {
+    if (this.#canDeliver(first)) {
       const segments = this.#stalled;
       this.#stalled = [];
       for (const segment of segments) segment.land();

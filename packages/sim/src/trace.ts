@@ -1,8 +1,16 @@
+// The trace of a simulated world. All parts of the simulator report their events here, and the trace keeps:
+// - a hash of all events, by which a test verifies that two runs with the same seed were identical;
+// - a count for each kind of event, which shows for example whether a fault ever happened;
+// - optionally the events themselves, for debugging.
+//
+// Feeding every event to SHA-256 would take most of a run's time, so hashing has three stages. A payload or a text is
+// first reduced to 32 bits. Each event is then mixed, with cheap integer arithmetic, into a 128-bit state called the
+// "fold". After every 16 events the fold is appended to a buffer, and only full buffers go into SHA-256.
 import { sha256 } from '@noble/hashes/sha2.js';
 import type { LogFields, Millis } from '@grp/core';
 import { hexOf } from '@grp/core/wire';
 
-/** Everything that can happen in a world. The position is the kind's number in the hash: append only. */
+/** All kinds of events. A kind's index goes into the trace hash, so add new kinds only at the end. */
 export const traceKinds = [
   'timer',
   'send',
@@ -57,7 +65,7 @@ export type TraceKind = (typeof traceKinds)[number];
 
 const numbers = Object.fromEntries(traceKinds.map((kind, index) => [kind, index])) as Record<TraceKind, number>;
 
-/** One line of a recorded trace. */
+/** One event of a recorded trace. Its other fields depend on its kind. */
 export interface TraceEvent {
   /** Virtual ms since the start of the world. */
   readonly at: Millis;
@@ -66,11 +74,12 @@ export interface TraceEvent {
   readonly [field: string]: string | number | boolean | undefined;
 }
 
-/** A host, and an address on it, for the trace. */
+/** What the trace needs to know about a host. */
 export interface TracedHost {
   readonly name: string;
   readonly index: number;
 }
+/** What the trace needs to know about a port of a host. */
 export interface TracedEndpoint {
   readonly address: string;
   /** Host index × 65,536 + port. */
@@ -80,29 +89,34 @@ export interface TracedEndpoint {
 
 /** The options of a trace. */
 export interface TraceOptions {
-  /** Events to keep as objects (default 0: only the hash and the counts). Later events are counted as omitted. */
+  /**
+   * How many events `world.trace()` retains. Later events are counted as omitted. With the default, 0, the trace keeps
+   * only the hash and the counts.
+   */
   readonly recordMax?: number;
 }
 
-// SHA-256 over every byte of every event would take most of the time of a run. So events are first mixed into 128 bits,
-// and after some events these bits go into the SHA-256, in large blocks.
 const eventsPerFold = 16;
 const foldBytes = 16;
 const bufferBytes = 256 * foldBytes;
-const low = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1 ? 0 : 1;
+/** The index of a float64's low 32 bits in an Int32Array. It keeps the hash independent of the CPU's byte order. */
+const lowHalf = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1 ? 0 : 1;
 
 /**
- * Collects all events as a running SHA-256, as counts by kind, and optionally as objects. Different runs have different
- * hashes, except with a probability of 2⁻³² for a single payload. The hash does not protect from deliberate collisions.
+ * Collects the events of one world. Different runs have different hashes with high probability: two runs that differ in
+ * a single payload collide with a probability of 2⁻³². The hash does not resist deliberate collisions.
  */
 export class Trace {
   readonly #time: () => Millis;
   readonly #hash = sha256.create();
   readonly #buffer = new Uint8Array(bufferBytes);
   readonly #view = new DataView(this.#buffer.buffer);
+  /** How many bytes of `#buffer` are filled. */
   #used = 0;
   readonly #fold = new Int32Array([0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a]);
+  /** The number of events since the fold was last appended to the buffer. */
   #folded = 0;
+  /** Scratch space for reading the bits of a time as two 32-bit integers, through `#halves`. */
   readonly #number = new Float64Array(1);
   readonly #halves = new Int32Array(this.#number.buffer);
   readonly #counts = new Float64Array(traceKinds.length);
@@ -115,7 +129,7 @@ export class Trace {
     this.#recordMax = recordMax;
   }
 
-  /** How often each kind happened. */
+  /** Returns how many events of this kind have happened. */
   count(kind: TraceKind): number {
     return this.#counts[numbers[kind]] as number;
   }
@@ -127,7 +141,7 @@ export class Trace {
     >;
   }
 
-  /** The hash of all events so far, in hex. */
+  /** Returns the hash of all events so far, in hex. The trace can continue afterwards. */
   digest(): string {
     const last = new Int32Array([...this.#fold, this.#folded]);
     const tail = new Uint8Array(last.length * 4);
@@ -140,56 +154,59 @@ export class Trace {
     return { events: this.#records, omittedCount: this.#omittedCount };
   }
 
+  /** Records that a timer fired. This method and `send` hard-code their kind's index in `traceKinds`. */
   timer(at: Millis, host: TracedHost): void {
-    this.#short(0, at, host.index);
+    this.#mixEvent(0, at, host.index);
     if (this.#recordMax > 0) this.#keep({ at, kind: 'timer', node: host.name });
   }
 
   send(at: Millis, from: TracedEndpoint, to: TracedEndpoint, payload: Uint8Array): void {
-    this.#short(1, at, digest32(payload));
-    this.#word(from.code);
-    this.#word(to.code);
+    this.#mixEvent(1, at, digest32(payload));
+    this.#mixWord(from.code);
+    this.#mixWord(to.code);
     if (this.#recordMax > 0) {
       this.#keep({ at, kind: 'send', node: from.host.name, from: from.address, to: to.address, bytes: payload.length });
     }
   }
 
-  /** The arrival or loss of a datagram. */
+  /** Records what happened to a datagram after `send`, such as its delivery, loss or duplication. */
   datagram(kind: TraceKind, at: Millis, from: TracedEndpoint, to: TracedEndpoint, serial: number): void {
-    this.#short(numbers[kind], at, serial);
+    this.#mixEvent(numbers[kind], at, serial);
     if (this.#recordMax > 0) this.#keep({ at, kind, node: to.host.name, from: from.address, to: to.address, serial });
   }
 
-  /** Something at a host, or in the world when there is none. `detail` is one whole number more. */
+  /** Records an event at a host, or in the whole world if `host` is omitted. `detail` is any 32-bit integer. */
   event(kind: TraceKind, at: Millis, host?: TracedHost, detail = 0): void {
     const number = numbers[kind];
-    this.#short(number, at, host === undefined ? 0xff_ffff : host.index);
-    this.#word(detail);
+    this.#mixEvent(number, at, host === undefined ? 0xff_ffff : host.index);
+    this.#mixWord(detail);
     if (this.#recordMax > 0) this.#keep({ at, kind, ...(host === undefined ? {} : { node: host.name }), detail });
   }
 
-  /** Bytes of a stream. */
+  /** Records an event that carries a stream's bytes. Only their digest is kept. */
   bytes(kind: TraceKind, at: Millis, host: TracedHost, bytes: Uint8Array): void {
     this.event(kind, at, host, digest32(bytes));
   }
 
+  /** Records an event that carries a text and optional fields, such as a log line. */
   text(kind: TraceKind, at: Millis, host: TracedHost | undefined, text: string, fields: LogFields = {}): void {
     let digest = stirText(text.length, text);
     for (const name of Object.keys(fields)) digest = stirText(stirText(digest, name), String(fields[name]));
-    this.#short(numbers[kind], at, host === undefined ? 0xff_ffff : host.index);
-    this.#word(digest);
+    this.#mixEvent(numbers[kind], at, host === undefined ? 0xff_ffff : host.index);
+    this.#mixWord(digest);
     if (this.#recordMax > 0) {
       const node = host === undefined ? {} : { node: host.name };
       this.#keep({ ...fields, at, kind, ...node, text });
     }
   }
 
-  /** Like `event`, for a number that names no host. */
+  /** Records an event that concerns the whole world, at the current time. */
   world(kind: TraceKind, detail = 0): void {
     this.event(kind, this.#time(), undefined, detail);
   }
 
-  #short(kind: number, at: Millis, detail: number): void {
+  /** Counts an event and mixes it into the fold. `kind` is an index in `traceKinds`. */
+  #mixEvent(kind: number, at: Millis, detail: number): void {
     this.#counts[kind] = (this.#counts[kind] as number) + 1;
     this.#number[0] = at;
     const fold = this.#fold;
@@ -197,9 +214,9 @@ export class Trace {
     let b = fold[1] as number;
     let c = fold[2] as number;
     let d = fold[3] as number;
-    a = Math.imul(a ^ (this.#halves[low] as number), 0x85ebca6b);
+    a = Math.imul(a ^ (this.#halves[lowHalf] as number), 0x85ebca6b);
     a = ((a ^ (a >>> 15)) + d) | 0;
-    b = Math.imul(b ^ (this.#halves[1 - low] as number), 0xc2b2ae35);
+    b = Math.imul(b ^ (this.#halves[1 - lowHalf] as number), 0xc2b2ae35);
     b = ((b ^ (b >>> 13)) + a) | 0;
     c = Math.imul(c ^ detail, 0x27d4eb2f);
     c = ((c ^ (c >>> 16)) + b) | 0;
@@ -211,13 +228,14 @@ export class Trace {
     if (++this.#folded === eventsPerFold) this.#flush();
   }
 
-  // One number more of the last event.
-  #word(value: number): void {
+  /** Mixes an additional 32-bit value of the latest event into the fold. */
+  #mixWord(value: number): void {
     const fold = this.#fold;
     fold[0] = stir(fold[0] as number, value);
     fold[3] = (Math.imul(fold[3] as number, 0x9e3779b1) + fold[0]) | 0;
   }
 
+  /** Appends the fold to the buffer, and feeds the buffer to SHA-256 if it is full. */
   #flush(): void {
     this.#folded = 0;
     const fold = this.#fold;
@@ -245,10 +263,10 @@ function stirText(state: number, text: string): number {
   return digest;
 }
 
-/** 32 bits of the bytes; for telling two runs apart, not against an adversary. */
+/** Returns a fast 32-bit hash of the bytes. It is good enough to tell two runs apart, but is not cryptographic. */
 export function digest32(bytes: Uint8Array): number {
   const length = bytes.length;
-  // two lanes, which a CPU stirs side by side
+  // Alternate between two independent accumulators, which the CPU can update in parallel.
   let even = length ^ 0x9e3779b9;
   let odd = 0x243f6a88;
   let index = 0;
