@@ -54,7 +54,10 @@ export function readSpare(model: ClusterModel): number {
   return (replicationIn(model)?.replicasMin ?? Infinity) - 1;
 }
 
-/** Counts the file versions that are readable, but have fewer replicas than they should. */
+/**
+ * Counts the file versions that are readable, but have fewer replicas than they should. A version that is already on
+ * every running file server is not counted, because no repair could improve it.
+ */
 export function underReplicatedIn(model: ClusterModel): number {
   const { repair } = model;
   // Prefer a file server's count, because the master's also includes versions that are lost or are still being put.
@@ -99,8 +102,8 @@ function unreadableIn(model: ClusterModel): number {
 }
 
 /**
- * Reports files that are lost even though all file servers are running. The master's list of them has a limited length,
- * so the text says "at least" if more files are unreadable than it names.
+ * Reports files that are lost even though all file servers are running. The repair status lists only a limited number
+ * of them, so the text says "at least" if more files are unreadable than are listed.
  */
 function goneFinding(model: ClusterModel): Finding | undefined {
   const gone = Array.isArray(model.repair['gone']) ? model.repair['gone'].length : 0;

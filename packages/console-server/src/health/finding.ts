@@ -93,7 +93,7 @@ function commandLines(commands: readonly string[] = []): readonly string[] {
   return commands.map((command) => `  ${command}`);
 }
 
-/** Nodes that fail within this time of each other are treated as one failure, such as that of a shared switch. */
+/** Nodes that fail within this time of each other are treated as one failure. They may share a switch, for example. */
 export const togetherMs = 3_000;
 
 /**

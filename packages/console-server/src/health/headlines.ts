@@ -215,7 +215,7 @@ function withoutRepeats(all: readonly Advice[]): readonly Advice[] {
       seen.add(command);
     }
     const isRepeat = given.size > 0 && commands.length === 0;
-    // Here the repeated command only checks the host. The advice to start the node is still needed without it.
+    // If the repeated command only checks a node's host, drop the check, but keep the advice to start the node.
     if (isRepeat && todo.endsWith(hostCheckWords)) return { todo: todo.slice(0, -hostCheckWords.length), commands };
     return todo === '' || isRepeat ? [] : { todo, commands };
   });

@@ -253,7 +253,7 @@ function leaderFindings(model: ClusterModel): readonly Traced[] {
       row.notReady.filter((one) => isLeaderless(one, name)).map((reason) => ({ name: row.name, ...reason })),
     );
     const { missing, tolerance } = judgementOf(model, name);
-    // A missing leader is harmless if no node has waited for long, and a leader exists or a majority can elect one.
+    // An election is harmless if no node has waited for long, and it is either over or has the majority that it needs.
     const isBrief = waiting.every((one) => one.isBrief) && (leader !== undefined || tolerance >= 0);
     // Servers with a full disk still respond to the leader, so it stays in office even though it cannot commit.
     const isStuck = tolerance < 0 && missing.some(({ cause }) => cause === 'full');
@@ -392,9 +392,7 @@ const ofRole = (role: string): string => (role === 'node' ? '' : ` (${role})`);
 const waits: Rule = ['notice', (role) => `not ready yet${ofRole(role)}`];
 const unready: Rule = ['trouble', (role) => `not ready${ofRole(role)}`];
 
-/**
- * The rule for each code of a node that is not ready. The level is `notice` if the problem usually passes by itself.
- */
+/** How to report each reason for not being ready. The level is `notice` if the problem usually passes by itself. */
 export const reasonRules: Readonly<Record<NotReadyCode, Rule>> = {
   starting: waits,
   stopping: ['notice', () => 'about to end'],
@@ -530,8 +528,8 @@ function retirementFindings(rows: Rows): readonly Finding[] {
 }
 
 /**
- * The wording and advice for each warning code. `retiring` and `leader-port` have their own checks. `disk-low` has no
- * advice here, because it gets that of `diskAdvice`.
+ * The wording and advice for each warning code. `retiring` and `leader-port` have their own checks, and the advice for
+ * `disk-low` comes from `diskAdvice`.
  */
 const warningRules: Readonly<
   Record<

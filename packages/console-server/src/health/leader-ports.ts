@@ -17,8 +17,8 @@ export function leaderPortFindings({ rows, raft }: Pick<ClusterModel, 'rows' | '
   return builtInGroups.flatMap((group): readonly Finding[] => {
     const role = roleOfGroup(group);
     const warningOf = (row: NodeRow) => row.warnings.find((one) => one.role === role && one.code === 'leader-port');
-    // The leader may be unknown, because a slow node responds without its Raft status. The warning still has its
-    // address.
+    // The leader may be unknown, because a slow node responds without its Raft status. Even then, the text of the
+    // warning includes the leader's address.
     const leader = rows.find(({ name }) => name === raft.find((one) => one.name === group)?.leader);
     const followers = rows.filter((row) => row !== leader && isThere(row) && row.roles.includes(role));
     const cut = followers.filter((row) => warningOf(row) !== undefined);
@@ -31,8 +31,8 @@ export function leaderPortFindings({ rows, raft }: Pick<ClusterModel, 'rows' | '
     const whom = `${leader === undefined ? '' : `${leader.name}, `}the leader of ${logName(group)}`;
     const what = `Requests through ${listText(namesOf(cut))} do not reach ${whom}`;
     const common = { level: 'trouble', what, since: first.since, why: first.words } as const;
-    // A chat follower notices the problem only if clients contact it, so for the chat, the number of warnings means
-    // little.
+    // A chat follower notices the problem only if clients contact it, so a chat follower without a warning may be
+    // affected too.
     if (role !== 'chat' && leader !== undefined && 2 * cut.length <= followers.length) {
       return [{ ...common, ...networkAdvice(rows, namesOf([leader, ...cut])) }];
     }

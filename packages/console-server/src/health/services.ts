@@ -55,8 +55,8 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
       leader,
       servers: voters.length,
       running,
-      // A negative spare means a lost majority, so lagging voters and a lack of file servers reduce it to 0 at most.
-      // They are reported by their own findings.
+      // A negative spare means a lost majority, so lagging voters and a lack of file servers must not take it below 0.
+      // These problems have their own findings.
       spare: Math.min(tolerance, Math.max(0, Math.min(tolerance - lagging, fileSpare))),
       note,
       seats,
@@ -137,7 +137,7 @@ export function unreplicatedServices({ rows, raft }: ClusterModel): readonly Ser
 }
 
 /**
- * Returns how many more nodes may fail before a Raft group or multicast group stops, or a file becomes unreadable.
+ * Returns how many more nodes may fail before a Raft group or multicast group stops, or files cannot be stored or read.
  * Returns undefined if the cluster has no such group.
  */
 export function spareOf(model: ClusterModel): number | undefined {

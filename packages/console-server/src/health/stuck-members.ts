@@ -7,7 +7,8 @@ import { isThere, type ClusterModel, type NodeRow, type Reason } from '../cluste
 import type { Finding } from './finding.ts';
 
 /**
- * The texts that all releases use for the code `lagging`. Each pattern captures the name of the member that is blamed.
+ * Patterns for three of the reasons with the code `lagging`, which all releases word in the same way. Each captures the
+ * name of the member that is blamed.
  */
 const lagPatterns = {
   waitsFor: /^it waits for (\S+) to acknowledge messages/,

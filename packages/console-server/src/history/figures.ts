@@ -11,7 +11,8 @@ export async function readFigures(registry: Registry): Promise<object> {
 }
 
 /**
- * The key of a value is the chart's id, followed by the value of the chart's label if it has one, as in `writes kv`.
+ * Returns the current values of the charts' metrics, keyed by the chart's id. If the chart has a label, the label's
+ * value is appended to the key, as in `writes kv`.
  */
 async function collectFigures(registry: Registry): Promise<Readonly<Record<string, number>>> {
   const found = await Promise.all(

@@ -1,8 +1,8 @@
 // Reconstructs when a multicast group (the role gms) accepted no messages, for the incidents and the timeline that
 // incidents.ts builds. Times are in wall-clock milliseconds.
 //
-// The input is a list of "facts", which come from the nodes' event histories. Each has its time in `at`, and the node
-// that reported it in `by`. A group can be unavailable in two ways:
+// The input is a list of "facts", most of which come from the nodes' event histories. Each has its time in `at`, and
+// the node that reported it in `by`. A group can be unavailable in two ways:
 // - A member is blocked, for example during a view change or without a majority. This is called a "wait" (`waitsIn`).
 // - No member is running at all, so nobody can report a wait (`timesWithoutMembers`).
 import type { Downtime, Outage } from './outages.ts';

@@ -53,8 +53,8 @@ export interface Incident {
 }
 
 /**
- * Something that the node `by` observed at the time `at`. In a fact about a node's absence, `by` is empty if no other
- * member passed the verdict: the node left on purpose, or recorded its own downtime.
+ * Something that the node `by` observed at the time `at`. In a `down` or `back` fact, `by` is empty if the node left
+ * on purpose or recorded its own downtime, because no other member declared it down.
  */
 type Fact =
   | MemberFact
@@ -141,7 +141,8 @@ export class IncidentLog {
   /** For each node, the time up to which its own history is known. */
   readonly #heardAt = new Map<string, number>();
   /**
-   * The nodes that were unreachable at the last check, so that an ongoing incident is worded as in the list of nodes.
+   * The nodes that were unreachable at the last check. An ongoing incident takes its wording from here, so that it
+   * agrees with the console's list of nodes.
    */
   #unreachable = new Map<string, Unreachable>();
   /** The nodes of the cluster at the last check, and the time of that check. */
@@ -347,7 +348,10 @@ export class IncidentLog {
     return isReversed ? { failed: others, others: failed } : { failed, others };
   }
 
-  /** Returns how these nodes are unreachable now: `away` if they differ in that, and undefined if any is reachable. */
+  /**
+   * Returns the state that these unreachable nodes share now, or `away` if their states differ. Returns undefined if
+   * any of them is reachable.
+   */
   #stateOf(nodes: readonly string[]): Unreachable | undefined {
     const states = new Set(nodes.map((node) => this.#unreachable.get(node)));
     if (states.has(undefined)) {
@@ -548,7 +552,7 @@ function lastingReasons(event: Json): readonly string[] {
 
 /**
  * Returns the periods in which a node was running but not ready, for example because its disk was full. Periods that
- * ended within `togetherMs` are left out.
+ * ended after less than `togetherMs` are left out.
  */
 function unreadyPeriodsIn(facts: readonly Fact[]): readonly Incident[] {
   const found: Incident[] = [];

@@ -32,8 +32,8 @@ export interface Outage {
 }
 
 /**
- * This long after a leader's process has ended, servers that still name it as their leader are ignored. A learner, for
- * example, may not notice the loss.
+ * Servers have this long to notice that their leader's process has ended. After that, their reports that name it as the
+ * leader are ignored, because some servers, such as learners, may not notice the loss.
  */
 const noticeMs = 1_500;
 /** A server that resumes after a pause can believe in a former leader for up to this long. */

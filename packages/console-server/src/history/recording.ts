@@ -58,7 +58,7 @@ export async function readRecorded(file: string, { from, to }: Stretch): Promise
 
 /**
  * Returns a file offset shortly before the first event at or after the time `at`. It uses binary search, because a
- * recording can be as large as 64 MiB.
+ * recording can be large (up to 64 MiB by default).
  */
 async function findOffset(handle: FileHandle, at: number): Promise<number> {
   const piece = Buffer.alloc(pieceBytes);
