@@ -1,20 +1,25 @@
-// What each lesson about a group asks before its run. The right option is read from the run, so it holds for every level and seed.
+// The multiple-choice questions ("guesses") that the lessons about a group ask before they show their run. lessons.ts
+// pairs each question with the scenario of the same name in scenarios.ts.
+//
+// In these lessons, each member of the group runs a "worker", whose colour is altered by every message ("change") that
+// it delivers. The worker n1 is the first leader. The reader can choose the protocol ("level") and the seed, so the
+// right option is not fixed: `answer` computes it from the report of the run.
 import type { LabReport, WorkerReport } from './gms/levels/divergence.ts';
 
-/** A question about the end of a run of a group. */
+/** A multiple-choice question about how a run of a group ends. */
 export interface GroupGuess {
   readonly question: string;
   readonly options: readonly string[];
-  /** Which option is right, from 0. */
+  /** Returns the index of the option that is right for this run. */
   readonly answer: (report: LabReport) => number;
 }
 
-/** By the name of the lesson. */
+/** The question of each lesson, by the name of the lesson. */
 export const groupGuesses: Readonly<Record<string, GroupGuess>> = {
   'gms1-calm': {
     question: 'Each change alters the colour of the worker that delivers it. How many colours are there in the end?',
     options: ['one', 'two', 'three or four'],
-    answer: (report) => Math.max(0, Math.min(coloursOf(report), 3) - 1),
+    answer: (report) => Math.max(0, Math.min(countColours(report), 3) - 1),
   },
   'gms1-crash': {
     question: 'After the crash, n2, n3 and n4 ask for more changes. How many of these are delivered?',
@@ -24,7 +29,7 @@ export const groupGuesses: Readonly<Record<string, GroupGuess>> = {
   'gms2-crash': {
     question: 'Each message changes the colour of the process that delivers it. How do the living processes end?',
     options: ['every guarantee is kept', 'the colours differ', 'the colours are the same, but a guarantee is broken'],
-    answer: (report) => (report.violations.length === 0 ? 0 : coloursOf(report) > 1 ? 1 : 2),
+    answer: (report) => (report.violations.length === 0 ? 0 : countColours(report) > 1 ? 1 : 2),
   },
   'gms3-request': {
     question: 'What becomes of the change that n3 has asked for?',
@@ -58,19 +63,19 @@ export const groupGuesses: Readonly<Record<string, GroupGuess>> = {
     question: 'After the crash, the members ask for more changes. Who delivers them?',
     options: ['n2, n3, n4 and the new n5', 'only some of these four', 'nobody'],
     answer(report) {
-      const { length } = continuing(report);
-      return length === livingOf(report).length ? 0 : length > 0 ? 1 : 2;
+      const { length } = continuingWorkers(report);
+      return length === survivorsOf(report).length ? 0 : length > 0 ? 1 : 2;
     },
   },
   'gms4-second-crash': {
     question: 'n3, n4 and n5 ask for one change each. How many of these three deliver any change?',
     options: ['none', 'one', 'two', 'all three'],
-    answer: (report) => continuing(report).filter(({ node }) => ['n3', 'n4', 'n5'].includes(node)).length,
+    answer: (report) => continuingWorkers(report).filter(({ node }) => ['n3', 'n4', 'n5'].includes(node)).length,
   },
   'gms4-suspicion': {
     question: 'The wrong report is long over. How many members believe that they lead?',
     options: ['none', 'one', 'two or more'],
-    answer: (report) => Math.min(livingOf(report).filter(({ leads }) => leads).length, 2),
+    answer: (report) => Math.min(survivorsOf(report).filter(({ leads }) => leads).length, 2),
   },
   'gms4-last-words': {
     question: 'Does a process deliver a message before it crashes that no survivor ever delivers?',
@@ -84,28 +89,33 @@ export const groupGuesses: Readonly<Record<string, GroupGuess>> = {
   },
 };
 
-function livingOf({ workers }: LabReport): readonly WorkerReport[] {
+function survivorsOf({ workers }: LabReport): readonly WorkerReport[] {
   return workers.filter(({ state }) => state !== 'crashed');
 }
 
-/** How many colours the living members show. */
-function coloursOf(report: LabReport): number {
-  return new Set(livingOf(report).flatMap(({ view, colour }) => (view === undefined ? [] : [colour]))).size;
+/** Counts the different colours among the survivors. A worker without a view has not joined yet, and is left out. */
+function countColours(report: LabReport): number {
+  return new Set(survivorsOf(report).flatMap(({ view, colour }) => (view === undefined ? [] : [colour]))).size;
 }
 
-/** The living workers that have more changes than the first leader. */
-function continuing(report: LabReport): readonly WorkerReport[] {
-  return livingOf(report).filter(({ count }) => count > (report.workers[0]?.count ?? 0));
+/** Returns the survivors that have more changes than n1, which means that they made progress after n1 crashed. */
+function continuingWorkers(report: LabReport): readonly WorkerReport[] {
+  return survivorsOf(report).filter(({ count }) => count > (report.workers[0]?.count ?? 0));
 }
 
-/** 0: the living get all that they ask for; 1: some of it; 2: nothing after the first leader's end. */
+/**
+ * Tells what became of the changes that the survivors requested, as the index of an option:
+ * - 0: every survivor has delivered all of its own changes.
+ * - 1: some changes were lost, but the group continued after n1 crashed.
+ * - 2: some changes were lost, and no survivor got further than n1.
+ */
 function fateOfRequests(report: LabReport): number {
-  return report.figures.lostOwn === 0 ? 0 : continuing(report).length > 0 ? 1 : 2;
+  return report.figures.lostOwn === 0 ? 0 : continuingWorkers(report).length > 0 ? 1 : 2;
 }
 
-/** For each living worker, the messages in the order of its deliveries. */
+/** Returns one list for each survivor, with the messages in the order in which it delivered them. */
 function deliveriesOf(report: LabReport): readonly (readonly string[])[] {
-  return livingOf(report).map(({ node }) =>
+  return survivorsOf(report).map(({ node }) =>
     report.events.flatMap((event) =>
       event.type === 'mark' && event.mark === 'deliver' && event.lane === node ? [event.label] : [],
     ),

@@ -1,8 +1,8 @@
 /**
  * The scenarios, lessons and studies that run grp's protocols in `@grp/sim`.
  *
- * {@link simProtocols} has the protocols that you can run. {@link labLessons} and {@link labStudies} are those of `grp
- * lab`.
+ * {@link simProtocols} lists the protocols that you can simulate, each with its scenarios. {@link labLessons} has the
+ * lessons of `grp lab`, and {@link labStudies} has those among them that compare several rules on the same events.
  *
  * @module
  */
@@ -29,7 +29,7 @@ export {
   type MaelstromNodeOptions,
   type MaelstromWorkload,
 } from './maelstrom/index.ts';
-// Names that this entry keeps for released programs.
+// The names below have moved to other entries. They are still exported here, so that existing programs keep working.
 export {
   /** @deprecated Import it from `@grp/lab/runs`. */
   Accuracy,

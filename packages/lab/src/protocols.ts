@@ -1,3 +1,10 @@
+// The catalogue of everything that `grp sim run PROTOCOL --scenario NAME` can simulate.
+//
+// A scenario is a function that builds a simulated cluster from a seed, subjects it to faults, and returns a report of
+// what the checkers found. The scenarios are implemented in the directory of their protocol. This file has one table
+// per protocol, which names them and derives their parameters from the common `ScenarioOptions`.
+//
+// To add a scenario, add it to its table. Help lists a table in order, and its first entry is the default.
 import type { Millis } from '@grp/core';
 import type { TraceOptions } from '@grp/sim';
 import { chooseLayout, dfsChaosRun, dfsReadsRun, type DfsChaosKind } from './dfs/chaos.ts';
@@ -15,25 +22,28 @@ export interface ScenarioOptions {
   readonly seed: number;
   /** The number of simulated nodes. */
   readonly nodeCount: number;
-  /** Share of datagrams that are lost from the start, 0 … 1. */
+  /** The share of datagrams that the network loses from the start of the run, from 0 to 1 (default 0). */
   readonly loss?: number;
-  /** Virtual ms with faults, or with measurements. After that, every scenario runs for a while without faults. */
+  /**
+   * How long the scenario injects faults or takes measurements, in virtual ms. The run can last longer, because the
+   * cluster then gets time to recover.
+   */
   readonly durationMs: Millis;
   readonly trace?: TraceOptions | undefined;
 }
 
 /** A protocol that the simulator can run by name. */
 export interface SimProtocol {
-  /** In the order in which help lists them; the first is the default. */
+  /** The names of the scenarios, in the order in which help lists them. The first is the default. */
   readonly scenarios: readonly string[];
-  /** Runs one of `scenarios` under all checkers. The same options give the same report, hash included. */
+  /** Runs one of `scenarios` under all checkers. The same options give the same report, including the trace hash. */
   run(scenario: string, options: ScenarioOptions): RunReport;
 }
 
 type TimedRunOptions = RunOptions & Pick<ScenarioOptions, 'seed' | 'durationMs'>;
 type Scenarios<Name extends string = string> = Readonly<Record<Name, (options: TimedRunOptions) => RunReport>>;
 
-/** How often something happens that takes this long. */
+/** Returns how many rounds of `eachMs` fit into `durationMs`, rounded and at least 1. */
 const timesIn = (durationMs: Millis, eachMs: Millis): number => Math.max(1, Math.round(durationMs / eachMs));
 
 const ofSwim = {
@@ -63,7 +73,10 @@ const ofGms = {
   slow: gmsSlowRun,
 } satisfies Scenarios;
 
-/** All are in total order over plain datagrams, unless they say something else. */
+/**
+ * Unless a scenario sets `order`, `below` or `sequencer`, it uses total order over plain datagrams, without a
+ * sequencer.
+ */
 const ofOrdering = {
   chaos: ordering.orderingChaosRun,
   crash: ordering.crashPointRun,
@@ -93,15 +106,22 @@ const ofRaft = {
   import: raft.importRun,
 } satisfies Scenarios;
 
-// With three replicas, the store can only choose their servers if there are more than three servers.
+/**
+ * Ensures that there are at least four servers. With three servers and three replicas, every server would hold every
+ * file, and the choice of servers would go untested.
+ */
 const atLeastFour = (options: TimedRunOptions): TimedRunOptions => ({
   ...options,
   nodeCount: Math.max(4, options.nodeCount),
 });
+/** A chaos run of the file store in which every seed uses all of these kinds of faults, and no others. */
 const dfsWith = (options: TimedRunOptions, ...kinds: readonly DfsChaosKind[]): RunReport =>
   dfsChaosRun({ ...chooseLayout(options.seed), ...atLeastFour(options), kinds, swarm: false });
 
-/** Hundreds of them are lost, which must not keep the others from being repaired. */
+/**
+ * The files of the scenario `repair`. Most have a single replica, so the faults can destroy hundreds of them. These
+ * lost files must not hold up the repair of the others.
+ */
 const manyFiles = { storedFiles: 600, factors: [1, 1, 1, 2, 3], zoneCount: 3 };
 
 const ofDfs = {
@@ -116,38 +136,39 @@ const ofDfs = {
   repair: (options) => dfsWith({ ...manyFiles, ...options }, 'wipe', 'rot', 'disk', 'crash', 'master'),
 } satisfies Scenarios;
 
-/** The name of a scenario of swim. */
+/** The name of a scenario of SWIM. */
 export type SwimScenario = keyof typeof ofSwim;
-/** The name of a scenario of a group. */
+/** The name of a scenario of the multicast group (gms). */
 export type GmsScenario = keyof typeof ofGms;
 export type OrderingScenario = keyof typeof ofOrdering;
-/** The name of a scenario of raft. */
+/** The name of a scenario of Raft. */
 export type RaftScenario = keyof typeof ofRaft;
 /** The name of a scenario of the file store. */
 export type DfsScenario = keyof typeof ofDfs;
 
+/** Returns a function that runs a scenario from this table by name. */
 function runner<Name extends string>(
   scenarios: Scenarios<Name>,
 ): (scenario: Name, options: ScenarioOptions) => RunReport {
   return (scenario, { loss = 0, ...options }) => scenarios[scenario]({ ...options, network: { loss } });
 }
 
-/** Runs a scenario of swim from one seed, under all checkers. The same options give the same report, hash included. */
+/** Runs a scenario of SWIM under all checkers. The same options give the same report, including the trace hash. */
 export const runSwimScenario = runner(ofSwim);
-/** As `runSwimScenario`, for a group. */
+/** Like `runSwimScenario`, but for the multicast group (gms). */
 export const runGmsScenario = runner(ofGms);
-/** As `runSwimScenario`, for an ordered group. */
+/** Like `runSwimScenario`, but for a group of `@grp/ordering`. */
 export const runOrderingScenario = runner(ofOrdering);
-/** As `runSwimScenario`, for raft. */
+/** Like `runSwimScenario`, but for Raft. */
 export const runRaftScenario = runner(ofRaft);
-/** As `runSwimScenario`, for the file store. */
+/** Like `runSwimScenario`, but for the file store. */
 export const runDfsScenario = runner(ofDfs);
 
-/** The scenarios of swim, in the order in which help lists them. */
+/** The scenarios of SWIM, in the order in which help lists them. */
 export const swimScenarios = Object.keys(ofSwim) as readonly SwimScenario[];
-/** The scenarios of a group, in the order in which help lists them. */
+/** The scenarios of the multicast group (gms), in the order in which help lists them. */
 export const gmsScenarios = Object.keys(ofGms) as readonly GmsScenario[];
-/** The scenarios of raft, in the order in which help lists them. */
+/** The scenarios of Raft, in the order in which help lists them. */
 export const raftScenarios = Object.keys(ofRaft) as readonly RaftScenario[];
 /** The scenarios of the file store, in the order in which help lists them. */
 export const dfsScenarios = Object.keys(ofDfs) as readonly DfsScenario[];

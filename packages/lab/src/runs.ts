@@ -1,5 +1,6 @@
 /**
- * Runs of one protocol each in the simulator, and the checkers that judge them.
+ * Functions and classes that run a single protocol (SWIM, Raft, the multicast group or the file store) in the
+ * simulator, and checkers that verify its guarantees.
  *
  * @module
  */

@@ -1,30 +1,43 @@
+// The scripts of the lessons about a multicast group, which `grp lab run` plays. (The scenarios of `grp sim run` are in
+// protocols.ts.)
+//
+// Each member of the group runs a "worker", whose colour is altered by every message ("change") that it delivers, so
+// members that disagree show different colours. A scenario can run under five protocols, called "levels" (gms/levels/).
+// gms1 to gms4 are textbook protocols, each of which fixes a weakness of the previous one, and `full` is grp's real
+// protocol. The members are named n1, n2 and so on, and n1 is the first leader.
+//
+// Most scenarios time a fault so that it exposes the weakness of one level. `expect` lists the checkers that then fail,
+// and holds only for the given seed and times. A new scenario also needs a question in guesses.ts and a title in
+// topics.ts.
 import type { Plan, Step } from './engine/plan.ts';
 
-/** A lesson about a group: a plan, and the checks that each level violates in it. */
+/** A lesson about a multicast group: a plan of multicasts and faults, and the checks that each level fails in it. */
 export interface LabScenario {
   readonly name: string;
-  /** The level that it was made for: the one that fails, or the last one. */
+  /** The protocol (a key of `levels`) that the lesson is about, and that runs unless another is chosen. */
   readonly level: string;
-  /** The seed for which the expectations hold exactly. */
+  /** The seed for which `expect` holds exactly. */
   readonly seed: number;
-  /** To think about before the run. */
+  /** A question for the reader to think about before the run. */
   readonly question: string;
-  /** The answer. */
+  /** The answer to `question`. */
   readonly explanation: string;
   readonly plan: Plan;
-  /** The checkers that fail, by level; none under a level that is right here. */
+  /** For each level, the names of the checkers that fail. The list is empty if the level handles the plan correctly. */
   readonly expect: Readonly<Record<string, readonly string[]>>;
 }
 
+/** The range from which the delay of each link is drawn. */
 const delayMs = [2, 8] as const;
+/** How long a run continues after its last step. */
 const settleMs = 2_000;
 
 function multicast(at: number, node: string, count: number, everyMs: number): Step {
   return { type: 'multicast', at, node, count, everyMs };
 }
 
-/** Each of these workers asks for `count` changes. */
-function all(at: number, nodes: readonly string[], count: number, everyMs: number): readonly Step[] {
+/** Returns steps in which each of these nodes multicasts `count` changes, `everyMs` apart. */
+function multicastFromEach(at: number, nodes: readonly string[], count: number, everyMs: number): readonly Step[] {
   return nodes.map((node) => multicast(at, node, count, everyMs));
 }
 
@@ -32,19 +45,24 @@ function planOf(founders: number, ...steps: readonly Step[]): Plan {
   return { founders, settleMs, delayMs, steps };
 }
 
-/** No level fails. */
-const right = { gms1: [], gms2: [], gms3: [], gms4: [], full: [] };
-/** The group stands still. */
+// Common values for `expect`.
+
+/** No checker fails under any level. */
+const noneFails = { gms1: [], gms2: [], gms3: [], gms4: [], full: [] };
+/** The checkers that fail if the group stops delivering messages. */
 const stuck = ['validity', 'liveness after faults stop'];
-/** A message is lost, and later ones of its sender are not. */
+/** The checkers that fail if a message is lost, but later messages from the same sender are delivered. */
 const lost = ['validity', 'FIFO order', 'liveness after faults stop'];
-/** Members have delivered different messages, and the group stands still. */
+/** The checkers that fail if members deliver different messages, and some messages never reach every member. */
 const torn = ['validity', 'virtual synchrony', 'FIFO order', 'causal order', 'liveness after faults stop'];
 
 const four = ['n1', 'n2', 'n3', 'n4'];
 const rest = ['n2', 'n3', 'n4'];
 
-/** Every scenario of `grp lab run`, in the order of teaching. The name begins with the highest level that it breaks. */
+/**
+ * The lessons of `grp lab run` that are about a multicast group, in the order in which they are taught. Each name
+ * begins with the scenario's `level`, which is the highest level that fails in it, if any does.
+ */
 export const labScenarios: readonly LabScenario[] = [
   {
     name: 'gms1-calm',
@@ -54,8 +72,8 @@ export const labScenarios: readonly LabScenario[] = [
       'Four workers ask for changes at the same time. The same changes in another order give another colour. Who decides the order, and what does that cost?',
     explanation:
       'The leader n1 decides. All workers send their requests to it, and it sends each change to all members, so one change needs n messages. Links keep the order of messages, so all workers deliver the changes in the order of n1. No level fails while no process crashes and no message is lost.',
-    plan: planOf(4, ...all(0, four, 3, 30)),
-    expect: right,
+    plan: planOf(4, ...multicastFromEach(0, four, 3, 30)),
+    expect: noneFails,
   },
   {
     name: 'gms1-crash',
@@ -64,8 +82,13 @@ export const labScenarios: readonly LabScenario[] = [
     question: 'The leader dies while no message is on its way. What do the others need to continue?',
     explanation:
       'Under gms1 no change is delivered any more, because all requests go to a crashed process. From gms2 on, the next member in the list becomes leader. The members need no vote for this, because all have the same list and a failure detector that is never wrong.',
-    plan: planOf(4, ...all(0, four, 1, 30), { type: 'crash', at: 100, node: 'n1' }, ...all(200, rest, 2, 30)),
-    expect: { ...right, gms1: stuck },
+    plan: planOf(
+      4,
+      ...multicastFromEach(0, four, 1, 30),
+      { type: 'crash', at: 100, node: 'n1' },
+      ...multicastFromEach(200, rest, 2, 30),
+    ),
+    expect: { ...noneFails, gms1: stuck },
   },
   {
     name: 'gms2-crash',
@@ -79,10 +102,10 @@ export const labScenarios: readonly LabScenario[] = [
       4,
       multicast(0, 'n1', 3, 30),
       { type: 'crash-after-sends', at: 0, node: 'n1', sends: 7 },
-      ...all(200, rest, 1, 30),
+      ...multicastFromEach(200, rest, 1, 30),
     ),
     expect: {
-      ...right,
+      ...noneFails,
       gms1: ['validity', 'virtual synchrony', 'liveness after faults stop'],
       gms2: ['virtual synchrony', 'causal order'],
     },
@@ -100,9 +123,9 @@ export const labScenarios: readonly LabScenario[] = [
       multicast(0, 'n3', 1, 30),
       multicast(100, 'n3', 1, 1),
       { type: 'crash', at: 101.5, node: 'n1' },
-      ...all(200, rest, 1, 30),
+      ...multicastFromEach(200, rest, 1, 30),
     ),
-    expect: { ...right, gms1: stuck, gms2: lost, gms3: lost },
+    expect: { ...noneFails, gms1: stuck, gms2: lost, gms3: lost },
   },
   {
     name: 'gms3-loss',
@@ -112,8 +135,13 @@ export const labScenarios: readonly LabScenario[] = [
       'One message in a hundred is lost, and no process crashes. What happens to a member that misses one number?',
     explanation:
       'Under gms2 the member continues without the change, and its colour stays wrong. Under gms3 it waits for the missing number and keeps an old colour, because nobody sends the message again. Under gms4 members acknowledge numbers, and the leader repeats messages that were not acknowledged.',
-    plan: planOf(4, { type: 'loss', at: 0, share: 0.01 }, ...all(0, four, 15, 20)),
-    expect: { ...right, gms1: torn, gms2: torn, gms3: ['validity', 'virtual synchrony', 'liveness after faults stop'] },
+    plan: planOf(4, { type: 'loss', at: 0, share: 0.01 }, ...multicastFromEach(0, four, 15, 20)),
+    expect: {
+      ...noneFails,
+      gms1: torn,
+      gms2: torn,
+      gms3: ['validity', 'virtual synchrony', 'liveness after faults stop'],
+    },
   },
   {
     name: 'gms4-takeover',
@@ -129,10 +157,10 @@ export const labScenarios: readonly LabScenario[] = [
       multicast(0, 'n1', 4, 10),
       { type: 'loss', at: 45, share: 0 },
       { type: 'crash', at: 60, node: 'n1' },
-      ...all(200, rest, 1, 30),
+      ...multicastFromEach(200, rest, 1, 30),
     ),
     expect: {
-      ...right,
+      ...noneFails,
       gms1: torn,
       gms2: ['virtual synchrony', 'FIFO order', 'causal order'],
       gms3: stuck,
@@ -157,12 +185,12 @@ export const labScenarios: readonly LabScenario[] = [
       'The view says that n1 leads, but the others already follow n2. They reject the view and wait for its number forever, although the new leader works. gms2 has no numbers, so it does not fail here. The members must agree on a view and on the messages before it; a leader must not simply repeat an old view.',
     plan: planOf(
       4,
-      ...all(0, four, 1, 20),
+      ...multicastFromEach(0, four, 1, 20),
       { type: 'crash-after-sends', at: 90, node: 'n1', sends: 1 },
       { type: 'join', at: 100, node: 'n5', contact: 'n3' },
-      ...all(250, [...rest, 'n5'], 1, 30),
+      ...multicastFromEach(250, [...rest, 'n5'], 1, 30),
     ),
-    expect: { ...right, gms1: stuck, gms3: stuck, gms4: stuck },
+    expect: { ...noneFails, gms1: stuck, gms3: stuck, gms4: stuck },
   },
   {
     name: 'gms4-second-crash',
@@ -176,9 +204,9 @@ export const labScenarios: readonly LabScenario[] = [
       5,
       { type: 'crash', at: 50, node: 'n1' },
       { type: 'crash-after-sends', at: 0, node: 'n2', sends: 1 },
-      ...all(250, ['n3', 'n4', 'n5'], 1, 30),
+      ...multicastFromEach(250, ['n3', 'n4', 'n5'], 1, 30),
     ),
-    expect: { ...right, gms1: stuck, gms3: stuck, gms4: stuck },
+    expect: { ...noneFails, gms1: stuck, gms3: stuck, gms4: stuck },
   },
   {
     name: 'gms4-suspicion',
@@ -190,12 +218,12 @@ export const labScenarios: readonly LabScenario[] = [
       'There are two leaders, and both use the same numbers. Each member delivers the first message that it receives under a number and takes the second one for a repetition. (gms1 ignores failure detectors, so it does not fail here.) No failure detector in a network is always right. So each message must name its view, a new view needs a majority of the last one, and a member that was excluded by mistake must notice this and return with the state of the others.',
     plan: planOf(
       4,
-      ...all(0, four, 5, 30),
+      ...multicastFromEach(0, four, 5, 30),
       { type: 'suspect', at: 60, node: 'n1', by: ['n2'], lastsMs: 200 },
-      ...all(600, four, 1, 30),
+      ...multicastFromEach(600, four, 1, 30),
     ),
     expect: {
-      ...right,
+      ...noneFails,
       gms2: ['virtual synchrony', 'causal order', 'liveness after faults stop'],
       gms3: torn,
       gms4: torn,
@@ -218,11 +246,11 @@ export const labScenarios: readonly LabScenario[] = [
         multicast(0, 'n1', 2, 30),
         { type: 'crash-after-sends', at: 0, node: 'n1', sends: 4 },
         { type: 'crash', at: 62, node: 'n2' },
-        ...all(250, ['n3', 'n4'], 1, 30),
+        ...multicastFromEach(250, ['n3', 'n4'], 1, 30),
       ],
     },
     expect: {
-      ...right,
+      ...noneFails,
       gms1: ['validity', 'uniform agreement', 'liveness after faults stop'],
       gms2: ['uniform agreement'],
       gms3: ['uniform agreement'],

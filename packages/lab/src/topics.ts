@@ -1,20 +1,22 @@
-/** What the first page of the lab says about a lesson. */
+/** The entry for one lesson in the lab's table of contents. */
 export interface Topic {
   /** The name of the lesson in a URL and for `grp lab run`. */
   readonly name: string;
   readonly title: string;
+  /** One sentence about what the reader learns. */
   readonly teaches: string;
+  /** Roughly how long the lesson takes. */
   readonly minutes: number;
 }
 
-/** Lessons about one question. */
+/** A group of lessons on a common subject. */
 export interface Chapter {
   readonly title: string;
   readonly about: string;
   readonly topics: readonly Topic[];
 }
 
-/** All lessons, in the order of teaching. */
+/** The lab's table of contents, in the order in which the lessons are taught. */
 export const chapters: readonly Chapter[] = [
   {
     title: 'Raft, step by step',

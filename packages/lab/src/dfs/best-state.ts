@@ -1,4 +1,8 @@
-// The state that a store must reach without faults, judged by its disks and not by the master's rule.
+// Checks that the repair of a simulated file store has done all that it can. chaos.ts polls this after the faults have
+// ended.
+//
+// The expected state is computed from the simulated disks. It does not use the placement rule of the master (the Raft
+// leader, which directs the repair), because a bug in that rule would then go unnoticed.
 import type { RepairStatus } from '@grp/dfs';
 import type { StoreView } from './losses.ts';
 
@@ -6,7 +10,15 @@ interface ZonedStore extends StoreView {
   zoneOf(name: string): string;
 }
 
-/** Why the store is not in the best state that its good replicas allow, or does not say so. Undefined: it is, and it does. */
+/**
+ * Describes the first way in which the store falls short of the best state that it can reach, or in which the master's
+ * `status` is wrong. Returns undefined if there is none. In the best state:
+ * - No server has a deletion pending, or a small file that it has yet to write to disk.
+ * - Each blob (the content of a file version) has as many good replicas as its replication factor asks for, in as many
+ *   zones as possible, as far as full disks allow. It has no surplus or corrupt replicas, and the metadata lists
+ *   exactly the servers that store it. A blob without any good replica is lost, and is exempt from this.
+ * - No disk has a blob that belongs to no version.
+ */
 export function findShortfall(store: ZonedStore, status: RepairStatus | undefined): string | undefined {
   const { state } = store.truth;
   if (status === undefined) return 'there is no master';
@@ -14,21 +26,22 @@ export function findShortfall(store: ZonedStore, status: RepairStatus | undefine
 
   const withRoom = store.servers.filter((name) => store.disk(name).trouble.full !== true);
   const zonesOf = (names: readonly string[]): number => new Set(names.map((name) => store.zoneOf(name))).size;
-  const wanted = { lost: 0, underReplicated: 0 };
+  const expected = { lost: 0, underReplicated: 0 };
   for (const { blob, name, version, holders, replicas } of state.blobs.values()) {
     const stored = store.servers.filter((server) => store.disk(server).blobs.has(blob));
     const good = stored.filter((server) => store.disk(server).hasGood(blob));
-    if (good.length < Math.min(replicas, store.servers.length)) wanted.underReplicated++;
+    if (good.length < Math.min(replicas, store.servers.length)) expected.underReplicated++;
     if (good.length === 0) {
-      wanted.lost++;
+      expected.lost++;
       continue;
     }
 
+    // A full disk can keep the good replica that it has, but cannot take a new one.
     const usable = [...new Set([...good, ...withRoom])];
-    const isCounted = holders.length === stored.length && stored.every((server) => holders.includes(server));
+    const areHoldersRight = holders.length === stored.length && stored.every((server) => holders.includes(server));
     const isPlaced =
       good.length === Math.min(replicas, usable.length) && zonesOf(good) === Math.min(replicas, zonesOf(usable));
-    if (!isCounted || !isPlaced || stored.length > good.length) {
+    if (!areHoldersRight || !isPlaced || stored.length > good.length) {
       return `version ${version} of ${name}, with the factor ${replicas}, is on ${stored.join()}, is good on ${good.join()}, and counts on ${holders.join()}`;
     }
   }
@@ -39,9 +52,12 @@ export function findShortfall(store: ZonedStore, status: RepairStatus | undefine
   if (littered !== undefined) return `${littered} has content of no version`;
 
   for (const field of ['lost', 'underReplicated'] as const) {
-    if (status[field] !== wanted[field]) return `the master reports ${field} ${status[field]}, not ${wanted[field]}`;
+    if (status[field] !== expected[field])
+      return `the master reports ${field} ${status[field]}, not ${expected[field]}`;
   }
-  const isWhole = wanted.underReplicated === 0;
-  const isIdleWrong = status.idle ? !isWhole : isWhole && withRoom.length === store.servers.length;
+  const isFullyReplicated = expected.underReplicated === 0;
+  // The master must not be idle while a replica is missing. It must be idle if none is missing, except that either
+  // answer is accepted while a disk is full.
+  const isIdleWrong = status.idle ? !isFullyReplicated : isFullyReplicated && withRoom.length === store.servers.length;
   return isIdleWrong ? `the master reports idle ${status.idle}` : undefined;
 }

@@ -1,3 +1,9 @@
+// The simulated disk on which a file server (node.ts) keeps its blobs. A blob is the content of one file version, here
+// a short string. The disk belongs to the run, so it outlives the server's process. Writes take time, can fail, and may
+// be lost in a crash. The Raft log is on a separate disk (raft/sim-disk.ts).
+//
+// Each write and each deletion has an "epoch", the log position at which it was ordered. A deletion removes only a
+// replica of the same or an earlier epoch, so a delayed deletion cannot destroy a replica that was stored again later.
 import { below, chance, type Millis, type Random } from '@grp/core';
 import { fnv1a } from '@grp/core/wire';
 import type { BlobId } from '@grp/dfs';
@@ -5,11 +11,11 @@ import type { HeldBlob } from '@grp/dfs/protocol';
 
 export interface StoredBlob {
   readonly content: string;
-  /** The epoch of the last order to store it. */
+  /** The highest epoch under which the blob was written. */
   epoch: number;
-  /** The content no longer matches its checksum. */
+  /** True if the replica is corrupt. `content` stays unchanged, so readers must check this flag. */
   isBad: boolean;
-  /** A scrub has noticed that. */
+  /** True once a scrub has detected the corruption. */
   isFound?: boolean;
 }
 
@@ -17,12 +23,13 @@ interface PendingWrite {
   readonly blob: BlobId;
   readonly content: string;
   readonly epoch: number;
+  /** True if the blob was deleted while this write was in progress. */
   isCancelled: boolean;
 }
 
 export type WriteProblem = 'refused' | 'full';
 
-/** Stands for SHA-256: all contents of a run have different digests. */
+/** A cheap stand-in for SHA-256, with the same length. It only has to tell the contents of one run apart. */
 export function digestOf(content: string): string {
   let digest = '';
   for (let part = 0; part < 8; part++) {
@@ -33,17 +40,22 @@ export function digestOf(content: string): string {
   return digest;
 }
 
-/** The blobs on the disk of one server. They survive crashes; writes that are not durable yet may be lost. */
+/** The blobs on the disk of one server. */
 export class BlobDisk {
+  /** The blobs that are durable. */
   readonly blobs = new Map<BlobId, StoredBlob>();
   readonly #pending = new Set<PendingWrite>();
+  /** The injected fault: writes take `slowMs` longer, 70% of them fail (`fails`), or all are refused (`full`). */
   trouble: { readonly slowMs?: Millis; readonly fails?: boolean; readonly full?: boolean } = {};
 
   get freeBytes(): number {
     return this.trouble.full === true ? 0 : 1e9;
   }
 
-  /** Calls back when the blob is on disk, or with the reason why it was not stored. */
+  /**
+   * Writes a blob. Calls `done` with undefined once it is durable, or with the reason why it was not stored. `later`
+   * schedules the end of the write on the server's clock.
+   */
   write(
     write: { readonly blob: BlobId; readonly content: string; readonly epoch: number },
     random: Random,
@@ -55,6 +67,7 @@ export class BlobDisk {
     const pending: PendingWrite = { ...write, isCancelled: false };
     this.#pending.add(pending);
     later(0.2 + below(random, 6) + slowMs, () => {
+      // A crash or a wipe has already decided the fate of this write.
       if (!this.#pending.delete(pending)) return;
       if (pending.isCancelled || (fails && chance(random, 0.7))) return done('refused');
       this.#keep(pending);
@@ -62,7 +75,10 @@ export class BlobDisk {
     });
   }
 
-  /** Deletes a blob that was stored under this epoch or an older one, also while it is being written. */
+  /**
+   * Deletes a blob unless it was written under a later epoch, and cancels its pending writes by the same rule. Returns
+   * whether a durable replica was deleted.
+   */
   delete(blob: BlobId, epoch: number): boolean {
     for (const pending of this.#pending) {
       if (pending.blob === blob && pending.epoch <= epoch) pending.isCancelled = true;
@@ -71,13 +87,17 @@ export class BlobDisk {
     return stored !== undefined && stored.epoch <= epoch && this.blobs.delete(blob);
   }
 
-  /** Decides which unfinished writes survive a crash. Some are incomplete, which the server notices when it starts. */
+  /**
+   * Decides the fate of each pending write in a crash: with equal probability, it is completed, torn or lost. A torn
+   * write leaves no blob, because a real server would detect it on startup. Returns the names of events for the run to
+   * count.
+   */
   crash(random: Random): string[] {
     const happened: string[] = [];
     for (const pending of this.#pending) {
-      const kept = below(random, 3);
-      if (kept === 0 && !pending.isCancelled) this.#keep(pending);
-      else if (kept === 1) happened.push('torn-write');
+      const fate = below(random, 3);
+      if (fate === 0 && !pending.isCancelled) this.#keep(pending);
+      else if (fate === 1) happened.push('torn-write');
     }
     this.#pending.clear();
     return happened;
@@ -97,7 +117,7 @@ export class BlobDisk {
     }));
   }
 
-  /** Finds most of the corrupt blobs. */
+  /** Simulates a check of all checksums. Yields each corrupt blob with a probability of 80%, and marks it as found. */
   *scrub(random: Random): Generator<BlobId> {
     for (const [blob, stored] of this.blobs) {
       if (!stored.isBad || !chance(random, 0.8)) continue;
@@ -106,6 +126,7 @@ export class BlobDisk {
     }
   }
 
+  /** Returns the corrupt blobs that a scrub has detected. */
   foundCorrupt(): BlobId[] {
     return [...this.blobs].flatMap(([blob, { isBad, isFound }]) => (isBad && isFound === true ? blob : []));
   }

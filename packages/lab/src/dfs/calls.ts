@@ -1,3 +1,14 @@
+// The RPC layer of the simulated file store, and the interface (`Store`) through which its nodes and clients use the
+// run that they belong to (run.ts).
+//
+// Every node (node.ts) and client (client.ts) has one `Calls` object, which offers two ways to make a request:
+// - `ask` sends a request to one address, without a timeout or retries. The simulated network may lose, duplicate or
+//   reorder the request and its responses.
+// - `request` sends a request to the metadata service, which runs on every node. It follows redirects to the leader,
+//   and retries after a timeout.
+//
+// Metadata requests use the real encoding. All other messages are plain objects, in which a blob (the content of a file
+// version) is a short string.
 import { chance, pick, type Address, type Millis } from '@grp/core';
 import type { Ack, BlobId, MasterConfig, MetaConfig, MetaReply, MetaRequest } from '@grp/dfs';
 import {
@@ -22,12 +33,14 @@ export const dfsPort = 7_952;
 
 /** The requests between the nodes and clients of a simulated store, each with its response. */
 export interface Rpcs {
+  /** An encoded request to the metadata service. */
   readonly meta: { readonly request: Uint8Array; readonly response: Uint8Array };
+  /** Stores a blob. The server first reports the bytes that it has received, and then the outcome of the write. */
   readonly put: {
     readonly request: { readonly blob: BlobId; readonly epoch: number; readonly content: string };
     readonly response: { readonly bytes: number } | Ack | 'refused' | 'full';
   };
-  /** A part of a blob comes in so many pieces. */
+  /** Reads a range of a blob. The server splits the range into at most `pieces` responses. */
   readonly read: {
     readonly request: {
       readonly blob: BlobId;
@@ -37,12 +50,15 @@ export interface Rpcs {
     };
     readonly response: { readonly offset: number; readonly content: string } | ReadProblem;
   };
+  /** Asks a server for the digest of its replica. */
   readonly check: { readonly request: BlobId; readonly response: { readonly sha256: string } | ReadProblem };
+  /** Orders a server to fetch a replica from another server. */
   readonly copy: { readonly request: CopyOrder; readonly response: Ack | CopyProblem };
+  /** Orders a server to delete replicas. The response is false if the server has refused the order as stale. */
   readonly delete: { readonly request: DeletionOrder; readonly response: boolean };
 }
 
-/** Responds to requests of each kind, some of them with several messages. */
+/** The handler for each kind of request that a process serves. A handler may call `respond` several times. */
 export type Handlers = {
   readonly [Kind in keyof Rpcs]?: (
     request: Rpcs[Kind]['request'],
@@ -50,19 +66,20 @@ export type Handlers = {
   ) => void;
 };
 
-/** A request, or without a kind a response, which has the number of its request. */
+/** A request or a response. A response has no `kind`, and carries the `number` of its request. */
 export interface DfsMessage {
   readonly number: number;
   readonly kind?: keyof Rpcs;
   readonly value: unknown;
 }
 
-/** About the bytes of a real frame: its header and fields, and its content. */
+/** Estimates the size of the real frame for a message: 48 bytes for the header and fields, plus the content. */
 export function sizeOf({ value }: DfsMessage): number {
   const content = value instanceof Uint8Array ? value : (value as { readonly content?: string }).content;
   return 48 + (content?.length ?? 0);
 }
 
+/** A request that was sent with `Calls.ask`. */
 export interface Call {
   /** Sends the request again. */
   readonly repeat: () => void;
@@ -72,86 +89,102 @@ export interface Call {
 
 /** The settings of a simulated store. */
 export interface StoreSettings {
+  /** How many different files the clients work on (default 4). */
   readonly files: number;
-  /** Mean pause between two operations of a client. */
+  /** The mean pause between two operations of a client (default 30). */
   readonly pauseMs: Millis;
-  /** Replicas of every file (default 3). */
+  /** The replication factor of every file (default 3). */
   readonly replicas: number;
-  /** Instead of `replicas`: each put takes one of these replication factors. */
+  /** If set, each put picks one of these replication factors at random, instead of using `replicas`. */
   readonly factors?: readonly number[] | undefined;
+  /** Overrides settings of the master, the part of the Raft leader that repairs and balances replicas. */
   readonly master: Partial<MasterConfig>;
-  /** The limits of the metadata (default: those of production). With them, some writes arrive seconds late. */
+  /**
+   * The limits of the metadata (default: those of production). If they are set, some attempts at a write are also
+   * delayed by seconds, so that they can arrive after the metadata has forgotten their request id.
+   */
   readonly limits?: Partial<MetaConfig> | undefined;
-  /** How far a server is with its retirement (default: none retires). `closed`: it expects no more puts. */
+  /**
+   * Returns a server's stage of retirement, or undefined if it is not retiring (the default). In the stage `moving`,
+   * the master moves its replicas to other servers. In the stage `closed`, the server also expects no more puts.
+   */
   readonly retirement?: ((name: string) => 'moving' | 'closed' | undefined) | undefined;
-  /** Rules that a deliberately broken store follows. */
+  /** Switches off safety rules of the store, to show that the checkers notice the consequences. */
   readonly rules: Partial<MetaRules>;
   /**
-   * Whether file servers report what they store, and readers report missing replicas (default true). These reports
-   * repair much of the harm that a broken rule causes.
+   * Whether file servers report their inventory, and readers report bad or missing replicas (default true). These
+   * reports repair much of the harm that a missing rule causes, so tests of `rules` turn them off.
    */
   readonly reports: boolean;
-  /** Whether a leader serves reads alone while its lease holds (default), or asks a majority each time. */
+  /** Whether the leader serves reads on its own while it holds a lease (default), or asks a majority each time. */
   readonly reads: 'lease' | 'majority';
 }
 
-/** What the nodes and clients of a simulated store use of their run. */
+/** What a run provides to the nodes and clients of its simulated store. */
 export interface Store {
   readonly settings: StoreSettings;
   readonly servers: readonly string[];
+  /** Records the clients' operations for the linearizability check. */
   readonly history: OperationHistory;
   readonly address: (name: string) => Address;
   readonly transport: (host: Host) => TypedTransport<DfsMessage>;
   readonly startRaft: (host: Host, state: StateMachine, onEffect: (effect: Effect) => void) => RaftServer<StateMachine>;
   readonly logFaults: () => LogFaults;
-  /** Above 0: the network repeats each deletion after at most this time. */
+  /** See `DfsRun.echoMs`. */
   readonly echoMs: () => Millis;
   readonly disk: (name: string) => BlobDisk;
-  /** File servers that run according to the nodes. */
+  /** The simulated failure detector. Returns the servers that the nodes believe to be running. */
   readonly up: () => readonly string[];
+  /** Increments a counter in the run's report. */
   readonly count: (what: string) => void;
   readonly observe: (observation: DfsObservation) => void;
   /** Called for each entry that a replica of the metadata applies. */
   readonly onApplied: (name: string, index: number, entry: Uint8Array, result: Uint8Array) => void;
-  /** The zone of a server (default: none). */
+  /** Returns the zone of a server (default: none). */
   readonly zoneOf?: (name: string) => string;
-  /** Called when a server has read or copied a replica, and it is intact. */
+  /** Called when a server has verified or copied a replica, and found it intact. */
   readonly onVerified?: (name: string, blob: BlobId) => void;
   readonly onProposed?: (entry: Uint8Array) => void;
+  /** Called when a server has written a blob to disk and acknowledged it. */
   readonly onStored: (name: string) => void;
   readonly onFatal: (name: string, cause: unknown) => void;
 }
 
-/** Responses of the log that get lost on their way to the service. */
+/**
+ * Faults that are injected between Raft and the metadata service. They replace or suppress the result of a proposal or
+ * a read barrier, while Raft itself works normally.
+ */
 export interface LogFaults {
-  /** Share of the proposals and barriers that return an error, although the entry may be committed. */
+  /** The share of results that are replaced by the error `unknown`, even if the entry was committed. */
   readonly errors: number;
-  /** Share that never gets a response. */
+  /** The share of results that are never delivered. */
   readonly silence: number;
 }
 
-/** A request to the metadata service, with all its attempts. */
+/** A request to the metadata service. The same object is used for all its attempts. */
 interface Asking {
   readonly request: MetaRequest;
   readonly write: WriteAttempts | undefined;
   readonly done: (reply: MetaReply | undefined) => void;
 }
 
+/** The timeout of one attempt at a metadata request. */
 const attemptMs = 120;
 const attemptsMax = 8;
-/** The share of attempts that the network holds back, and for how long. */
+/** If `StoreSettings.limits` is set, this share of the attempts at a write is delayed by `lateMs`. */
 const lateShare = 0.1;
 const lateMs: Millis = 2_500;
 
-/** The requests of one process to others, and of others to it. */
+/** Sends the requests of one process, and passes the requests that it receives to its handlers. */
 export class Calls {
   readonly self: Address;
   readonly #host: Host;
   readonly #store: Store;
   readonly #transport: TypedTransport<DfsMessage>;
+  /** The listeners for responses, by the number of the request. */
   readonly #waiting = new Map<number, (response: never) => void>();
   #number: number;
-  /** The node that is asked for metadata. */
+  /** The node that gets the next metadata request. If it is undefined, a random node is chosen. */
   #target: string | undefined;
   readonly #position = new KnownPosition();
 
@@ -160,7 +193,7 @@ export class Calls {
     this.#store = store;
     this.#transport = store.transport(host);
     this.self = this.#transport.self;
-    // Numbers differ after each start, so that a new process ignores responses to the previous one.
+    // Each restart uses a new range of numbers, so that a new process ignores responses to its predecessor.
     this.#number = host.incarnation * 1_000_000;
     this.#transport.onReceive((from, { number, kind, value }) => {
       if (kind === undefined) this.#waiting.get(number)?.(value as never);
@@ -168,7 +201,10 @@ export class Calls {
     });
   }
 
-  /** Asks another process. It may respond never, once or several times. */
+  /**
+   * Sends a request to the address `to`. `listener` is called for every response until the call is ended, which can be
+   * never, once or several times.
+   */
   ask<Kind extends keyof Rpcs>(
     to: string,
     kind: Kind,
@@ -183,16 +219,20 @@ export class Calls {
   }
 
   /**
-   * Asks the metadata service. It follows the leader, and tries another node after a timeout. After some attempts, it
-   * calls `done` without a reply.
+   * Sends a request to the metadata service. Follows redirects to the leader, and tries a random node after a timeout.
+   * Calls `done` with the reply, or with undefined after `attemptsMax` attempts.
    */
   request(request: MetaRequest, done: Asking['done'] = () => {}, write?: WriteAttempts): void {
     const ask = (): void => this.#attempt({ request, write, done }, 1);
+    // Some writes must carry a recent log position (see `WriteAttempts`). The list of servers contains one.
     if (write?.needsPosition(request, this.#host.clock.now()) === true) this.request({ kind: 'servers' }, ask);
     else ask();
   }
 
-  /** Pass the result with each request of one put or removal. */
+  /**
+   * Starts tracking one put or removal, so that it takes effect at most once. Pass the result to every `request` that
+   * belongs to this write.
+   */
   beginWrite(): WriteAttempts {
     return new WriteAttempts(this.#position);
   }
@@ -202,31 +242,34 @@ export class Calls {
     const { clock, random } = this.#host;
     const { servers, address, settings } = this.#store;
     if (count > attemptsMax) return done(undefined);
-    // A follower serves reads, too.
+    // Switch to a random node now and then, so that followers get to serve reads too.
     if (this.#target === undefined || chance(random, 0.2)) this.#target = pick(random, servers);
-    const again = (target: string | undefined, ms: number): void => {
+    const retry = (target: string | undefined, ms: number): void => {
       this.#target = target;
       clock.wakeAt(clock.now() + ms, () => this.#attempt(asking, count + 1));
     };
     const sent = write?.begin(request) ?? request;
     if (write !== undefined && settings.limits !== undefined && chance(random, lateShare)) {
+      // Simulate a request that is held up in the network. The client times out and retries, and this attempt arrives
+      // long afterwards, when nobody waits for its reply.
       const to = address(this.#target as string);
       clock.wakeAt(clock.now() + lateMs, () => this.ask(to, 'meta', encodeRequest(sent), () => {}).end());
-      return again(undefined, attemptMs);
+      return retry(undefined, attemptMs);
     }
     const call = this.ask(address(this.#target as string), 'meta', encodeRequest(sent), (response) => {
       const reply = decodeReply(response);
       if (reply === undefined) return;
       call.end();
-      stopWaiting();
+      cancelTimeout();
       this.#position.note(reply, clock.now());
-      if (write?.end(sent, reply) === true) again(this.#target, 0);
-      else if (reply.kind === 'not-leader') again(reply.leader, reply.leader === undefined ? 40 : 1);
+      // `end` returns true if the position was too old, and it is safe to retry with a newer one.
+      if (write?.end(sent, reply) === true) retry(this.#target, 0);
+      else if (reply.kind === 'not-leader') retry(reply.leader, reply.leader === undefined ? 40 : 1);
       else done(reply);
     });
-    const stopWaiting = clock.wakeAt(clock.now() + attemptMs, () => {
+    const cancelTimeout = clock.wakeAt(clock.now() + attemptMs, () => {
       call.end();
-      again(undefined, 0);
+      retry(undefined, 0);
     });
   }
 }

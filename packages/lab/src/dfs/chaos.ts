@@ -1,3 +1,15 @@
+// The fault scenarios of the simulated file store. protocols.ts offers them to `grp sim run dfs`.
+//
+// While clients put, get and remove files, `dfsChaosRun` goes through three phases:
+// 1. It injects one random fault from the table `faults` after another. After each, it checks for lost data, and
+//    restarts some of the crashed nodes.
+// 2. It ends the faults, and requires that every client completes operations again.
+// 3. It stops the clients, and requires that the store repairs everything that can be repaired (best-state.ts).
+//
+// The faults may destroy every replica of a blob (the content of a file version). losses.ts decides whether such a loss
+// is the store's fault.
+//
+// `dfsReadsRun` replaces the first phase with faults that are aimed at the leader's read lease.
 import { below, chance, pick, sample } from '@grp/core';
 import { blobIdFrom } from '@grp/dfs/protocol';
 import { seededRandom } from '@grp/sim';
@@ -8,12 +20,15 @@ import { digestOf } from './blob-disk.ts';
 import { DfsNode } from './node.ts';
 import { DfsRun, type DfsRunOptions, type DfsRunReport } from './run.ts';
 
+/** The amounts by which the fault `skew` shifts the time of day: a year or five hours, in either direction. */
 const jumpHours = [-8_760, -5, 5, 8_760];
 
+/** The faults, by kind. Each is called with the run and the name of a server that `victim` has chosen. */
 const faults = {
   crash: (run, name) => run.crash(name, chance(run.random, 0.5) ? 'host' : 'process'),
   wipe,
   aimed: loseAcknowledged,
+  // Starts or stops sending delayed duplicates of deletion orders.
   echo: (run) => {
     run.echoMs = below(run.random, 3) * 300;
   },
@@ -22,7 +37,7 @@ const faults = {
     if (world.state(name) === 'paused') world.resume(name);
     else if (world.state(name) === 'running') world.pause(name);
   },
-  // Leases allow for clocks that differ in speed by a tenth. The time of day may be anything for a while.
+  // Sets a clock's rate to between 0.95 and 1.05, which leases must tolerate, and shifts its time of day for a second.
   skew({ world, random }, name) {
     const step = below(random, 11);
     const jumpMs = (jumpHours[step % jumpHours.length] as number) * 3_600_000;
@@ -36,6 +51,7 @@ const faults = {
     run.world.network.set({ delay: { medianMs: 1 + below(run.random, 20), sigma: 1 } });
     run.count('delay');
   },
+  // Makes the failure detector report up to two servers as down, whether or not they are.
   suspicion(run) {
     const { suspected, random, servers } = run;
     suspected.clear();
@@ -43,6 +59,7 @@ const faults = {
     run.count('suspicion', suspected.size);
   },
   master: (run) => run.handOver(pick(run.random, run.servers) as string),
+  // Loses results of the log on all nodes, and slows down the disk that holds this server's Raft log.
   log(run, name) {
     const { world, random } = run;
     run.logTrouble = { errors: below(random, 4) / 10, silence: below(random, 2) / 10 };
@@ -52,36 +69,41 @@ const faults = {
     app.raft.storage.setTrouble({ slowMs });
     if (slowMs > 0) run.count('disk-slowMs');
   },
+  // Makes the disk that holds this server's blobs slow, failing, full or healthy again.
   disk(run, name) {
     const fault = pick(run.random, [{ slowMs: 150 }, { slowMs: 20 }, { fails: true }, { full: true }, {}, {}]) ?? {};
     run.disk(name).trouble = fault;
     for (const what of Object.keys(fault)) run.count(`disk-${what}`);
   },
   rot,
-  client: restartClient,
-  // The files have a few bytes, so the lines are slower than real ones.
+  client: crashClient,
+  // Limits the bandwidth. The simulated files are tiny, so the limits are lower than those of real links.
   line: slowLine(0.3, [12_500, 125_000]),
 } satisfies Faults<DfsRun, string>;
 
 /** A kind of fault in a chaos run of the file store. */
 export type DfsChaosKind = keyof typeof faults;
-/** The faults of a chaos run; each seed takes some of them. */
+/** All kinds of faults in a chaos run of the file store. By default, each seed uses a random subset of them. */
 export const dfsChaosKinds = kindsOf<DfsChaosKind>(faults);
 
-/** A run of the file store under random faults. */
+/** The options of `dfsChaosRun`. */
 export interface DfsChaosOptions extends DfsRunOptions {
+  /** How long the phase with faults lasts, in virtual ms. */
   readonly durationMs: number;
   /** The faults that may happen (default: all). */
   readonly kinds?: readonly DfsChaosKind[];
-  /** Whether each seed takes only some of them (default true). */
+  /** Whether each seed uses only a random subset of `kinds` (default true). */
   readonly swarm?: boolean;
-  /** Whether all faults end at last, so that the store must repair everything (default true). */
+  /** Whether the run finally ends all faults, and requires the store to recover (default true). */
   readonly settles?: boolean;
-  /** Further files that are stored before the faults begin (default 0). */
+  /** How many files are stored before the faults begin, in addition to the clients' files (default 0). */
   readonly storedFiles?: number;
 }
 
-/** Random faults; then all faults end, and the store must serve all clients and repair all that they have left. */
+/**
+ * Runs the file store under random faults. Then ends the faults, and checks that the store serves every client again
+ * and repairs all the damage that can be repaired. Failed checks are returned in `violations`.
+ */
 export function dfsChaosRun(options: DfsChaosOptions): DfsRunReport {
   const kinds = chooseKinds(options);
   const run = new DfsRun(options);
@@ -109,10 +131,13 @@ export function dfsChaosRun(options: DfsChaosOptions): DfsRunReport {
   return run.finish();
 }
 
-/** The smallest tables that the settings allow. A pause or a lost response outlasts them. */
+/**
+ * The smallest allowed sizes for the tables in which the metadata remembers request ids and deleted blobs. They are so
+ * small that an entry can be evicted during a pause, or before a client retries.
+ */
 const tinyLimits = { requestsMax: 16, tombstonesMax: 16 };
 
-/** Zones, replication factors and limits that differ from seed to seed. Every third seed has tiny tables. */
+/** Derives the number of zones and the replication factors from the seed. Every third seed also gets `tinyLimits`. */
 export function chooseLayout(seed: number): Pick<DfsRunOptions, 'zoneCount' | 'factors' | 'limits'> {
   const random = seededRandom(seed).fork('layout');
   return {
@@ -123,8 +148,9 @@ export function chooseLayout(seed: number): Pick<DfsRunOptions, 'zoneCount' | 'f
 }
 
 /**
- * Clients read files while other servers try to lead. The clocks are as good as leases need them (`bounded`), or stop and
- * jump.
+ * Tries to provoke stale reads: many clients work on two files while other servers try to replace the leader. With
+ * `bounded`, the clocks drift only as much as leases tolerate. With `any`, they also stop and jump, which only `reads:
+ * 'majority'` tolerates.
  */
 export function dfsReadsRun(
   clocks: 'bounded' | 'any',
@@ -137,7 +163,10 @@ export function dfsReadsRun(
   return run.finish();
 }
 
-/** Each seed has only some kinds of faults, because faults can hide each other's effects. */
+/**
+ * Chooses the kinds of faults for this seed. Each seed gets only a few (swarm testing), because faults can mask each
+ * other's effects. `line` is drawn separately, and is added for 40% of the seeds.
+ */
 function chooseKinds({ seed, kinds = dfsChaosKinds, swarm = true }: DfsChaosOptions): readonly DfsChaosKind[] {
   const random = seededRandom(seed).fork('kinds');
   const others = kinds.filter((kind) => kind !== 'line');
@@ -147,12 +176,13 @@ function chooseKinds({ seed, kinds = dfsChaosKinds, swarm = true }: DfsChaosOpti
   return !kinds.includes('line') || chance(random, 0.6) ? chosen : [...chosen, 'line'];
 }
 
-/** The leader in 35 % of the cases, otherwise any server. */
+/** Chooses the server for the next fault: the leader in 35% of the cases, and otherwise a random server. */
 function victim(run: DfsRun): string {
   const leader = run.leader();
   return leader !== undefined && chance(run.random, 0.35) ? leader : (pick(run.random, run.servers) as string);
 }
 
+/** Restarts each crashed server with a probability of 35%, and every crashed client. */
 function revive(run: DfsRun): void {
   const { world, random } = run;
   for (const name of run.servers) if (world.state(name) === 'crashed' && chance(random, 0.35)) run.restart(name);
@@ -161,20 +191,22 @@ function revive(run: DfsRun): void {
   }
 }
 
-/** Restarts a node with an empty disk, whatever only this disk had. */
+/** Crashes a server, erases its blobs even if they are the last replicas, and restarts it. Its Raft log is kept. */
 function wipe(run: DfsRun, name: string): void {
   run.count('wipes');
   run.crash(name, 'host');
   run.losses.wipe(name);
-  // Sometimes it restarts before the others notice.
+  // Half of the restarts come within 30 ms, which is usually before the other nodes notice the crash.
   run.world.at(run.world.now + below(run.random, chance(run.random, 0.5) ? 30 : 1_500), () => {
     if (run.world.state(name) === 'crashed') run.restart(name);
   });
 }
 
 /**
- * Wipes a server that has just acknowledged a replica, while the other replicas are still being written. The server is
- * back at once, so the write is committed after it has joined again.
+ * Tries to get a put committed with a stale acknowledgement. For 500 ms, it slows down all other disks, and waits for
+ * this server to acknowledge a replica. It then wipes the server while the other replicas are still being written. If
+ * the server restarts quickly, the commit arrives after it has rejoined with an empty disk, and the store must not
+ * count it as a holder.
  */
 function loseAcknowledged(run: DfsRun, name: string): void {
   const others = run.servers.filter((other) => other !== name);
@@ -194,7 +226,10 @@ function loseAcknowledged(run: DfsRun, name: string): void {
   };
 }
 
-/** If the log still counts a lost replica, the other replica of that blob is lost next. */
+/**
+ * Turns a wrong list of holders into data loss that the checkers can see. If the metadata lists this server as a holder
+ * of a blob that it does not have, wipes another holder of that blob.
+ */
 function strikeTwice(run: DfsRun, name: string): void {
   for (const { blob, holders } of run.truth.state.blobs.values()) {
     const other = holders.find((holder) => holder !== name);
@@ -203,7 +238,10 @@ function strikeTwice(run: DfsRun, name: string): void {
   }
 }
 
-/** Corrupts some replicas of one server. Sometimes, all other replicas of these blobs become corrupt, too. */
+/**
+ * Corrupts about a fifth of the replicas on a random server. One time in ten, it also corrupts all other replicas of
+ * these blobs.
+ */
 function rot(run: DfsRun): void {
   const { random, servers, losses } = run;
   const name = pick(random, servers) as string;
@@ -214,7 +252,8 @@ function rot(run: DfsRun): void {
   }
 }
 
-function restartClient(run: DfsRun): void {
+/** Crashes a random client. `revive` restarts it. */
+function crashClient(run: DfsRun): void {
   const { world, random } = run;
   const name = pick(
     random,
@@ -225,7 +264,10 @@ function restartClient(run: DfsRun): void {
   run.count('clients-crashed');
 }
 
-/** Ends all faults. Then all clients must be served, and the repair must end. */
+/**
+ * Ends the faults, waits until every client has finished two more operations, stops the clients, and waits for the
+ * repair. A wait of more than `withinMs` is a violation. Returns how long the first wait took.
+ */
 function settle(run: DfsRun, withinMs: number): number {
   const { world } = run;
   for (const name of world.names) if (world.state(name) === 'paused') world.resume(name);
@@ -233,6 +275,7 @@ function settle(run: DfsRun, withinMs: number): number {
   for (const name of run.servers) run.disk(name).trouble = {};
   run.suspected.clear();
   run.calm();
+  // The first operation that a client finishes may have begun during the faults, so wait for a second one.
   const doneBefore = run.clients().map(({ doneCount }) => doneCount);
   const tookMs = run.until(
     () => run.clients().every(({ doneCount }, index) => doneCount > (doneBefore[index] ?? 0) + 1),
@@ -246,7 +289,10 @@ function settle(run: DfsRun, withinMs: number): number {
   return tookMs;
 }
 
-/** The store must reach the best state that its good replicas allow, and report it truly. */
+/**
+ * Waits until the store is in the best state that its good replicas allow, and the master reports this correctly.
+ * Records a violation if that takes more than `withinMs`. Returns how long it waited.
+ */
 function awaitRepair(run: DfsRun, withinMs: number): number {
   const shortfall = () => findShortfall(run, run.master()?.status());
   const tookMs = run.wait(() => shortfall() === undefined, withinMs, 50);
@@ -254,7 +300,10 @@ function awaitRepair(run: DfsRun, withinMs: number): number {
   return tookMs;
 }
 
-/** One more disk is lost while others are full. The repair must do what it can, and the rest when there is room again. */
+/**
+ * Fills some disks, and wipes one more server. The repair must do what it can with the remaining space, and finish the
+ * rest once the disks have room again.
+ */
 function repairWithFullDisks(run: DfsRun): void {
   const { world, random, servers } = run;
   for (const name of sample(random, servers, 1 + below(random, servers.length - 1))) {
@@ -268,7 +317,10 @@ function repairWithFullDisks(run: DfsRun): void {
   awaitRepair(run, 20_000);
 }
 
-/** Stores files that no client changes. They begin on any servers, so some are in too few zones. */
+/**
+ * Creates the `storedFiles`, which no client touches, by placing their replicas directly on the disks and committing
+ * them. The servers are chosen at random, so some files start in too few zones and need repair.
+ */
 function storeFiles(run: DfsRun, { storedFiles = 0, replicas = 3, factors = [replicas] }: DfsChaosOptions): void {
   const { random, servers, truth } = run;
   if (storedFiles === 0) return;

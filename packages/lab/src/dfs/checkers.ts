@@ -1,7 +1,10 @@
+// The safety checkers of the simulated file store. `DfsRun` (run.ts) passes them every observation, and collects their
+// violations at the end of the run. Version numbers are log positions, so they are unique across all files.
 import { Findings, type Checker } from '@grp/sim';
 
-/** Events of clients and of the log, for the checkers. */
+/** An event that the clients or the run report to the checkers. `name` is the name of a file. */
 export type DfsObservation =
+  /** A client has started an operation. Each client runs one operation at a time. */
   | { readonly type: 'began'; readonly client: string; readonly name: string }
   | { readonly type: 'ended'; readonly client: string }
   /** A client has read or written this version. */
@@ -13,12 +16,15 @@ export type DfsObservation =
       readonly digest: string;
       readonly by: 'get' | 'put';
     }
-  /** The log has responded to a put or a removal with this version. */
+  /** Applying a put or a removal from the log has returned this version. */
   | { readonly type: 'committed'; readonly requestId: string; readonly version: number }
-  /** The good replicas of an acknowledged version that the log still has. */
+  /**
+   * How many good replicas are left of a version that the metadata still lists. `DfsRun.inspect` reports this only if
+   * none is left and the injected faults do not explain the loss.
+   */
   | { readonly type: 'left'; readonly name: string; readonly version: number; readonly goodCopies: number };
 
-/** All clients read the same bytes in one version. */
+/** Checks that all clients that read or write a version see the same content, under the same file name. */
 export function oneDigestPerVersion(): Checker<DfsObservation> {
   const findings = new Findings('one digest per version');
   const digests = new Map<number, { readonly file: string; readonly digest: string }>();
@@ -31,17 +37,18 @@ export function oneDigestPerVersion(): Checker<DfsObservation> {
   });
 }
 
-/** An operation that begins after another of the same file has ended never ends with an older version. */
+/** Checks that a get never returns an older version of a file than any client had seen when the get began. */
 export function versionsOnlyGrow(): Checker<DfsObservation> {
   const findings = new Findings('versions only grow');
   const newest = new Map<string, number>();
+  /** For each busy client, the newest version of its file that had been seen when its operation began. */
   const floors = new Map<string, number>();
   return findings.checker((event) => {
     if (event.type === 'began') floors.set(event.client, newest.get(event.name) ?? 0);
     if (event.type === 'ended') floors.delete(event.client);
     if (event.type !== 'seen') return;
     const floor = floors.get(event.client) ?? 0;
-    // A repeated put returns the version of its first success, which may be older than others by now.
+    // Puts are exempt: a retried put returns the version of its first success, which may be outdated by now.
     if (event.by === 'get' && event.version < floor) {
       findings.add(`${event.client} got version ${event.version} of ${event.name} after ${floor} had been seen.`);
     }
@@ -49,7 +56,7 @@ export function versionsOnlyGrow(): Checker<DfsObservation> {
   });
 }
 
-/** A put or a removal makes at most one version, however often the log has it. */
+/** Checks that a put or a removal creates at most one version, even if retries put it into the log several times. */
 export function oneEffectPerRequest(): Checker<DfsObservation> {
   const findings = new Findings('one effect per request');
   const versions = new Map<string, number>();
@@ -62,7 +69,7 @@ export function oneEffectPerRequest(): Checker<DfsObservation> {
   });
 }
 
-/** An acknowledged version has a good replica as long as the log has the version. */
+/** Checks that an acknowledged version has a good replica for as long as the metadata lists it. */
 export function acknowledgedIsKept(): Checker<DfsObservation> {
   const findings = new Findings('acknowledged is kept');
   const lost = new Set<number>();

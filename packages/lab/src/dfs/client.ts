@@ -1,3 +1,12 @@
+// A client of the simulated file store, which generates the workload of a run (run.ts).
+//
+// The client loops: it pauses, picks a random operation on one of a few files, and waits for the result. Puts and gets
+// run the real `PutMachine` and `GetMachine` of `@grp/dfs`. These do no I/O, so this file performs their effects over
+// the simulated network (calls.ts), and feeds the responses back to them.
+//
+// The results go to the checkers (checkers.ts), and into a history that is checked for linearizability, with each file
+// as a register. As in Jepsen, an operation in the history ends with `ok`, with `fail` if it had no effect, or with
+// `info` if its outcome is unknown. Every put writes a unique value, so that each read can be traced to one write.
 import { below, chance, drive, pick, type Driver } from '@grp/core';
 import { fromUtf8, utf8 } from '@grp/core/wire';
 import { clientConfig, type Manifest, type MetaReply, type MetaRequest, type ServerView } from '@grp/dfs/portable';
@@ -24,33 +33,38 @@ const config = clientConfig.resolve({
   retryMaxMs: 200,
   lateMs: 400,
 });
-/** For most gets. Otherwise, clients would do little else than wait for lost versions. */
+/** Most gets use this short timeout. Otherwise, clients would spend most of their time waiting for lost versions. */
 const shortConfig = { ...config, getTimeoutMs: 300 };
+/** An upload is sent up to `sendsMax` times. After the nth send, the client waits for n times `resendMs`. */
 const resendMs = 60;
 const sendsMax = 4;
+/** The number of responses into which a server splits a read, so that a read can break off midway. */
 const pieces = 3;
 
-/** One client of the store, with one operation at a time. Every content that it writes is its own. */
+/** One process of a client. It runs one operation at a time. */
 export class DfsClient {
   readonly #host: Host;
   readonly #store: Store;
   readonly #calls: Calls;
-  /** The last version and value of each file. */
+  /** The version and value that this client last saw of each file. A compare-and-set (`cas`) expects them. */
   readonly #seen = new Map<string, { readonly version: number; readonly value: string }>();
+  /** The last list of servers that the client has fetched. It may be stale. */
   #view: ServerView | undefined;
+  /** Counts puts and removals, to make their values and request ids unique. */
   #number = 0;
   #isStopped = false;
   #isBusy = false;
+  /** How many gets, puts and removals have ended, whether or not they succeeded. */
   doneCount = 0;
 
   constructor(host: Host, store: Store) {
     this.#host = host;
     this.#store = store;
     this.#calls = new Calls(host, store);
-    this.#pause();
+    this.#scheduleNext();
   }
 
-  /** Starts no further operation. */
+  /** Lets the current operation finish, but starts no more. */
   stop(): void {
     this.#isStopped = true;
   }
@@ -59,7 +73,7 @@ export class DfsClient {
     return !this.#isBusy;
   }
 
-  #pause(): void {
+  #scheduleNext(): void {
     const { clock, random } = this.#host;
     this.#isBusy = false;
     clock.wakeAt(clock.now() + 1 + below(random, 2 * this.#store.settings.pauseMs), () => {
@@ -69,20 +83,21 @@ export class DfsClient {
     });
   }
 
+  /** Starts a random operation: 40% gets, 5% removals, 5% server lists, 30% plain puts and 20% conditional puts. */
   #begin(): void {
     const { random } = this.#host;
     const name = `f${below(random, this.#store.settings.files)}`;
     const draw = below(random, 100);
     if (draw < 40) this.#get(name);
     else if (draw < 45) this.#remove(name);
-    else if (draw < 50) this.#check();
+    else if (draw < 50) this.#refreshView();
     else this.#put(name, draw < 80 ? 'write' : 'cas');
   }
 
   #end(): void {
     this.doneCount++;
     this.#store.observe({ type: 'ended', client: this.#host.name });
-    this.#pause();
+    this.#scheduleNext();
   }
 
   #get(name: string): void {
@@ -110,13 +125,17 @@ export class DfsClient {
     const { random, incarnation, name: client } = this.#host;
     const replicas = (settings.factors && pick(random, settings.factors)) ?? settings.replicas;
     const value = `${client}.${incarnation}.${++this.#number}`;
+    // The padding varies the length. `#get` strips it to recover the value.
     const content = `${value}|${'x'.repeat(below(random, 40))}`;
     const seen = this.#seen.get(name);
-    const isAbsent = kind === 'cas' && (seen === undefined || chance(random, 0.3));
-    const condition = kind === 'write' ? {} : isAbsent ? { ifAbsent: true } : { ifVersion: seen?.version };
-    const asked = kind === 'write' ? value : [isAbsent ? null : (seen?.value ?? null), value];
-    const operation = history.begin({ process: client, f: kind, key: name, value: asked });
+    // A conditional put expects either that the file does not exist, or that it has the version last seen. The history
+    // records it as the pair [expected value, new value].
+    const expectsAbsent = kind === 'cas' && (seen === undefined || chance(random, 0.3));
+    const condition = kind === 'write' ? {} : expectsAbsent ? { ifAbsent: true } : { ifVersion: seen?.version };
+    const recordedValue = kind === 'write' ? value : [expectsAbsent ? null : (seen?.value ?? null), value];
+    const operation = history.begin({ process: client, f: kind, key: name, value: recordedValue });
     observe({ type: 'began', client, name });
+    // Vary the options at random, to exercise the different paths of the put machine.
     const put = {
       name,
       requestId: value,
@@ -143,6 +162,7 @@ export class DfsClient {
   #remove(name: string): void {
     const { history, observe } = this.#store;
     const { name: client, incarnation } = this.#host;
+    // In the history, a removal is a write without a value.
     const operation = history.begin({ process: client, f: 'write', key: name });
     observe({ type: 'began', client, name });
     const requestId = `${client}-${incarnation}-rm-${++this.#number}`;
@@ -155,15 +175,15 @@ export class DfsClient {
     this.#calls.request({ kind: 'remove', name, requestId }, done, this.#calls.beginWrite());
   }
 
-  /** Asks for the list of servers, so that later puts can choose servers themselves. */
-  #check(): void {
+  /** Fetches the list of servers, so that later puts can choose their servers without asking the metadata service. */
+  #refreshView(): void {
     this.#calls.request({ kind: 'servers' }, (reply) => {
       if (reply?.kind === 'servers-listed') this.#view = reply.view;
-      this.#pause();
+      this.#scheduleNext();
     });
   }
 
-  /** Runs production's put machine over the simulated network, until it has a version or fails. */
+  /** Runs a `PutMachine` over the simulated network. Calls `ended` with the new version or the failure. */
   #runPut(
     put: Omit<PutOptions, 'config' | 'random'>,
     content: string,
@@ -172,6 +192,8 @@ export class DfsClient {
     const { clock, random, name } = this.#host;
     const streams = new Map<number, Call>();
     const write = this.#calls.beginWrite();
+    // A real client streams the content to each server. Here a "stream" is a single message, which the network can
+    // lose, so it is retransmitted until the machine closes the stream.
     const open = ({ stream, to, blob, epoch }: Extract<PutEffect, { type: 'open-stream' }>): void => {
       const call = this.#calls.ask(to.address, 'put', { blob, epoch, content }, (response) => {
         if (typeof response === 'string') driver.push({ type: 'stream-failed', stream, problem: response });
@@ -179,15 +201,15 @@ export class DfsClient {
         else driver.push({ type: 'stored', stream, ack: response });
       });
       streams.set(stream, call);
-      const wait = (sends: number): void =>
+      const scheduleResend = (sends: number): void =>
         void clock.wakeAt(clock.now() + resendMs * sends, () => {
           if (!streams.has(stream)) return;
           if (sends < sendsMax) {
             call.repeat();
-            wait(sends + 1);
+            scheduleResend(sends + 1);
           } else driver.push({ type: 'stream-failed', stream, problem: 'unreachable' });
         });
-      wait(1);
+      scheduleResend(1);
     };
     const perform = (effect: PutEffect): void => {
       if (effect.type === 'request') this.#request(effect, driver, write);
@@ -196,6 +218,7 @@ export class DfsClient {
         streams.get(effect.stream)?.end();
         streams.delete(effect.stream);
       } else if (effect.type === 'late') {
+        // A server has stored a replica that was not part of the commit.
         this.#calls.request({ kind: 'add-holders', items: [{ blob: effect.blob, ack: effect.ack }] });
       } else if (effect.type === 'done') ended(effect.version);
       else if (effect.type === 'failed') ended(effect.failure);
@@ -213,7 +236,7 @@ export class DfsClient {
     driver.push({ type: 'source-ended', bytes: content.length, sha256: digestOf(content) });
   }
 
-  /** Runs production's get machine over the simulated network. */
+  /** Runs a `GetMachine` over the simulated network. Calls `ended` with the file or the failure. */
   #runGet(
     machine: GetMachine,
     ended: (outcome: { readonly manifest: Manifest; readonly content: string } | Failure) => void,
@@ -223,6 +246,7 @@ export class DfsClient {
     let content = '';
     const calls = new Map<number, Call>();
     const read = ({ read, from, blob, offset, length }: Extract<GetEffect, { type: 'read' }>): void => {
+      // Only the next piece in order is accepted, so duplicates and pieces that arrive early are ignored.
       let received = 0;
       const call = this.#calls.ask(from.address, 'read', { blob, offset, length, pieces }, (response) => {
         if (typeof response === 'string') driver.push({ type: 'read-failed', read, problem: response });
@@ -244,8 +268,9 @@ export class DfsClient {
     const perform = (effect: GetEffect): void => {
       if (effect.type === 'request') {
         if (this.#store.settings.reports || effect.request.kind !== 'rot-report') this.#request(effect, driver);
-      } else if (effect.type === 'found') ({ manifest } = effect);
+      } else if (effect.type === 'found') manifest = effect.manifest;
       else if (effect.type === 'take') {
+        // The reply to the lookup has brought the content with it, so nothing needs to be read from a server.
         content = fromUtf8(effect.content) ?? '';
         driver.push({ type: 'taken', isGood: digestOf(content) === effect.sha256 });
       } else if (effect.type === 'read') read(effect);
@@ -264,6 +289,7 @@ export class DfsClient {
     driver.push({ type: 'start' });
   }
 
+  /** Performs the `request` effect of a put or get machine, and feeds the reply back to that machine. */
   #request(
     { call, request }: { readonly call: number; readonly request: MetaRequest },
     driver: Driver<

@@ -1,27 +1,31 @@
+// Implements the deprecated `DfsRun.log`. Earlier releases simulated the file store's log with a single object, whereas
+// it is now a real Raft group. This adapter offers that object's interface, so that programs which use it keep working.
 import type { DfsMeta } from '@grp/dfs';
 import type { LogFailure } from '@grp/dfs/protocol';
 import type { LogFaults } from './calls.ts';
 import type { DfsNode } from './node.ts';
 
-/** What `DfsRun.log` offers, for programs that were written when the log was no raft group. */
+/** The type of the deprecated `DfsRun.log`. In its methods, `name` is the name of a server. */
 export interface FormerLog {
   readonly leader: string | undefined;
   readonly truth: DfsMeta;
-  /** The last entry that a server has applied. */
+  /** The highest index of an entry that any server has applied. */
   readonly lastIndex: number;
-  /** `delayMs` has no effect, because the delays are those of the simulated network and disks. */
+  /** The faults of the log. `delayMs` has no effect, because all delays come from the simulated network and disks. */
   trouble: LogFaults & { readonly delayMs?: number };
+  /** Asks the leader to hand over to this server, or to a random other one if `name` is undefined. */
   elect(name: string | undefined): void;
   propose(name: string, entry: Uint8Array, done: (result: Uint8Array | LogFailure) => void): void;
   barrier(name: string, done: (failure: LogFailure | undefined) => void): void;
-  /** Whether this server may serve reads without asking the others. */
+  /** Whether this server holds a leader lease, so that it may serve reads without asking the others. */
   isCurrent(name: string): boolean;
-  /** Gives a replica of the metadata all entries so far, and returns the last index. */
+  /** Overwrites `meta` with a snapshot of `truth`, and returns `lastIndex`. */
   restore(meta: DfsMeta): number;
-  /** Has no effect, because raft tells each server who leads. */
+  /** Has no effect, because Raft tells each server who leads. */
   greet(name: string, isNew?: boolean): void;
-  /** Has no effect, because raft hands each server the committed entries. */
+  /** Has no effect, because Raft hands each server the committed entries. */
   pump(name: string, through?: number): void;
+  /** Ends the faults in `trouble`. */
   calm(): void;
 }
 

@@ -1,3 +1,21 @@
+// A server of the simulated file store. run.ts creates a new `DfsNode` each time a server starts. It has two parts:
+// - The metadata service, which is the real code of `@grp/dfs` on a real Raft replica. On the leader, it includes the
+//   "master", which repairs replicas by sending orders to the file servers. This file supplies only its I/O.
+// - A file server (`serveFiles` and `joinStore`), which is a simplified model of the real one. It keeps blobs, the
+//   contents of file versions, on a `BlobDisk`.
+//
+// A file server talks to the master like this:
+//
+//   join         ->  joined, with a new incarnation
+//   hold-report  ->  unwanted, with the blobs to delete   (the inventory: after the join, and then periodically)
+//   heartbeat    ->  alive, with the current epoch        (periodically)
+//
+// If the master has declared the server lost, it replies `expelled` instead, and the server joins again.
+//
+// Two log positions protect against stale messages. An "incarnation" is the position of a server's latest join, and
+// orders and acknowledgements are valid for one incarnation only. An "epoch" is the position at which a write or
+// deletion was ordered, and keeps a delayed deletion from removing a newer replica. Tests switch these protections off
+// through `StoreSettings.rules`.
 import { below, chance, type Millis } from '@grp/core';
 import { fromUtf8 } from '@grp/core/wire';
 import { DfsMeta, type Ack, type BlobId, type MetaReply, type MetaRequest, type RepairStatus } from '@grp/dfs/portable';
@@ -18,14 +36,15 @@ import type { RaftServer } from '../raft/server.ts';
 import { digestOf, type StoredBlob } from './blob-disk.ts';
 import { Calls, type Handlers, type Call, type Store, type Rpcs } from './calls.ts';
 
+/** How often a node polls the simulated failure detector. */
 const detectMs = 100;
 
-/** One process of a node: the real machines of the metadata on a real raft group, and a file server. */
+/** One process of a server, with its metadata service, Raft replica and file server. */
 export class DfsNode {
   readonly meta: DfsMeta;
   readonly raft: RaftServer<StateMachine>;
   readonly #host: Host;
-  /** What the machines of the metadata use, such as the log. */
+  /** The I/O of the metadata service: access to the log, and orders to file servers. */
   readonly ports: MetaPorts;
   readonly #store: Store;
   readonly #calls: Calls;
@@ -49,6 +68,7 @@ export class DfsNode {
       },
       this.ports,
     );
+    // The handlers need `#calls` themselves, so it gets a function that looks them up later.
     this.#calls = new Calls(host, store, () => handlers);
     const files = serveFiles(host, store, this.meta, this.#calls);
     const handlers: Handlers = { ...files, meta: (bytes, respond) => this.#onRequest(bytes, respond) };
@@ -63,9 +83,10 @@ export class DfsNode {
     return this.#machines.status();
   }
 
-  /** Responds to a request of an operator on this node. */
+  /** Handles a metadata request on this node directly, without going through the network. */
   answer(request: MetaRequest, done: (reply: MetaReply) => void): void {
-    this.#machines.answer(request, false, done);
+    const isCurrent = false;
+    this.#machines.answer(request, isCurrent, done);
   }
 
   #stateMachine(): StateMachine {
@@ -84,6 +105,7 @@ export class DfsNode {
 
   #onRequest(bytes: Uint8Array, respond: (response: Uint8Array) => void): void {
     const request = decodeRequest(bytes);
+    // A leader with a lease has all committed entries, so it can serve a read without a barrier.
     const isCurrent = this.#store.settings.reads === 'lease' && this.raft.replica.isLeased();
     if (request !== undefined) this.#machines.answer(request, isCurrent, (reply) => respond(encodeReply(reply)));
   }
@@ -94,14 +116,14 @@ export class DfsNode {
       propose: (command, done) => {
         this.#store.onProposed?.(command);
         this.raft.replica.propose({ type: 'command', session: 0, sequence: 0, acknowledged: 0, command }, (ended) =>
-          this.#fromLog(ended, (failure) => done(failure ?? ('answer' in ended ? ended.answer : 'unknown'))),
+          this.#deliverLogResult(ended, (failure) => done(failure ?? ('answer' in ended ? ended.answer : 'unknown'))),
         );
       },
       barrier: (done) =>
         this.raft.replica.read(
           'read-index',
           (respond) => respond(undefined),
-          (ended) => this.#fromLog(ended, done),
+          (ended) => this.#deliverLogResult(ended, done),
         ),
       copy: (order, done) => {
         count('copies-ordered');
@@ -121,8 +143,10 @@ export class DfsNode {
     };
   }
 
-  /** Responses of the log can get lost. */
-  #fromLog(ended: Ended | ReadEnded, done: (failure: LogFailure | undefined) => void): void {
+  /**
+   * Passes the outcome of a proposal or barrier to `done`, unless `LogFaults` drops it or replaces it with an error.
+   */
+  #deliverLogResult(ended: Ended | ReadEnded, done: (failure: LogFailure | undefined) => void): void {
     const { logFaults, count } = this.#store;
     const { random } = this.#host;
     const { errors, silence } = logFaults();
@@ -132,6 +156,7 @@ export class DfsNode {
     done(isLost ? 'unknown' : failureOf(ended));
   }
 
+  /** Sends one of the master's orders to a file server, and calls `done` with the first response, if any arrives. */
   #order<Kind extends 'copy' | 'check' | 'delete'>(
     kind: Kind,
     { address }: { readonly address: string },
@@ -145,6 +170,10 @@ export class DfsNode {
     return call;
   }
 
+  /**
+   * While the fault `echo` is active, sends a deletion order again later. By then the server may have stored the blob
+   * anew, and must keep it.
+   */
   #echo(call: Call): void {
     const { clock, random } = this.#host;
     const within = this.#store.echoMs();
@@ -156,6 +185,7 @@ export class DfsNode {
   }
 }
 
+/** Translates Raft's outcome into the failure that the metadata service expects. Returns undefined for a success. */
 function failureOf(ended: Ended | ReadEnded): LogFailure | undefined {
   if (ended.type === 'done') return undefined;
   if (ended.type !== 'not-done') return 'unknown';
@@ -163,6 +193,7 @@ function failureOf(ended: Ended | ReadEnded): LogFailure | undefined {
   return ended.reason === 'not-leader' && ended.leader === undefined ? 'no-quorum' : 'not-leader';
 }
 
+// The intervals of a file server's periodic tasks.
 const heartbeatMs = 150;
 const reportMs = 700;
 const scrubMs = 900;
@@ -170,21 +201,28 @@ const inlineMs = 40;
 
 type Stored = Ack | 'refused' | 'full';
 
-/** Joins the store, says what is on the disk, and joins again when the master has given this server up. */
+/**
+ * Keeps a file server registered with the master: joins, sends heartbeats and inventories, reports corrupt replicas,
+ * and joins again if it is expelled. The returned object always has the current incarnation, which is undefined while
+ * the server is joining.
+ */
 function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnation: number | undefined } {
   const { name, clock, random } = host;
   const { count } = store;
   const disk = store.disk(name);
   const server: { incarnation: number | undefined } = { incarnation: undefined };
-  /** The last epoch that the master has sent. */
+  /**
+   * The highest log position that the master has sent since the join. It tells the master how recent an inventory is.
+   */
   let masterEpoch = 0;
   let joins = 0;
-  /** The incarnation in which the master has responded to a report. */
+  /** The last incarnation in which the master has answered an inventory. */
   let reportedIn = 0;
 
   function join(): void {
     server.incarnation = undefined;
     const number = ++joins;
+    // `life` lets the metadata tell a retransmitted join from a new one.
     const life = `${name}-${host.incarnation}-${number}`;
     const zone = store.zoneOf?.(name) ?? '';
     const request = { kind: 'join', node: name, life, address: calls.self, zone, freeBytes: disk.freeBytes } as const;
@@ -197,30 +235,32 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
         }
         server.incarnation = reply.incarnation;
         masterEpoch = reply.incarnation;
-        report();
+        sendInventory();
       });
     ask();
   }
 
-  function beat(): void {
+  function sendHeartbeat(): void {
     const { incarnation } = server;
     if (incarnation === undefined) return;
     const stage = store.settings.retirement?.(name);
+    // A retiring server may declare itself closed only after it has reported its replicas in this incarnation.
     const retirement = stage && { isRetiring: true, isClosed: stage === 'closed' && reportedIn === incarnation };
     const request = { node: name, incarnation, freeBytes: disk.freeBytes, storesInline: true, ...retirement };
     calls.request({ kind: 'heartbeat', ...request, corrupt: { blobs: disk.foundCorrupt() } }, (reply) =>
-      take(incarnation, reply),
+      handleReply(incarnation, reply),
     );
   }
 
-  function report(): void {
+  function sendInventory(): void {
     const { incarnation } = server;
     if (incarnation === undefined || !store.settings.reports) return;
     const request = { node: name, incarnation, asOf: masterEpoch, blobs: disk.inventory() };
-    calls.request({ kind: 'hold-report', ...request }, (reply) => take(incarnation, reply));
+    calls.request({ kind: 'hold-report', ...request }, (reply) => handleReply(incarnation, reply));
   }
 
-  function take(incarnation: number, reply: MetaReply | undefined): void {
+  /** Handles the reply to a heartbeat or an inventory, unless that was sent in an earlier incarnation. */
+  function handleReply(incarnation: number, reply: MetaReply | undefined): void {
     if (incarnation !== server.incarnation || reply === undefined) return;
     if (reply.kind === 'alive') masterEpoch = Math.max(masterEpoch, reply.epoch);
     else if (reply.kind === 'expelled') {
@@ -242,19 +282,21 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
   }
 
   clock.wakeAt(clock.now(), join);
-  every(host, heartbeatMs, beat);
-  every(host, reportMs, report);
+  every(host, heartbeatMs, sendHeartbeat);
+  every(host, reportMs, sendInventory);
   every(host, scrubMs, scrub);
   return server;
 }
 
 /**
- * The file server of one process. It stores, sends, replicates and deletes blobs, and reports its inventory. Returns
- * how it responds to others.
+ * Starts the file server of one process, which stores, reads, copies and deletes blobs. Returns its request handlers.
  */
 function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Handlers {
   const disk = store.disk(host.name);
-  /** Whether orders of an earlier epoch are refused, and acknowledgements contain the incarnation. */
+  /**
+   * Whether the server guards against stale orders: it then refuses orders for another incarnation, and keeps replicas
+   * that are newer than a deletion. Only a deliberately broken store turns this off.
+   */
   const fences = store.settings.rules.fencesDrops !== false;
   const server = joinStore(host, store, calls);
 
@@ -262,6 +304,7 @@ function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Hand
     return server.incarnation === undefined ? 'unreachable' : (disk.blobs.get(blob) ?? 'missing');
   }
 
+  /** Fetches a replica from another server, verifies its digest, and stores it. */
   function copy(order: CopyOrder, respond: (response: Ack | CopyProblem) => void): void {
     const { blob, epoch, bytes, sha256, from, to } = order;
     if (fences && to.incarnation !== server.incarnation) return respond('target-unreachable');
@@ -277,19 +320,23 @@ function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Hand
     });
   }
 
+  /** Writes a blob to disk, and calls `done` with the acknowledgement or the problem. */
   function save(write: Rpcs['put']['request'], done: (stored: Stored) => void): void {
     const { name, clock, random } = host;
     const { incarnation } = server;
     const later = (ms: Millis, action: () => void): void => void clock.wakeAt(clock.now() + ms, action);
     disk.write(write, random, later, (problem) => {
-      // A server that was declared lost meanwhile acknowledges nothing.
+      // Do not respond if the server had not joined when the write began, or has been expelled since.
       if (incarnation === undefined || (fences && incarnation !== server.incarnation)) return;
       done(problem ?? { node: name, incarnation, epoch: write.epoch });
       if (problem === undefined) store.onStored(name);
     });
   }
 
-  /** Stores the small files from log entries. */
+  /**
+   * Small files travel inside their log entry ("inline") instead of being uploaded. This writes those that are assigned
+   * to this server to its disk, and tells the master once they are stored.
+   */
   function storeInline(): void {
     const { incarnation } = server;
     if (incarnation === undefined) return;
@@ -331,6 +378,7 @@ function serveFiles(host: Host, store: Store, meta: DfsMeta, calls: Calls): Hand
   };
 }
 
+/** Yields the responses to a read: either one problem, or the requested range in at most `pieces` parts. */
 function* piecesOf(
   stored: StoredBlob | 'unreachable' | 'missing',
   { offset, length, pieces }: Rpcs['read']['request'],

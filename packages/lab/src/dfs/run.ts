@@ -1,3 +1,16 @@
+// Assembles a simulated file store. `DfsRun` creates the servers (node.ts), their disks (blob-disk.ts) and the clients
+// (client.ts) in one simulated world. A scenario, such as those in chaos.ts, then advances time, injects faults, and
+// calls `finish` to get the report.
+//
+// The run also keeps its own replica of the metadata, `truth`, which no fault affects. It applies each log entry to
+// `truth` as soon as the first server applies that entry.
+//
+// The run checks that:
+// - Every server gets the same result for each entry.
+// - Every blob (the content of a file version) still has a good replica, unless the faults explain its loss
+//   (losses.ts).
+// - No request takes effect twice, and clients see consistent versions (checkers.ts).
+// - The clients' operations are linearizable, and a leader's read lease excludes other leaders.
 import { GrpError, type Address, type Millis, type Random } from '@grp/core';
 import { equalBytes } from '@grp/core/wire';
 import { DfsMeta, type MasterConfig } from '@grp/dfs/portable';
@@ -23,10 +36,11 @@ import { formerLog, type FormerLog } from './former-log.ts';
 import { Losses } from './losses.ts';
 import { DfsNode } from './node.ts';
 
-/** A simulated file store and its clients. */
+/** The options of a simulated file store and its clients. */
 export interface DfsRunOptions extends RunOptions, Partial<StoreSettings> {
+  /** The number of clients (default 3). */
   readonly clientCount?: number;
-  /** The servers are in so many zones, in turn (default: in none). */
+  /** The number of zones, to which the servers are assigned round-robin (default: no zones). */
   readonly zoneCount?: number;
 }
 
@@ -35,7 +49,10 @@ export type DfsApp = DfsNode | DfsClient;
 /** The result of a run of the file store. */
 export type DfsRunReport = RunReport;
 
-/** Short times and small limits, so that everything happens often. */
+/**
+ * The settings of the master (the part of the Raft leader that repairs replicas). The short times and small limits make
+ * repairs, timeouts and cleanups happen often in a run of a few seconds.
+ */
 const quickMaster: Partial<MasterConfig> = {
   graceMs: 250,
   settleMs: 150,
@@ -51,7 +68,10 @@ const quickMaster: Partial<MasterConfig> = {
 
 const noFaults: LogFaults = { errors: 0, silence: 0 };
 
-/** Snapshots are taken often, and an entry or a snapshot of the metadata still fits into few messages. */
+/**
+ * Raft's `smallLimits` cause frequent snapshots. The byte limits are raised, so that an entry or a snapshot of the
+ * metadata still fits into a few messages.
+ */
 const logConfig = raftConfig.resolve({
   ...smallLimits,
   appendBytesMax: 4_000,
@@ -66,24 +86,27 @@ const logConfig = raftConfig.resolve({
 export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent> {
   readonly world: World<DfsApp>;
   readonly servers: readonly string[];
-  /** The metadata after every entry that a server has applied. All replicas must end with it. */
+  /** The reference copy of the metadata. It has every entry that any server has applied, and is immune to faults. */
   readonly truth: DfsMeta;
+  /** How often the results of the log are currently lost or replaced by errors. */
   logTrouble = noFaults;
   readonly #random: Random;
-  /** Servers that nodes wrongly believe to be down. */
+  /** The servers that the simulated failure detector reports as down even if they are running. */
   readonly suspected = new Set<string>();
-  /** Destroys replicas, and knows which versions may be lost by that. */
+  /** Destroys replicas, and tracks which versions the store is therefore allowed to lose. */
   readonly losses: Losses = new Losses(this);
-  /** @deprecated The faults no longer wait for the repair, so it has no effect. */
+  /** @deprecated It has no effect, because faults do not wait for the repair. */
   wounded: { readonly name: string; readonly life: string | undefined } | undefined;
-  /** Called when a server has acknowledged a blob. This is the worst moment to lose its disk. */
+  /** Called when a server has acknowledged a blob. A fault can set this hook to wipe the disk at the worst moment. */
   onStored: (name: string) => void = () => {};
-  /** Deletions are repeated after at most this time. 0: never. */
+  /**
+   * If this is above 0, each deletion order is sent a second time, after 30 ms plus a random delay of up to this long.
+   */
   echoMs: Millis = 0;
   readonly #options: DfsRunOptions;
   readonly #disks = new Map<string, BlobDisk>();
   readonly #raft: RaftGroup;
-  /** The responses to the log's entries, by index. */
+  /** The result of applying each log entry to `truth`, by index. */
   readonly #results = new Map<number, Uint8Array>();
   readonly #history: OperationHistory;
   protected readonly checkers = [
@@ -93,6 +116,10 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     acknowledgedIsKept(),
     leaseExcludesOthers(),
   ];
+  /**
+   * True once `inspect` has found a lost version. The checkers report only in `finish`, so this flag is what lets a
+   * scenario stop early.
+   */
   #isLost = false;
   #lastIndex = 0;
 
@@ -156,7 +183,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
       },
       servers,
       history: this.#history,
-      // A leader is known by its address, which is how it announces itself.
+      // An argument with a colon is already an address.
       address: (name) => (name.includes(':') ? name : world.address(name, dfsPort)) as Address,
       transport: (host) => bus.over(host.transport(dfsPort)),
       startRaft: (host, state, onEffect) => this.#raft.start(host, state, { onEffect }),
@@ -184,22 +211,25 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     return this.disk(name);
   }
 
+  /** Returns the disk that holds a server's blobs. It survives crashes and restarts. */
   disk(name: string): BlobDisk {
     const disk = this.#disks.get(name) ?? new BlobDisk();
     this.#disks.set(name, disk);
     return disk;
   }
 
+  /** Returns a server's zone, or an empty string if the run has no zones. */
   zoneOf(name: string): string {
     const { zoneCount = 1 } = this.#options;
     return zoneCount > 1 ? `z${(this.servers.indexOf(name) % zoneCount) + 1}` : '';
   }
 
-  /** The node of the leader. */
+  /** Returns the node of the current leader, if there is one. */
   master(): DfsNode | undefined {
     return this.#running(this.leader() ?? '');
   }
 
+  /** Returns the clients that are running. */
   clients(): readonly DfsClient[] {
     const { world } = this;
     return world.names.flatMap((name) => {
@@ -208,7 +238,9 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     });
   }
 
-  /** The server that leads the log. */
+  /**
+   * Returns the name of the running server that believes it leads the log, in the highest term if there are several.
+   */
   leader(): string | undefined {
     return this.#raft.leader();
   }
@@ -218,7 +250,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     this.#raft.handOver(to);
   }
 
-  /** @deprecated The log is a real raft group: use `leader`, `handOver` and `truth`. */
+  /** @deprecated The log is a real Raft group: use `leader`, `handOver` and `truth`. */
   get log(): FormerLog {
     return formerLog(
       this,
@@ -234,6 +266,10 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     if (next !== undefined) this.handOver(next);
   }
 
+  /**
+   * Crashes a server, unless it is already down. `host` is a power failure, which can also lose unsynced writes to the
+   * Raft log. Unfinished writes of blobs can be lost with either kind.
+   */
   crash(name: string, kind: 'process' | 'host'): void {
     if (this.world.state(name) === 'crashed') return;
     this.#raft.crash(name, kind, this.random);
@@ -251,24 +287,31 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   }
 
   override observe(event: DfsObservation | RaftEvent | LeaseEvent): void {
-    if (event.type === 'leased' && this.#options.reads === 'majority') return; // it is not used
+    // If reads ask a majority, nothing relies on the lease, so it is allowed to be wrong.
+    if (event.type === 'leased' && this.#options.reads === 'majority') return;
     if (event.type === 'role' && event.role === 'leader') this.count('leader-changes');
     super.observe(event);
   }
 
-  /** Good, durable replicas of a blob at servers that the log counts. */
+  /** Counts the servers that the metadata lists as holders of a blob, and that have a good replica on disk. */
   goodHolders(blob: string): number {
     const holders = this.truth.state.blobs.get(blob)?.holders ?? [];
     return holders.filter((name) => this.disk(name).hasGood(blob)).length;
   }
 
-  /** Good replicas of a blob that the log knows of, without those on one server. */
+  /**
+   * Counts the servers, other than `without`, that the metadata lists as holders of a blob. A holder with a corrupt
+   * replica is left out, but a holder with no replica at all is counted.
+   */
   claimedHolders(blob: string, without: string): number {
     const holders = this.truth.state.blobs.get(blob)?.holders ?? [];
     return holders.filter((name) => name !== without && this.disk(name).blobs.get(blob)?.isBad !== true).length;
   }
 
-  /** Looks for versions without a good replica, on a disk or in the log, that no fault explains. */
+  /**
+   * Reports each version whose content is neither intact on any disk nor held in the metadata (as that of a new small
+   * file is), unless the faults explain the loss.
+   */
   inspect(): void {
     for (const { blob, name, version } of this.truth.state.blobs.values()) {
       const goodCopies = this.servers.filter((server) => this.disk(server).hasGood(blob)).length;
@@ -297,24 +340,28 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     return this.world.names.includes(name) && this.world.state(name) === 'running';
   }
 
-  /** The first server that applies an entry decides its response. */
+  /**
+   * Called whenever a server applies an entry. The first time, applies the entry to `truth` as well, and checks its
+   * effects. Every time, compares the result of the server with that of `truth`.
+   */
   #onApplied(name: string, index: number, entry: Uint8Array, result: Uint8Array): void {
     const { position } = this.truth.state;
-    const known = this.#results.get(index) ?? this.truth.apply(entry, index);
+    const expected = this.#results.get(index) ?? this.truth.apply(entry, index);
     if (!this.#results.has(index)) {
       this.count('entries');
-      this.#observeCommits(entry, known);
+      this.#observeCommits(entry, expected);
       for (const problem of this.losses.judgeDrops(entry, position, this.world.now)) {
         this.violate('acknowledged is kept', problem);
       }
     }
-    this.#results.set(index, known);
+    this.#results.set(index, expected);
     this.#lastIndex = Math.max(this.#lastIndex, index);
-    if (!equalBytes(result, known)) {
+    if (!equalBytes(result, expected)) {
       this.violate('state machine safety', `${name} responded to entry ${index} differently.`);
     }
   }
 
+  /** Tells the checkers about each request that an entry has committed. An entry can hold several commands. */
   #observeCommits(entry: Uint8Array, response: Uint8Array): void {
     const results = decodeResults(response) ?? [];
     for (const [at, command] of (decodeCommands(entry) ?? []).entries()) {
@@ -324,6 +371,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     }
   }
 
+  /** Records an unexpected exception in a node or client as a violation. A `GrpError` is rethrown instead. */
   #onFatal(name: string, cause: unknown): void {
     if (cause instanceof GrpError) throw cause;
     this.violate('assertion', `${name}: ${cause instanceof Error ? (cause.stack ?? cause.message) : String(cause)}`);
