@@ -4,7 +4,7 @@
 // A storm first draws its "plan", which lists the kinds of faults that this seed uses and gives each a strength. It
 // then injects one fault at a time, at random intervals. There are two groups of faults:
 // - Loss, duplication, reordering and delay are settings of all links. They apply from the start of the storm to its
-//   end, and each such fault only draws new values for them.
+//   end. Injecting one of them just draws new values for these settings.
 // - Every other fault, such as a crash or a partition, is undone after a random time. These faults can overlap.
 //
 // A storm ends with `stop` or with `world.calm()`. Seeds are only reproducible as long as the storm draws its random
@@ -176,8 +176,8 @@ class Storm implements Chaos {
     const now = this.#world.counts();
     const since = (kind: TraceKind): number => now[kind] - this.#countsAtStart[kind];
     const happened = (kind: FaultKind): number => {
-      // The trace has no event for a delay, so every change of the network settings is counted as one. That would be
-      // misleading if the plan has no delays.
+      // The trace has no event for delays, so any change of the link settings is counted as a delay fault, provided
+      // that the plan includes delays.
       if (kind === 'delay' && this.plan.delay === undefined) return 0;
       return witnesses[kind].reduce((sum, witness) => sum + since(witness), 0);
     };
@@ -234,7 +234,7 @@ class Storm implements Chaos {
     const restart = (): void => {
       if (world.state(name) === 'crashed') world.restart(name, { disk });
     };
-    // Restart 30% of the nodes after only 50 ms, to cover the case that a node is back before its peers miss it.
+    // After 30% of crashes, restart the node in only 50 ms. The random delay would rarely test so quick a restart.
     this.#scheduleUndo(restart, chance(this.#random, 0.3) ? 50 : undefined);
   }
 
@@ -305,7 +305,7 @@ class Storm implements Chaos {
     if (Object.keys(settings).length > 0) this.#world.network.set(settings);
   }
 
-  /** Calls `undo` after `afterMs`, or by default after a random time with the mean `lastsMs`. */
+  /** Calls `undo` after `afterMs`, or by default after a random time that averages `lastsMs`. */
   #scheduleUndo(undo: () => void, afterMs?: Millis): void {
     const ms = afterMs ?? (this.#options.lastsMs ?? 3_000) * exponential(this.#random);
     this.#world.at(this.#world.now + ms, () => {

@@ -63,7 +63,7 @@ export interface Pair {
 /** One direction between two hosts, with its settings and its queue. */
 export class Link {
   settings: LinkSettings;
-  /** When the link will have transmitted all queued bytes. This time is all that is stored of the queue. */
+  /** When the link will have transmitted all queued bytes. The queue needs no other state. */
   #freeAt: Millis = 0;
 
   constructor(settings: LinkSettings) {
@@ -99,7 +99,7 @@ export interface RuleHosts {
   readonly to?: readonly number[] | undefined;
 }
 
-/** All links of a world. If several rules set the same value for a link, the latest rule wins. */
+/** All links of a world. If several rules override the same setting of a link, the latest rule wins. */
 export class Links {
   readonly #initial: LinkSettings;
   #common: LinkSettings;

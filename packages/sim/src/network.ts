@@ -238,7 +238,7 @@ export class Network {
     engine.schedule(engine.now + delayMs, new Datagram(this, from, to, bytes, serial));
   }
 
-  /** Handles a datagram that has reached its destination. A partition that began while it was in flight drops it. */
+  /** Handles a datagram's arrival. Checks reachability again, because a partition may have begun since it was sent. */
   arrive(datagram: Datagram): void {
     const { from, to, serial } = datagram;
     if (!this.reachable(from.host, to.host)) this.#drop('drop.partition', from, to, serial);

@@ -3,8 +3,8 @@
 //
 // The difficulty is that nodes use real promises, whose continuations run only when the simulator yields to the
 // JavaScript runtime. They have to run before the next event, or an `await` would appear to take virtual time.
-// - An asynchronous run therefore yields between events, for one "turn": a macrotask, before which the runtime runs all
-//   pending continuations.
+// - An asynchronous run therefore yields between events. It waits for one macrotask, called a "turn", and the runtime
+//   runs all pending continuations in the meantime.
 // - A synchronous run never yields. It is faster, but only suits nodes that use no promises.
 import { GrpError, invariant, type Millis } from '@grp/core';
 import { simError } from './errors.ts';
@@ -133,7 +133,7 @@ export class Runner {
     };
     this.#pendingRunCount++;
     try {
-      await settle(); // Promises that were settled before the run continue before time advances.
+      await settle(); // Let continuations that are already pending run before time advances.
       await body(settle);
       await settle();
     } finally {

@@ -220,7 +220,7 @@ class StreamSocket implements ByteStream, Job {
   /** How many more bytes may be sent: `windowBytes`, less the bytes that are in flight or unread at the peer. */
   #credit: number;
   #unackedBytes = 0;
-  /** The start of the timeout: when the peer last responded, or when bytes were sent while none were in flight. */
+  /** `timeoutMs` is measured from this time. It is reset when the peer responds, and when an idle socket sends. */
   #progressAt: Millis = 0;
   /** Whether a timeout check is scheduled. */
   #watched = false;
@@ -313,7 +313,7 @@ class StreamSocket implements ByteStream, Job {
   }
 
   /**
-   * Opens the accepting side of a connection, and sends the confirmation to the dialler. Does nothing the second time.
+   * Opens the accepting side of a connection, and sends the confirmation to the dialler. Repeated calls do nothing.
    */
   confirm(): void {
     const other = this.other;
@@ -434,13 +434,13 @@ class StreamSocket implements ByteStream, Job {
     this.proc.post(this);
   }
 
-  /** Like `#dispatch`, but in a separate engine event, so that no handler runs inside a call of the process. */
+  /** Like `#dispatch`, but in a separate engine event, so that no handler runs inside a call such as `write`. */
   #scheduleDispatch(): void {
     const { engine } = this.proc;
     engine.schedule(engine.now, { run: () => this.#dispatch() });
   }
 
-  /** Handles the next waiting event. Returns false if there was none, or if it was the final `onClose`. */
+  /** Handles the next waiting event. Returns false if none can be handled now, or if it was the final `onClose`. */
   #dispatchOne(): boolean {
     const handlers = this.#handlers;
     if (this.#closeDue !== undefined) {
@@ -505,7 +505,10 @@ class StreamSocket implements ByteStream, Job {
     this.flow.send({ sizeBytes: 0, land: () => other.onAck(ackBytes, creditBytes) });
   }
 
-  /** Sends as many queued bytes as the credit allows. Once the queue is empty, signals `onDrain` and sends the end. */
+  /**
+   * Sends as many queued bytes as the credit allows. Once the queue is empty, schedules `onDrain` if the process
+   * expects it, and sends the end marker if `end` has been called.
+   */
   #flush(): void {
     const other = this.other;
     if (this.state !== 'open' || other === undefined) return;
@@ -575,7 +578,7 @@ class StreamSocket implements ByteStream, Job {
 export interface StreamSettings {
   /** The limit, in each direction, on bytes that are in flight or that the receiver has not read (default 262,144). */
   readonly windowBytes: number;
-  /** How many unsent bytes must be queued for `write` to return false (default 65,536). */
+  /** `write` returns false once this many bytes are waiting to be sent (default 65,536). */
   readonly writeBufferBytes: number;
   /** A stream whose bytes are not acknowledged for this long ends with `timeout` (default 924,600 ms). */
   readonly timeoutMs: Millis;
@@ -667,7 +670,8 @@ class Flow {
 
   #sendQueued(): void {
     while (!this.#isSending && this.#queued.length > 0) {
-      // All stalled segments are delivered together when the stall ends, so on a limited link, do not add to them.
+      // When a stall ends, all stalled segments arrive together. On a link with limited bandwidth, stop sending during
+      // the stall, so that this burst stays small.
       if (this.#stalled.length > 0 && this.#bandwidth() < Infinity) return;
       const waitMs = this.send(this.#queued.shift() as Segment);
       if (waitMs === 0) continue;
