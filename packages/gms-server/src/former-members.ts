@@ -1,9 +1,9 @@
 // Keeps track of nodes that used to be in the multicast group, and implements `grp node forget` for the role gms.
 //
-// A crashed member simply disappears from the group's view (its current member list). The node still needs to know
-// about it, to show it in the console and to contact it in case it returns. When an operator forgets the node, this
-// file removes those records. If the operator also declares it dead, a group that has lost its majority can continue
-// without it.
+// A crashed member simply disappears from the group's view (its current member list). This node still keeps a record
+// of it, to show it in the console and to contact it in case it returns. When an operator forgets the member, this file
+// removes those records. If the operator also declares it dead, a group that has lost its majority can continue without
+// it.
 import { sleep, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
 import type { GroupMember, LocalGroup, ViewChange } from '@grp/gms';
 import { machineOf } from '@grp/gms/internal';
@@ -64,8 +64,8 @@ export class FormerMembers {
    * Forgets a node for which `hears` is false. Waits for the group to remove it from the view, and then drops its
    * address. If it stays in the view, the result says why.
    *
-   * The node stops counting towards the quorum early only if the operator has declared it dead. Otherwise, it might
-   * just be on the other side of a partition, and both sides could continue (a split brain).
+   * This lowers the quorum only if the operator has declared the node dead. A silent node might just be on the other
+   * side of a partition, and with a lower quorum, both sides could continue (a split brain).
    */
   async forget(name: string, isDeclaredDead: boolean): Promise<Forgetting> {
     const { clock, logger } = this.#ports;
@@ -115,7 +115,6 @@ export class FormerMembers {
     this.remembered = this.remembered.filter(({ name }) => !names.has(name));
     for (const member of gone) this.#gone.set(member.name, { member, at: this.#ports.clock.now() });
     for (const name of names) this.#gone.delete(name);
-    // Keep only the last `goneMax` entries.
     for (const name of [...this.#gone.keys()].slice(0, -goneMax)) this.#gone.delete(name);
   }
 }

@@ -46,7 +46,10 @@ export class GroupJoiner {
   #lastFailure = '';
   /** Whether an attempt has succeeded. It stays true if the member is excluded from the group later. */
   isJoined = false;
-  /** Whether the node has seeds but no `expect`. It becomes false if an attempt finds this node among the seeds. */
+  /**
+   * Whether the node leaves it to others to create the group. This starts as true if the node has seeds but no
+   * `expect`, and becomes false if an attempt finds the node among its own seeds.
+   */
   isJoinOnly: boolean;
 
   constructor(context: HostContext, group: GroupHandle, seeds: FindSeeds) {
@@ -133,8 +136,7 @@ export class GroupJoiner {
   async #watchSeeds(): Promise<void> {
     const { signal } = this.#abort;
     const onEarly = ({ addresses }: GroupSeeds): void => {
-      // `learn` replaces the group's addresses, and an early result is incomplete. So keep the seeds of the last
-      // attempt.
+      // `learn` replaces the group's addresses. An early result is incomplete, so add the seeds of the last attempt.
       if (!signal.aborted) this.#group.learn([...new Set([...addresses, ...this.#given])]);
     };
     while (!signal.aborted) {

@@ -47,8 +47,8 @@ const rememberedMax = 64;
  * without itself. This fits into the extra time that the host allows (its `leaveSlackMs`).
  */
 const leaveMsMin = 400;
-// Advice for a restarted or new node that is waiting for a group. Finding some of its former members does not entitle a
-// node to create the group, because the others may be running it behind a partition. So the operator has to decide.
+// Advice for the operator of a node that is waiting for a group. A restarted node must not create the group just
+// because it has found some former members: the others may be running it behind a partition. So the operator decides.
 const joinOnlyAdvice =
   'a node with only --join creates no multicast group: start its seed, or restart the running nodes with --expect and their number';
 const expectAdvice = 'start the other nodes, or restart the running ones with a lower --expect';
@@ -308,7 +308,7 @@ async function stopMember({ clock, logger }: GmsContext, group: GroupHandle, how
   // leave, because the others may already count it towards their majority.
   if (!leave || machineOf(group).isMinority) return;
   try {
-    // After its own timeout, `leave` may need up to `lastVoteMs` more. Reserve that time, but at most half of ours.
+    // `leave` can overrun its timeout by `lastVoteMs`. Reserve that time, but at most half of `timeoutMs`.
     const leaving = group.leave({ timeoutMs: timeoutMs - Math.min(lastVoteMs, timeoutMs / 2), signal });
     const left = await settlesWithin(clock, leaving, { ms: Math.max(timeoutMs, leaveMsMin), signal });
     if (!left) logger.log('warn', 'gms.leave-cut-short', { timeoutMs });

@@ -1,8 +1,8 @@
 // The HTTP API of the role gms (`/v1/gms/…`), and the JSON form of the group's events.
 //
 // `gmsApi`, at the end of the file, defines the routes. The node serves them (role.ts), and the `grp gms` commands use
-// the same definitions to send typed requests. Because the command line imports this file, it takes only types from
-// @grp/gms.
+// the same definitions to send typed requests. This file imports only types from @grp/gms, so that the command line
+// does not have to load the protocol.
 //
 // A "view" is the group's numbered member list, whose first member is the leader. The field `founding` is an id that
 // the group gets when it is created, and that tells apart two groups of the same name.
@@ -118,8 +118,8 @@ export interface GmsRouteOptions {
 }
 
 /**
- * How many messages `multicastMany` keeps in flight. This is enough for the protocol to fill its batches, but too few
- * to overflow the group's send queue.
+ * The most messages that `multicastMany` has in flight. This is enough for the protocol to fill its batches. With
+ * payloads of up to about 16 KB, they also fit into the group's send queue (`sendQueueBytes`, 4 MiB by default).
  */
 const outstandingMax = 256;
 

@@ -2,7 +2,7 @@
 // (called "groups" in the code), their members and their rules, and is implemented in @grp/tracker. This file connects
 // it to the host: to its port, the data directory, the metrics and the HTTP API.
 //
-// The tracker saves its channels in a journal in the data directory. Without one, a restart loses them.
+// The tracker saves its channels in a journal in the data directory. Without a data directory, a restart loses them.
 import { join } from 'node:path';
 import { defined, parseAddress, type Streams } from '@grp/core';
 import { serve, type Registry, type RoleContext, type RunningRole } from '@grp/host';

@@ -2,7 +2,7 @@ import { defined } from '@grp/core';
 import { asDocument } from '@grp/host';
 import type { Command, CommandName, GroupInfo, ListedMember, ResultOf, Tracker } from '@grp/tracker';
 
-/** `members` reads at most this many pages. */
+/** The most pages of a member list that one request reads. */
 const pagesMax = 1_000;
 /** The lists of a policy that can continue on further pages. */
 const listNames = ['allow', 'deny', 'bans', 'invited', 'absent', 'unreserved'] as const;
@@ -54,7 +54,7 @@ export class TrackerRequests {
     return policy;
   }
 
-  /** Returns the members of a channel, joining the tracker's pages. `number` is the version of the member list. */
+  /** Returns the members of a channel from all of the tracker's pages. `number` is the version of the member list. */
   async members(group: string) {
     const members: ListedMember[] = [];
     let page = await this.tracker.execute({ do: 'members', group });

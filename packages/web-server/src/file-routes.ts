@@ -1,11 +1,12 @@
 // Gives the users of the web page access to the file store (the role dfs), and enforces who may use which file.
 //
-// The file store supplies the routes, but knows nothing about sessions or rooms. `fileScope` wraps those routes in
-// hooks that ask the chat. There are two kinds of files:
+// The file store supplies the routes, but does not know who is logged in or who can read a room. `fileScope` wraps
+// those routes in hooks that ask the chat. There are two kinds of files:
 // - A room's files are in `.rooms/ID/`. Whoever can read the room can read and change them (design record 18 in
 //   docs/adr). The directory may also hold files of an earlier room with the same id. Those are "closed": they are
 //   refused and hidden from listings. All other files of the room are "open". room-files.ts has the exact rule.
-// - All other files are "common". Every account can use them if the option `files` is set, and nobody can otherwise.
+// - All other files are "common". Users can reach them only if the option `files` is set. For files in an S3 bucket,
+//   the file store also applies the bucket's permissions.
 //
 // A request passes through these hooks:
 // 1. `onRequest` checks that the route is offered to users, and that the session is valid.
@@ -186,8 +187,8 @@ async function resolveName(
 }
 
 /**
- * Checks that the versions that a request uses are open. A request uses the version that it names, or else the newest.
- * If it changes the file, it uses the newest version in any case.
+ * Refuses a request that uses a closed version of a file. A read uses the version that it names, or else the newest. A
+ * change always uses the newest version, in addition to any version that it names.
  * @throws GrpError CHAT_FILE_DENIED
  */
 async function checkFile(store: Store, visit: RoomVisit, request: FastifyRequest): Promise<void> {

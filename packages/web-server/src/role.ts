@@ -31,8 +31,9 @@ import { sessionRoutes } from './session-routes.ts';
  */
 function guardPage(app: FastifyInstance): void {
   app.addHook('onRequest', async (request) => {
-    if (!isLivenessProbe(request) && !isLink(request) && !isFromOwnOrigin(request))
+    if (!isLivenessProbe(request) && !isLink(request) && !isFromOwnOrigin(request)) {
       throw httpError('NODE_ORIGIN_REFUSED');
+    }
   });
 }
 
@@ -154,8 +155,8 @@ function chatServers({ host, membership }: RoleContext): readonly string[] {
 }
 
 /**
- * Returns the `host:port` at which each other live member offers `service`. The host is the member's TLS name if it has
- * announced one, and otherwise its IP address.
+ * Returns the `host:port` of `service` on the other live members that offer it. The host is the member's TLS name if it
+ * has announced one, and otherwise its IP address.
  */
 function othersWith(membership: Membership | undefined, service: 'chat' | 'web'): readonly string[] {
   return (membership?.members() ?? []).flatMap(({ id, address, tags, status }) => {

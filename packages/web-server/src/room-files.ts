@@ -40,7 +40,7 @@ const clockSkewMaxMs = 1_000;
 
 /**
  * Whether a version with the time `at` was stored during the life of the room. If the room does not exist (`createdAt`
- * is 0), no version was. If it exists but its creation time is unknown or wrong, every version passes.
+ * is 0), no version was. If it exists but its creation time is unknown or far in the future, every version passes.
  */
 export function isSinceRoom({ room, nowMs }: RoomVisit, at: number): boolean {
   const { createdAt, invitedOnly, members } = room;
@@ -50,9 +50,9 @@ export function isSinceRoom({ room, nowMs }: RoomVisit, at: number): boolean {
 }
 
 /**
- * Whether a version of a file belongs to the room. That is the case if it is no older than the room or one of the
- * room's first messages. An older version is open only if its author's name still belongs to the same account, and one
- * of these holds:
+ * Whether a version of a file belongs to the room. That is the case if it was stored after the room was created, or
+ * after any of the room's first messages. An older version is open only if its author's name still belongs to the same
+ * account, and one of these holds:
  * - The chat was never restored, recovered or forked (`isOriginalChat`), so it cannot have lost a room.
  * - The user is the author.
  * - The author has attached this version to one of the room's first messages.

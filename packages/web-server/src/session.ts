@@ -12,7 +12,7 @@ export interface PageSession {
 }
 
 const cookieName = 'grp-session';
-/** The cookie lasts as long as a session of the chat. */
+/** The cookie's lifetime, which equals the default of the chat's setting `sessionMs`. */
 const maxAgeS = 30 * 86_400;
 
 /** Reads the session from a request's cookie. Returns undefined if the cookie is missing or malformed. */
