@@ -1,11 +1,16 @@
 import type { Address, Cancel, Transport } from '@grp/core';
 import { warnOfUnknown } from './warnings.ts';
 
-/** Sends objects instead of bytes, by reference. An object must not be changed after it was sent. */
+/**
+ * A transport for objects instead of bytes. The receiver gets the very same object, so do not change it after sending.
+ */
 export interface TypedTransport<Message> {
   readonly self: Address;
   send(to: Address, message: Message): void;
-  /** `onProgress` is called for each part of a long message before its last. */
+  /**
+   * Sets the listener for incoming messages. If a message is split into several datagrams, `onProgress` is called for
+   * each datagram but the last, and `listener` for the last.
+   */
   onReceive(
     listener: (from: Address, message: Message) => void,
     onProgress?: (from: Address, message: Message) => void,
@@ -15,10 +20,14 @@ export interface TypedTransport<Message> {
 const serialBytes = 8;
 
 /**
- * Lets protocol machines exchange typed messages without a codec over the simulated network with its faults. A
- * message takes `sizeOf(message)` bytes of a link (default and at least 8). A long one travels as several datagrams, and
- * arrives if the last of them does. All nodes of one world share one of these; it keeps the last `keepMax` messages
- * (default 1,048,576), and an older one counts as lost.
+ * Lets a test send typed messages over the simulated network, with all its faults, without writing a codec. The message
+ * itself stays in this object, and the datagram carries only its serial number. All nodes of a world must therefore
+ * share one instance.
+ *
+ * A message uses `sizeOf(message)` bytes of the link's bandwidth. The default and the minimum is 8. A message that is
+ * too long for one datagram is sent as several, and it is delivered if the last datagram arrives.
+ *
+ * Only the latest `keepMax` messages are kept (default 1,048,576). An older message that is still in flight is lost.
  */
 export class TypedMessages<Message> {
   readonly #keepMax: number;
@@ -32,6 +41,7 @@ export class TypedMessages<Message> {
     this.#sizeOf = options.sizeOf;
   }
 
+  /** Wraps the transport of one node, so that it sends and receives typed messages. */
   over(transport: Transport): TypedTransport<Message> {
     return {
       self: transport.self,
@@ -42,7 +52,7 @@ export class TypedMessages<Message> {
 
         const { maxPayloadBytes } = transport;
         let bytes = this.#sizeOf?.(message) ?? 0;
-        // The parts before the last have a half added to their serial.
+        // Every datagram but the last carries `serial + 0.5`, which tells the receiver that more is to come.
         for (; bytes > maxPayloadBytes; bytes -= maxPayloadBytes) {
           transport.send(to, datagram(serial + 0.5, maxPayloadBytes));
         }
@@ -52,12 +62,15 @@ export class TypedMessages<Message> {
         transport.onReceive((from, payload) => {
           const serial = new DataView(payload.buffer, payload.byteOffset).getFloat64(0);
           const message = this.#messages.get(Math.floor(serial));
-          if (message !== undefined) (Number.isInteger(serial) ? listener : onProgress)?.(from, message);
+          if (message === undefined) return;
+          const callback = Number.isInteger(serial) ? listener : onProgress;
+          callback?.(from, message);
         }),
     };
   }
 }
 
+/** Creates a payload that holds the serial number, padded with zeros to `bytes`. */
 function datagram(serial: number, bytes: number): Uint8Array {
   const payload = new Uint8Array(Math.max(serialBytes, bytes));
   new DataView(payload.buffer).setFloat64(0, serial);

@@ -1,9 +1,10 @@
-// Mistakes in a test that give only a warning, because the program under test may be correct.
+// Warnings about mistakes in a test, such as a misspelt option or a check that had nothing to look at. They do not fail
+// the test, because the program under test may well be correct.
 import type { GrpError } from '@grp/core';
 import { checkOptions, checkValue, is, warnOnce } from '@grp/core/edge';
 import { simError } from './errors.ts';
 
-/** Warns of options with other names than these. */
+/** Warns if `given` has an option that is not listed in `names`. The values are not checked. */
 export function warnOfUnknown<Options extends object>(
   call: string,
   given: Options,
@@ -12,7 +13,7 @@ export function warnOfUnknown<Options extends object>(
   checkOptions<object>(call, { ...given }, Object.fromEntries(names.map((name) => [name, is.anything])));
 }
 
-/** Warns of a misspelt value. It is no error, because the test of a correct program may have it. */
+/** Warns if the value of the option `name` is not one of `choices`. */
 export function warnOfChoice(call: string, name: string, value: string, choices: readonly string[]): void {
   try {
     checkValue(call, name, value, is.oneOf(...choices));

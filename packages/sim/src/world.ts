@@ -1,3 +1,19 @@
+// The "world" is the object through which a test drives a simulation. It adds nodes, injects faults and advances
+// virtual time. This file defines that API and connects the parts that implement it:
+// - `Engine` holds the virtual time, the event queue, the random numbers and the trace (the record of all events).
+// - `Runner` executes the queued events, and lets promises settle between them.
+// - `Network` carries datagrams and streams between the nodes.
+//
+// Each node has a `Machine`, whose disk and clock survive crashes. Every start of the node creates a new `SimProcess`
+// on that machine, and calls the test's start function with a `Host`: the clock, disk, network and so on, bound to that
+// process. The value that the start function returns is called the node's "app".
+//
+// A node is in one of three states:
+// - running, after `addNode`, `restart` or `resume`.
+// - paused, after `pause`. Its timers and incoming messages wait until it is resumed.
+// - crashed, after `crash` or its own call of `Host.exit`. The old process never gets another callback.
+//
+// `calm` ends all faults and returns every node to the running state.
 import { chance, type Address, type LogFields, type Millis, type Random } from '@grp/core';
 import { callNow, checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
 import { diskChecks, linkChecks, streamChecks, timeCheck } from './checks.ts';
@@ -23,108 +39,134 @@ import type { TraceEvent, TraceKind, TraceOptions } from './trace.ts';
 
 /** Options of a simulated world. */
 export interface WorldOptions<App> {
-  /** All random numbers in the world come from it. */
+  /** The seed from which all random numbers in the world are derived. */
   readonly seed: number | string;
-  /** Starts nodes that are added without their own start function. */
+  /** The start function for `nodes`, and for nodes that `addNode` adds without one. */
   readonly start?: Start<App>;
-  /** Nodes to begin with, in this order. */
+  /** The names of the initial nodes, which are started in this order. */
   readonly nodes?: readonly string[];
-  /** Settings of all links at first; a heal does not change them. */
+  /** The initial settings of all links. They stay in force after `network.heal` and `calm`. */
   readonly network?: Partial<LinkSettings> | undefined;
   /** Settings of all simulated streams. */
   readonly streams?: Partial<StreamSettings>;
   /** Settings of all simulated disks. */
   readonly disk?: Partial<DiskSettings>;
+  /** How many events `World.trace` keeps (default: none). */
   readonly trace?: TraceOptions | undefined;
-  /** Whether `Host.buggify` may return true (default false). */
+  /** Whether `Host.buggify` may return true, which asks a node to inject a rare fault itself (default false). */
   readonly buggify?: boolean;
   /**
-   * When `run` and `runUntil` let promises settle: after each event that calls a node (default), or only after an event
-   * that has resolved a promise of the simulator, such as one of a disk. The second is faster, and enough for nodes
-   * that wait only for such promises.
+   * When `run` and `runUntil` stop to let pending promise callbacks run:
+   * - `each-event` (default): after each event that calls into a node.
+   * - `settled`: only after an event that settles one of the simulator's own promises, such as that of a disk
+   *   operation. This is faster, and is enough if the nodes await no other promises.
    */
   readonly promises?: 'each-event' | 'settled';
 }
 
 /** A change of a node's clock. */
 export interface ClockChange {
-  /** Moves the wall clock; monotonic time stays. */
+  /** Moves the wall clock by this much, forward or backward. The monotonic clock is not affected. */
   readonly jumpMs?: Millis;
-  /** The speed of the clock from now on: local ms per ms of the world, above 0 (default: unchanged). */
+  /** The clock's speed from now on, above 0. At 1.01, it runs 1% faster than world time (default: unchanged). */
   readonly rate?: number;
 }
 
-/** How a node starts again. */
+/** Options of `World.restart`. */
 export interface RestartOptions {
-  /** Default `same`. */
+  /** Whether the node keeps its disk (`same`, the default) or starts with an empty disk. */
   readonly disk?: 'same' | 'empty';
   /**
-   * `new`: the machine has got another IP address. The old one never responds again, so peers learn nothing from it.
-   * Cuts and network settings for single nodes end. Default `same`.
+   * With `new`, the machine gets a different IP address, and whatever is sent to the old address is silently lost. Cuts
+   * and link settings that name this node no longer apply, but a partition does. The default is `same`.
    */
   readonly address?: 'same' | 'new';
 }
 
-/** A simulated distributed system in one thread and in virtual time. Everything that happens depends on the seed. */
+/** A simulated distributed system that runs in one thread and in virtual time. The same seed repeats a run exactly. */
 export interface World<App> {
   readonly seed: number | string;
-  /** Virtual ms since the start. */
+  /** The world time: virtual ms since the world was created. */
   readonly now: Millis;
-  /** Random numbers for the test. Using them does not change anything in the world. */
+  /** Random numbers for the test itself. Drawing from them does not affect any other random choice in the world. */
   readonly random: Random;
+  /** Injects network faults, such as partitions, loss and delay. */
   readonly network: NetworkControl;
 
   /** Adds a machine and starts a node on it. @throws GrpError SIM_NODE_EXISTS */
   addNode(name: string, start?: Start<App>): void;
-  /** In the order of adding, whatever their state. */
+  /** The names of all nodes, including crashed nodes, in the order in which they were added. */
   readonly names: readonly string[];
-  /** The running app. @throws GrpError SIM_NODE_UNKNOWN, SIM_NODE_NOT_RUNNING */
+  /**
+   * Returns the node's app, which is the value that its start function returned.
+   * @throws GrpError SIM_NODE_UNKNOWN, or SIM_NODE_NOT_RUNNING if the node has crashed or has no app yet
+   */
   node(name: string): App;
-  /** The ports of a running node. @throws GrpError SIM_NODE_UNKNOWN, SIM_NODE_NOT_RUNNING */
+  /**
+   * Returns the `Host` that was passed to the node's current process.
+   * @throws GrpError SIM_NODE_UNKNOWN, SIM_NODE_NOT_RUNNING
+   */
   host(name: string): Host;
+  /** Returns the address of a port on the node's machine, whether or not the port is open. */
   address(name: string, port: number): Address;
   state(name: string): 'running' | 'paused' | 'crashed';
   /**
-   * Whether the condition is true for all nodes that have not crashed or exited. If there is none, it is false in the
-   * condition of `runUntil` and `runUntilSync`, which test liveness. Elsewhere it is then true, with a warning.
+   * Returns whether the condition holds for all nodes that have not crashed or exited. The result is false while one of
+   * them is still starting.
+   *
+   * If all nodes are down, the result is false inside the condition of `runUntil` or `runUntilSync`, so that a dead
+   * cluster does not pass a liveness test. Elsewhere it is true, and a warning is printed.
    */
   everyNode(holds: (app: App, name: string) => boolean): boolean;
 
-  /** Kills a process, or cuts the power of its host, so that the disk loses data that was not synced. */
+  /**
+   * Kills the node's process. With the kind `host`, cuts the machine's power instead: peers are not notified, and the
+   * disk may lose data that was not synced.
+   */
   crash(name: string, kind?: CrashKind): void;
-  /** Starts a node again. If it is still running, it crashes first. */
+  /** Starts a node again. If its process is still alive, kills it first. */
   restart(name: string, options?: RestartOptions): void;
-  /** Pauses a process, as SIGSTOP does. Its kernel continues. */
+  /** Pauses the node's process, as SIGSTOP does. The machine's kernel keeps running. */
   pause(name: string): void;
   resume(name: string): void;
   setClock(name: string, change: ClockChange): void;
-  /** From now on, each callback keeps the node busy for this time; 0: no longer. */
+  /** Simulates a slow CPU: from now on, each callback keeps the node busy for `ms`. Pass 0 to end this. */
   setCpuMs(name: string, ms: Millis): void;
+  /** Returns the controls of the node's disk, for example to inject faults. */
   disk(name: string): DiskControl;
   /**
-   * Ends all faults: repairs the network, the disks, the clocks and the CPUs, and resumes or restarts all nodes.
+   * Ends all faults. Restores the network to its initial settings, repairs the disks, clocks and CPUs, resumes the
+   * paused nodes and restarts the crashed nodes.
    */
   calm(): void;
-  /** Calls the listener when `calm` is called, before it ends any fault. */
+  /** Calls the listener once, at the next call of `calm`, before any fault is ended. */
   onCalm(listener: () => void): void;
 
-  /** Calls a function at a time of the world. If it throws, the run ends. */
+  /** Schedules `action` for the world time `ms`. If it throws, the run ends with that error. */
   at(ms: Millis, action: () => void): void;
-  /** Lets time pass at once, for nodes that use no promises. @throws GrpError SIM_NODE_FAILED, SIM_NEEDS_ASYNC */
+  /**
+   * Advances virtual time by `ms` synchronously. Use it only for nodes that need no promises.
+   * @throws GrpError SIM_NODE_FAILED, SIM_NEEDS_ASYNC
+   */
   runFor(ms: Millis): void;
-  /** Lets time pass, and promises settle after each event. @throws GrpError SIM_NODE_FAILED */
+  /**
+   * Advances virtual time by `ms`, and lets promises settle between events.
+   * @throws GrpError SIM_NODE_FAILED
+   */
   run(ms: Millis): Promise<void>;
   /**
    * Runs until the condition is true. Resolves with the virtual ms that this took.
    * @throws GrpError SIM_NODE_FAILED, SIM_TIMEOUT
    */
   runUntil(condition: () => boolean, options?: UntilOptions): Promise<Millis>;
+  /** Like `runUntil`, but synchronous. Use it only for nodes that need no promises. */
   runUntilSync(condition: () => boolean, options?: UntilOptions): Millis;
 
   /** Writes a line into the trace. */
   note(text: string, fields?: LogFields): void;
   /** The SHA-256 of all events so far, in hex. */
   traceHash(): string;
+  /** Returns the events that were kept (see the option `trace`), and the number of events that were not. */
   trace(): { readonly events: readonly TraceEvent[]; readonly omittedCount: number };
   /** How often each kind of event has happened. */
   counts(): Readonly<Record<TraceKind, number>>;
@@ -161,23 +203,26 @@ const untilChecks: OptionChecks<UntilOptions> = { withinMs: timeCheck, everyMs: 
 const portCheck = is.whole({ max: 65_535 });
 const crashCheck = is.oneOf('process', 'host');
 
-/** A machine, and the process on it. */
+/** A node's machine, which outlives crashes, together with the process that runs on it. */
 interface Machine<App> {
   readonly name: string;
+  /** The machine's place in the network. A restart with a new address replaces it. */
   host: NetworkHost;
   readonly clock: HostClock;
   readonly disk: SimDisk;
   readonly start: Start<App>;
   cpuMs: Millis;
+  /** How many times the node has been started. */
   incarnation: number;
-  /** The present or last process. */
+  /** The current process or, after a crash, the last one. */
   proc: SimProcess | undefined;
-  /** The host's functions for this process. */
+  /** The `Host` object that was given to `proc`. This is not a network port. */
   port: Host | undefined;
-  /** The value that `start` returned; undefined while the process starts, and after it has crashed. */
+  /** The value that `start` returned. It is reset to undefined when the process crashes or a new one starts. */
   app: App | undefined;
 }
 
+/** Whether the process is alive. Unlike the state `running`, this includes a paused process. */
 function isRunning({ proc }: Machine<unknown>): boolean {
   return proc?.alive === true;
 }
@@ -192,6 +237,7 @@ class SimWorld<App> implements World<App> {
   readonly #runner: Runner;
   readonly #machines = new Map<string, Machine<App>>();
   readonly #calmListeners: (() => void)[] = [];
+  /** Whether the condition of `runUntil` or `runUntilSync` is being evaluated. See `everyNode`. */
   #isInCondition = false;
 
   constructor(options: WorldOptions<App>) {
@@ -202,7 +248,7 @@ class SimWorld<App> implements World<App> {
     this.network = networkControl(this.#engine, this.#network);
     this.#runner = new Runner(this.#engine, options.promises ?? 'each-event');
     this.random = this.#engine.random.fork('test');
-    // All hosts come first, so that the first node can already send to the last one.
+    // Add all machines before starting any node, so that the first node can already send to the last.
     const machines = (options.nodes ?? []).map((name) => this.#add(name, options.start));
     for (const machine of machines) this.#start(machine);
   }
@@ -227,8 +273,8 @@ class SimWorld<App> implements World<App> {
     const host = this.#network.addHost(name);
     const settings = { ...defaultDiskSettings, ...this.#options.disk };
     const disk = new SimDisk({ engine, owner: host, random: engine.random.fork(`disk:${name}`), settings });
-    const none = { cpuMs: 0, incarnation: 0, proc: undefined, port: undefined, app: undefined };
-    const machine: Machine<App> = { name, host, clock: new HostClock(), disk, start, ...none };
+    const notStarted = { cpuMs: 0, incarnation: 0, proc: undefined, port: undefined, app: undefined };
+    const machine: Machine<App> = { name, host, clock: new HostClock(), disk, start, ...notStarted };
     this.#machines.set(name, machine);
     return machine;
   }
@@ -279,7 +325,7 @@ class SimWorld<App> implements World<App> {
     if (kind === 'host') host.up = false;
     proc?.end(kind);
     machine.app = undefined;
-    // Last, so that unfinished operations of the process have no effect.
+    // End the process first, which abandons its disk operations in flight, and only then discard unsynced data.
     if (losesPower) disk.losePower();
   }
 
@@ -292,7 +338,8 @@ class SimWorld<App> implements World<App> {
       this.#trace('wipe', machine);
     }
     if (address === 'new') {
-      // Everything that is sent to the old address is lost.
+      // The old host stays powered off for good, so whatever is sent to its address is lost. The new host takes over
+      // its `group`, which is its side of the current partition.
       const { group } = machine.host;
       machine.host.up = false;
       machine.host = this.#network.addHost(name);
@@ -327,6 +374,10 @@ class SimWorld<App> implements World<App> {
     this.#trace('clock-drift', machine, Math.trunc(rate * 1_000_000));
   }
 
+  /**
+   * Changes the clock's rate and reschedules the process's timers, because the event queue is in world time. The old
+   * queue entries can stay: a timer never fires early or twice.
+   */
   #setRate({ clock, proc }: Machine<App>, rate: number): void {
     clock.setRate(this.now, rate);
     const timers = [...this.#engine.queue.tasks()].filter((task) => task instanceof Timer);
@@ -372,8 +423,9 @@ class SimWorld<App> implements World<App> {
     checkValue('world.at', 'the action', action, is.function);
     const engine = this.#engine;
     const run = (): void => {
+      // The action may call into a node, so treat it as such an event when deciding whether promises must settle.
       engine.called = true;
-      engine.running = undefined; // errors of the test are not errors of a node
+      engine.running = undefined; // If the action throws, no node must be blamed for it.
       action();
     };
     engine.schedule(ms, { run });
@@ -391,20 +443,23 @@ class SimWorld<App> implements World<App> {
 
   runUntil(condition: () => boolean, options?: UntilOptions): Promise<Millis> {
     return this.#runner.until(
-      this.#condition('world.runUntil', condition),
+      this.#wrapCondition('world.runUntil', condition),
       checkOptions('world.runUntil', options, untilChecks),
     );
   }
 
   runUntilSync(condition: () => boolean, options?: UntilOptions): Millis {
     return this.#runner.untilSync(
-      this.#condition('world.runUntilSync', condition),
+      this.#wrapCondition('world.runUntilSync', condition),
       checkOptions('world.runUntilSync', options, untilChecks),
     );
   }
 
-  /** Refuses a condition that returns a promise, which would count as true at once. */
-  #condition(call: string, condition: () => boolean): () => boolean {
+  /**
+   * Wraps the condition of a run, so that `everyNode` knows when it is called from there. The wrapper throws if the
+   * condition returns a promise, which is truthy and would end the run immediately.
+   */
+  #wrapCondition(call: string, condition: () => boolean): () => boolean {
     checkValue(call, 'the condition', condition, is.function);
     const what = `The condition of ${call}`;
     return () => {
@@ -440,6 +495,7 @@ class SimWorld<App> implements World<App> {
     return machine;
   }
 
+  /** Starts a new process on the machine, and powers the machine on if necessary. */
   #start(machine: Machine<App>): void {
     const engine = this.#engine;
     const proc = new SimProcess(engine, machine.host, machine.clock, ++machine.incarnation);
@@ -448,7 +504,7 @@ class SimWorld<App> implements World<App> {
     machine.proc = proc;
     machine.app = undefined;
     this.#trace('start', machine, proc.incarnation);
-    machine.port = this.#portOf(machine, proc);
+    machine.port = this.#createHost(machine, proc);
     engine.running = machine.name;
     let app: App | Promise<App>;
     try {
@@ -461,6 +517,8 @@ class SimWorld<App> implements World<App> {
       machine.app = app;
       return;
     }
+    // The start function is asynchronous. Make the runner yield to promises, so that it can continue. By the time it
+    // settles, the node may have crashed or restarted, so both handlers check that they are not stale.
     engine.settled = true;
     const fail = this.#runner.watchStart(machine.name);
     app.then(
@@ -477,7 +535,8 @@ class SimWorld<App> implements World<App> {
     this.#engine.trace.event(kind, this.now, machine.host, detail);
   }
 
-  #portOf(machine: Machine<App>, proc: SimProcess): Host {
+  /** Creates the `Host` through which one process uses its machine. */
+  #createHost(machine: Machine<App>, proc: SimProcess): Host {
     const engine = this.#engine;
     const network = this.#network;
     const { name, host, disk } = machine;
@@ -490,7 +549,7 @@ class SimWorld<App> implements World<App> {
       ip: host.ip,
       incarnation,
       clock: processClock(proc),
-      // Labels of forks are part of what a seed means, so they never change.
+      // Never change the label of a fork. It determines the random numbers, so old seeds would stop reproducing.
       random: engine.random.fork(`node:${name}`).fork(`life:${incarnation}`),
       logger: {
         log(level, event, fields) {
@@ -510,15 +569,17 @@ class SimWorld<App> implements World<App> {
         proc.end('process');
         machine.app = undefined;
       },
-      buggify: this.#options.buggify === true ? this.#buggify(machine, proc) : () => false,
+      buggify: this.#options.buggify === true ? this.#createBuggify(machine, proc) : () => false,
     };
   }
 
-  #buggify({ name, host }: Machine<App>, proc: SimProcess): Host['buggify'] {
+  /** Implements `Host.buggify`. A "site" is the name of a place in the node's code that can inject a fault. */
+  #createBuggify({ name, host }: Machine<App>, proc: SimProcess): Host['buggify'] {
     const engine = this.#engine;
     const draws = engine.random.fork('buggify').fork(`${name}:${proc.incarnation}`);
     return (site, probability = 0.05) => {
-      // Each seed chooses the same sites for all nodes.
+      // Each seed enables about a quarter of the sites. The choice depends only on the seed and the name, so it is the
+      // same on every node and at every call.
       const isEnabled = chance(engine.random.fork('buggify-names').fork(site), 0.25);
       const happens = isEnabled && proc.alive && chance(draws, probability);
       if (happens) engine.trace.text('buggify', engine.now, host, site);

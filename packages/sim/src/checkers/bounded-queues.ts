@@ -2,7 +2,7 @@ import type { Millis } from '@grp/core';
 import { warnOfNothingChecked, warnOfUnknown } from '../warnings.ts';
 import { Findings, type Checker } from '../history.ts';
 
-/** The length of a queue. */
+/** Reports the current length of one of a node's queues. */
 export interface QueueEvent {
   readonly type: 'queue';
   readonly at: Millis;
@@ -12,20 +12,20 @@ export interface QueueEvent {
 }
 
 /**
- * No queue exceeds its limit, and at the end, without faults, each one has at most `restMax` entries. Other events are
- * ignored.
+ * Checks that no queue ever exceeds its limit, and that the last reported length of each queue is at most `restMax`.
+ * Events of other types are ignored.
  */
 export function boundedQueues(options: {
-  /** By the queue's name; a queue without a limit is a violation. */
+  /** The maximum length of each queue, by name. A queue that is reported but not listed here is a violation. */
   readonly limits: Readonly<Record<string, number>>;
-  /** The entries that may be left in a queue at the end (default: any number). */
+  /** How many entries may be left in a queue at the end of the run (default: any number). */
   readonly restMax?: number;
 }): Checker<{ readonly type: string } | QueueEvent> {
   warnOfUnknown('boundedQueues', options, ['limits', 'restMax']);
   const findings = new Findings('bounded queues');
   const { limits, restMax = Infinity } = options;
   const last = new Map<string, QueueEvent>();
-  // The worst of each queue is enough: a queue that is too long stays so for many events.
+  // Report only each queue's greatest length. A queue that is too long usually stays so for many events.
   const worst = new Map<string, QueueEvent>();
   return findings.checker(
     (event) => {

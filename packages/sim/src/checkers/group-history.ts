@@ -1,33 +1,45 @@
+// The events that a test records about a multicast group, and the bookkeeping that the checkers in group.ts share.
+//
+// A "view" is a numbered list of the group's members. A member "installs" a view or "delivers" a message when it hands
+// it to the application. A joiner may receive a "state", a snapshot of the application that replaces all earlier
+// messages. The checkers reason about "processes": a process is one membership of a node, so a node that is excluded
+// and joins again is two processes.
+//
+// There are four helpers:
+// - `Participants` tracks each process's current view and how the process ended.
+// - `DeliveriesByView` collects what each process delivered in each view, for the agreement checkers.
+// - `Sends` tracks the order in which messages were sent, for the FIFO and causal order checkers.
+// - `filterConfirmed` drops the deliveries that the other members need not agree with.
 import type { Millis } from '@grp/core';
 import type { CalmEvent } from './liveness.ts';
 
-/** A view, as a member reports it. */
+/** A view (a numbered list of the group's members), as one member reports it. */
 export interface GroupView {
   readonly id: number;
-  /** The members, in the order on which all must agree. */
+  /** The members. Everyone who installs this view must list them in the same order. */
   readonly members: readonly string[];
-  /** The member that numbers the messages, if the protocol has one. */
+  /** The member that assigns sequence numbers to messages, if the protocol has one. */
   readonly leader?: string;
 }
 
 interface AtNode {
-  /** Virtual ms. */
+  /** The time of the event, in virtual ms. */
   readonly at: Millis;
-  /** One start of a process. After a restart, it has another name. */
+  /** The name of the process. A node that restarts must use a new name. */
   readonly node: string;
 }
 
-/** A process began; from now on it wants to be a member. */
+/** A process has started, and is trying to join the group. */
 export interface StartEvent extends AtNode {
   readonly type: 'start';
 }
 
-/** A message was accepted from the application; a refused one is not an event. */
+/** The protocol has accepted a message from the application. Do not record a message that it refused. */
 export interface SendEvent extends AtNode {
   readonly type: 'send';
-  /** Unique in the run. */
+  /** An id for the message that is unique in the run. */
   readonly message: string;
-  /** A hash of its bytes, compared with those that are delivered. */
+  /** A hash of the message's bytes, which is compared with the `payload` of each delivery. */
   readonly payload?: number | string;
 }
 
@@ -41,7 +53,7 @@ export interface DeliverEvent extends AtNode {
   /** Its sequence number, if the protocol numbers messages. */
   readonly sequence?: number;
   readonly payload?: number | string;
-  /** The state of the application after it (`orderHash`, a colour), for the cut of a state transfer. */
+  /** A digest of the application's state after this message. It is used to check the state that a joiner receives. */
   readonly digest?: string;
 }
 
@@ -49,34 +61,37 @@ export interface DeliverEvent extends AtNode {
 export interface InstallEvent extends AtNode {
   readonly type: 'install';
   readonly view: GroupView;
-  /** Its sequence number, for protocols that number views among the messages. */
+  /** Its sequence number, if the protocol numbers views and messages in a single sequence. */
   readonly sequence?: number;
 }
 
-/** A joiner took over the state of the others. */
+/** A joiner has received the application's state from the other members. */
 interface StateEvent extends AtNode {
   readonly type: 'state';
   readonly view: number;
-  /** The last message in it. */
+  /** The sequence number of the last message that the state includes. */
   readonly sequence: number;
   readonly digest?: string;
 }
 
-/** A member has numbered a message, or has done something else that only the leader may do. */
+/** A member has assigned a sequence number, or has done something else that only the leader may do. */
 export interface OrderEvent extends AtNode {
   readonly type: 'order';
   readonly view: number;
 }
 
 /**
- * A process has ended as a member: it crashed or was closed; it asked to leave; or it learned that the others have
- * excluded it. After `exclude` it may come back under the same name, and then counts as a new process.
+ * A process has stopped being a member:
+ * - `crash`: it crashed or was closed.
+ * - `leave`: it asked to leave.
+ * - `exclude`: it learned that the others have excluded it. It may join again under the same name, and is then treated
+ *   as a new process.
  */
 interface EndEvent extends AtNode {
   readonly type: 'crash' | 'leave' | 'exclude';
 }
 
-/** The events for the checkers of groups, in the order in which they happened. */
+/** An event for `groupCheckers`. Record the events in the order in which they happen. */
 export type GroupEvent =
   | StartEvent
   | SendEvent
@@ -88,36 +103,40 @@ export type GroupEvent =
   | CalmEvent;
 
 /**
- * `agreed`: the last deliveries of a process that crashes may differ from those of the others. `safe`: they may not.
+ * The delivery guarantee of a protocol. With `agreed`, the last deliveries of a process that crashes or is excluded may
+ * differ from those of the survivors. With `safe`, even those deliveries must match.
  */
 export type GroupDelivery = 'agreed' | 'safe';
 
 /** One process, with the data that a checker keeps about it. */
 export interface Participant<Own> {
   readonly node: string;
-  /** Counts processes from 0, in the order of their first events. */
+  /** Numbers the processes from 0, in the order in which the checker first saw them. */
   readonly index: number;
+  /** The checker's data about this process. */
   readonly own: Own;
-  /** The last one it installed. */
+  /** The last view that the process installed. */
   view: GroupView | undefined;
+  /** The type of its latest end event, or undefined while the process is alive. */
   end: EndEvent['type'] | undefined;
-  /** The time of its first end; Infinity while it lives. */
+  /** The time of its first end event (it may leave and then crash), or Infinity while it is alive. */
   endedAt: Millis;
 }
 
-/** The living processes and their views. Every checker has its own copy. */
+/** All processes of a run, alive or ended. Each checker has its own instance. */
 export class Participants<Own> {
   readonly all: Participant<Own>[] = [];
   readonly #make: () => Own;
   readonly #byNode = new Map<string, Participant<Own>>();
-  /** The greatest id of an installed view. */
+  /** The highest view id that any process has installed. */
   latest: number | undefined;
 
+  /** @param make creates the `own` data of a new process */
   constructor(make: () => Own) {
     this.#make = make;
   }
 
-  /** The present process of this node. Adds it if it is new. */
+  /** Returns the node's current process, and adds one if the node is new. */
   of(node: string): Participant<Own> {
     return this.#byNode.get(node) ?? this.#begin(node);
   }
@@ -126,7 +145,10 @@ export class Participants<Own> {
     return this.all.filter(({ end }) => end === undefined);
   }
 
-  /** Remembers installed views and ends. Call it after the checker has handled the event. */
+  /**
+   * Records an installed view or the end of a process. Call it after the checker has handled the event, so that the
+   * checker still sees the previous view.
+   */
   note(event: GroupEvent): void {
     if (event.type === 'install') {
       this.of(event.node).view = event.view;
@@ -135,7 +157,7 @@ export class Participants<Own> {
       const participant = this.of(event.node);
       participant.end = event.type;
       participant.endedAt = Math.min(participant.endedAt, event.at);
-      // An excluded process still runs and may join again.
+      // An excluded node keeps running and may join again, so its later events belong to a new process.
       if (event.type === 'exclude') this.#begin(event.node);
     }
   }
@@ -155,7 +177,6 @@ export class Participants<Own> {
   }
 }
 
-/** Whether the event ends a process. */
 function isEnd(event: GroupEvent): event is EndEvent {
   return event.type === 'crash' || event.type === 'leave' || event.type === 'exclude';
 }
@@ -163,20 +184,21 @@ function isEnd(event: GroupEvent): event is EndEvent {
 /** The messages that one process delivered in one view. */
 export interface ViewDeliveries {
   readonly view: number;
-  /** By message. */
+  /** The deliveries, by message id. */
   readonly delivered: Map<string, DeliverEvent>;
 }
 
-/** The messages of one process in each view, and the last message in a state that it received. */
+/** What one process delivered in each of its views, in the order in which it installed them. */
 export interface ProcessViews {
   readonly views: ViewDeliveries[];
-  /** Messages up to here are in a state it received. */
+  /** The process received a state that includes all messages up to this sequence number. */
   covered: number;
 }
 
 /** Collects the messages that each process delivered in each of its views. */
 export class DeliveriesByView {
   readonly participants = new Participants<ProcessViews>(() => ({ views: [], covered: -Infinity }));
+  /** Whether a `calm` event has marked the end of all faults. */
   isCalm = false;
 
   observe(event: GroupEvent): void {
@@ -196,7 +218,10 @@ export function isCovered({ own }: Participant<ProcessViews>, { sequence }: Deli
   return sequence !== undefined && sequence <= own.covered;
 }
 
-/** The first message of `inView` that `participant` has neither delivered in `own` nor received in a state. */
+/**
+ * Returns the first message of `inView` that the participant lacks: it is neither among its deliveries (`own`) nor
+ * included in a state that it received.
+ */
 export function firstMissing(
   participant: Participant<ProcessViews>,
   own: ViewDeliveries,
@@ -208,37 +233,41 @@ export function firstMissing(
   return undefined;
 }
 
-/** A message with its position among those of its sender. */
+/** A message that a process has sent. */
 export interface Sent {
   readonly message: string;
   readonly sender: Participant<SenderLog>;
-  /** From 0. */
+  /** The position among its sender's messages, from 0. */
   readonly index: number;
-  /** The number of its event in the run. */
+  /** The position of the `send` event among all events of the run. */
   readonly order: number;
-  /** Of each sender, the last message that this one's sender had delivered when it sent. */
+  /**
+   * The message's causal past: the latest message from each process that the sender had delivered when it sent this
+   * one. It is only valid if `Sends` was created with `keepsPast`.
+   */
   readonly past: ReadonlyMap<Participant<SenderLog>, Sent>;
 }
 
 /** The messages that one process has sent and delivered. */
 export interface SenderLog {
   readonly sent: Sent[];
-  /** The last delivered message of each sender. */
+  /** For each sender, the latest of its messages that this process has delivered. */
   readonly delivered: Map<Participant<SenderLog>, Sent>;
-  /** Its first view, or the state that it received. Earlier messages may be missing here. */
+  /**
+   * When the process joined, comparable with `Sent.order`: the position of its last `state` event, or else of its first
+   * `install` event. It need not deliver messages that were sent before that.
+   */
   since: number;
 }
 
-/**
- * The messages of each sender, and how many of them each process has delivered. FIFO and causal order both use this.
- */
+/** Tracks the messages that each process has sent, and how far it has got in delivering each sender's messages. */
 export class Sends {
   readonly participants = new Participants<SenderLog>(() => ({ sent: [], delivered: new Map(), since: Infinity }));
   readonly #messages = new Map<string, Sent>();
   readonly #keepsPast: boolean;
   #order = 0;
 
-  /** @param keepsPast whether each message gets its own `past` */
+  /** @param keepsPast whether to record `Sent.past`, which costs a copy of a map for each message */
   constructor(keepsPast: boolean) {
     this.#keepsPast = keepsPast;
   }
@@ -247,7 +276,7 @@ export class Sends {
     return this.#messages.get(message);
   }
 
-  /** Call it after the checker has looked at the event. */
+  /** Records the event. Call it after the checker has handled the event. */
   observe(event: GroupEvent): void {
     this.#order++;
     if (event.type === 'send') this.#send(event);
@@ -274,35 +303,46 @@ export class Sends {
   }
 }
 
+/** An event that changes the application's state, and that the members therefore have to agree on. */
 type Fact = DeliverEvent | StateEvent;
 
-/** The level of delivery, and the time in which a group recovers after `calm`. */
+/** The delivery guarantee, and how long the group may take to recover after `calm`. */
 export interface GroupGuarantees {
   readonly delivery: GroupDelivery;
   readonly withinMs: Millis;
 }
 
 /**
- * Passes on the events that other members must agree with. At the level `safe` these are all events. At `agreed`, the
- * events of a view count only if the process continues to the next view, or is in the last view at the end. The last
- * deliveries of crashed and excluded processes may differ (Défago, Schiper, Urbán 2004, §2: non-uniform properties).
+ * Calls `take` for each fact that the other members must agree with. The caller passes every event to `observe`, and
+ * calls `finish` at the end of the run.
  *
- * A process that leaves during faults may be cut off, and the others then treat it as crashed. So the last view of a
- * leaver counts only if no view follows, or if the faults were over: the group had recovered, or all members leave.
+ * With `safe` delivery, every fact is passed on immediately. With `agreed` delivery, the last deliveries of a crashed
+ * or excluded process may differ (the non-uniform properties of Défago, Schiper, Urbán 2004, §2). The facts of a
+ * process are therefore held back until they are confirmed, which happens when it installs its next view. The facts of
+ * its last view are passed on at the end of the run, if `isLastViewConfirmed`.
  */
-export function confirmed(
+export function filterConfirmed(
   { delivery, withinMs }: GroupGuarantees,
   take: (participant: Participant<unknown>, fact: Fact) => void,
 ): { readonly observe: (event: GroupEvent) => void; readonly finish: () => void } {
+  // Each process's `own` holds its facts that are not confirmed yet.
   const participants = new Participants<Fact[]>(() => []);
   const pass = (participant: Participant<Fact[]>): void => {
     for (const fact of participant.own.splice(0)) take(participant, fact);
   };
-  /** Processes that asked to leave after `calm`, in the view that was the latest then. */
+  /** The processes that asked to leave after the last `calm`, while they were in the latest view. */
   const calmLeavers = new Set<Participant<Fact[]>>();
   let calmAt = Infinity;
 
-  function countsAtEnd(participant: Participant<Fact[]>): boolean {
+  /**
+   * Whether the others must agree with what the process delivered in its last view. They must if it did not crash, was
+   * not excluded, and no later view exists.
+   *
+   * A process that leaves during faults may be cut off, and the others then treat it as crashed. So if a later view
+   * exists, a leaver's deliveries are binding only if it left after `calm`, and either the group had had `withinMs` to
+   * recover or no process is alive at the end.
+   */
+  function isLastViewConfirmed(participant: Participant<Fact[]>): boolean {
     const { end, endedAt, view } = participant;
     if (end === 'crash' || end === 'exclude') return false;
     if (view?.id === participants.latest) return true;
@@ -331,7 +371,7 @@ export function confirmed(
       participants.note(event);
     },
     finish() {
-      for (const participant of participants.all) if (countsAtEnd(participant)) pass(participant);
+      for (const participant of participants.all) if (isLastViewConfirmed(participant)) pass(participant);
     },
   };
 }

@@ -1,8 +1,19 @@
+// Checkers for the guarantees of view-synchronous group communication. A test records what each member sends, delivers
+// and installs, and `groupCheckers` returns one checker for each property that these events must satisfy. The
+// properties are those of Chockler, Keidar, Vitenberg 2001 and Défago, Schiper, Urbán 2004.
+//
+// A "view" is a numbered list of the members, and a "process" is one membership of a node: a node that is excluded and
+// joins again is a new process. A joiner may receive a "state", a snapshot that replaces the earlier messages. The
+// `calm` event marks the end of all faults. The events and the shared bookkeeping are in group-history.ts.
+//
+// The checkers are independent of each other. Each one passes up to two functions to `Findings.checker`: the first sees
+// every event in order, and the second runs at the end, for violations that only the whole run can show. Most checkers
+// track the processes in a `Participants` object, where `own` is the checker's data about one process.
 import type { Millis } from '@grp/core';
 import { warnOfChoice, warnOfNothingChecked, warnOfUnknown } from '../warnings.ts';
 import { Findings, type Checker } from '../history.ts';
 import {
-  confirmed,
+  filterConfirmed,
   firstMissing,
   Participants,
   DeliveriesByView,
@@ -23,19 +34,26 @@ import {
 
 /** The guarantees of a group that the checkers test. */
 export interface GroupCheckersOptions {
-  /** The level that the protocol guarantees (default `agreed`); `safe` adds uniform agreement. */
+  /**
+   * The protocol's delivery guarantee (default `agreed`). With `safe`, even a member that crashes must not deliver a
+   * message that the survivors do not deliver.
+   */
   readonly delivery?: GroupDelivery;
-  /** Which orders it guarantees (default: all three). */
+  /** The message orders that the protocol guarantees (default: all three). */
   readonly orders?: readonly ('fifo' | 'causal' | 'total')[];
-  /** `none`: any member may continue alone, as with a perfect failure detector (default `majority`). */
+  /**
+   * With `majority` (the default), each view must contain a majority of the previous view. Use `none` if any member may
+   * continue alone, as it may with a perfect failure detector.
+   */
   readonly quorum?: 'majority' | 'none';
-  /** How soon after `calm` all must be in one view, in virtual ms (default 30,000). */
+  /** How soon after the `calm` event all live members must be in the same view, in virtual ms (default 30,000). */
   readonly withinMs?: Millis;
 }
 
 /**
- * One checker for each property of view-synchronous group communication, named as in the literature (Chockler, Keidar,
- * Vitenberg 2001; Défago, Schiper, Urbán 2004). They ignore events of other kinds; each keeps its first 20 violations.
+ * Returns one checker for each property of view-synchronous group communication, named as in the literature (Chockler,
+ * Keidar, Vitenberg 2001; Défago, Schiper, Urbán 2004). Each checker reports at most its first 20 violations. The run
+ * must include a `calm` event, which marks the end of all faults.
  * @example
  * const history = new History<GroupEvent>({ checkers: groupCheckers({ delivery: 'safe' }) });
  * history.record({ type: 'send', at: world.now, node: 'n1', message: 'n1:1' });
@@ -97,7 +115,7 @@ function integrity(): Checker<GroupEvent> {
   });
 }
 
-/** Validity (self-delivery): every process that runs at the end has delivered all its own messages. */
+/** Validity (self-delivery): every process that is alive at the end has delivered all the messages that it sent. */
 function validity(): Checker<GroupEvent> {
   const findings = new Findings('validity');
   const participants = new Participants(() => new Set<string>());
@@ -120,21 +138,25 @@ function validity(): Checker<GroupEvent> {
   );
 }
 
+/** The processes that made the same transition from one view to the next. */
 interface Together {
+  /** The first of these processes. Violations name it as the representative of all of them. */
   readonly participant: Participant<ProcessViews>;
+  /** Every message that any of them delivered in the old view. */
   readonly union: Map<string, DeliverEvent>;
 }
 
 /**
  * Virtual synchrony (agreement): processes that move together from one view to the next have delivered the same
- * messages in the first one (Birman and Joseph 1987; Chockler, Keidar, Vitenberg 2001, §4.1). The same is true of all
- * processes in the last view at the end.
+ * messages in the old view (Birman and Joseph 1987; Chockler, Keidar, Vitenberg 2001, §4.1). If the faults have ended,
+ * the same applies to live processes that are in the same view at the end of the run.
  */
 function virtualSynchrony(): Checker<GroupEvent> {
   const findings = new Findings('virtual synchrony');
   const byView = new DeliveriesByView();
   const together = new Map<string, Together>();
 
+  /** Compares a process's deliveries in one view with those of the processes that also went on to `next`. */
   function compare(participant: Participant<ProcessViews>, inView: ViewDeliveries, next: number | 'end'): void {
     const key = `${inView.view} ${next}`;
     const known = together.get(key);
@@ -173,8 +195,8 @@ function virtualSynchrony(): Checker<GroupEvent> {
 }
 
 /**
- * Uniform agreement (the promise of `safe`): if any process delivers a message in a view, even one that crashes, then
- * all processes that survive this view deliver it.
+ * Uniform agreement (the guarantee of `safe` delivery): if any process delivers a message in a view, even a process
+ * that then crashes, all processes that survive this view deliver it too.
  */
 function uniformAgreement(): Checker<GroupEvent> {
   const findings = new Findings('uniform agreement');
@@ -182,19 +204,20 @@ function uniformAgreement(): Checker<GroupEvent> {
   return findings.checker(
     (event) => byView.observe(event),
     () => {
-      const anyone = new Map<number, Map<string, DeliverEvent>>();
+      const deliveredByAnyone = new Map<number, Map<string, DeliverEvent>>();
       for (const { own } of byView.participants.all) {
         for (const { view, delivered } of own.views) {
-          const union = anyone.get(view) ?? new Map<string, DeliverEvent>();
+          const union = deliveredByAnyone.get(view) ?? new Map<string, DeliverEvent>();
           for (const [message, event] of delivered) if (!union.has(message)) union.set(message, event);
-          anyone.set(view, union);
+          deliveredByAnyone.set(view, union);
         }
       }
       for (const participant of byView.participants.all) {
         for (const [index, inView] of participant.own.views.entries()) {
           const isLast = index === participant.own.views.length - 1;
+          // A process is only known to have survived its last view if the faults have ended and it is still alive.
           if (isLast && (participant.end !== undefined || !byView.isCalm)) continue;
-          const missing = firstMissing(participant, inView, anyone.get(inView.view) ?? new Map());
+          const missing = firstMissing(participant, inView, deliveredByAnyone.get(inView.view) ?? new Map());
           if (missing === undefined) continue;
           const { message, node, at } = missing;
           const how = isLast ? 'was in it to the end' : 'left it alive';
@@ -211,24 +234,32 @@ function uniformAgreement(): Checker<GroupEvent> {
   );
 }
 
+/** A process that has delivered a certain message, and the message's position among that process's deliveries. */
 interface Holder {
   readonly participant: Participant<unknown>;
   readonly position: number;
 }
-/** The last message that two processes have both delivered, with its position at each of them. */
+
+/** The last message that two processes have both delivered. */
 interface Pair {
+  /** The message's position at each of the two processes. The process with the lower `index` comes first. */
   readonly furthest: [earlier: number, later: number];
+  /** The message's id. */
   last: string;
+  /** Whether a violation has been reported for this pair. Only the first is reported. */
   isBroken: boolean;
 }
 
 /**
- * Total order: any two processes deliver the messages that both deliver in the same order, and each sequence number
- * belongs to one message (Défago, Schiper, Urbán 2004, §2.3; uniform at the level `safe`).
+ * Total order: if two processes both deliver two messages, they deliver them in the same order, and no sequence number
+ * is used for two messages (Défago, Schiper, Urbán 2004, §2.3). With `agreed` delivery, the last view of a crashed or
+ * excluded process is exempt.
  */
 function totalOrder(guarantees: GroupGuarantees): Checker<GroupEvent> {
   const findings = new Findings('total order');
+  /** How many messages each process has delivered, by `Participant.index`. */
   const positions: number[] = [];
+  /** The processes that have delivered each message, by message id. */
   const holders = new Map<string, Holder[]>();
   const bySequence = new Map<number, DeliverEvent>();
   const pairs = new Map<number, Pair>();
@@ -236,11 +267,18 @@ function totalOrder(guarantees: GroupGuarantees): Checker<GroupEvent> {
   function pairOf({ index: a }: Participant<unknown>, { index: b }: Participant<unknown>): Pair {
     const key = Math.min(a, b) * 0x10_0000 + Math.max(a, b);
     let pair = pairs.get(key);
-    if (pair === undefined) pairs.set(key, (pair = { furthest: [-1, -1], last: '', isBroken: false }));
+    if (pair === undefined) {
+      pair = { furthest: [-1, -1], last: '', isBroken: false };
+      pairs.set(key, pair);
+    }
     return pair;
   }
 
-  // The new common message is the newest at `mine`; so it must be beyond all former common ones at `theirs` too.
+  /**
+   * Checks a message that `mine` has just delivered, and that `theirs` delivered earlier. At `mine`, it comes after
+   * every message that the two have in common, so it must come after them at `theirs` too. Comparing it with the last
+   * common message is enough.
+   */
   function compare(mine: Holder, theirs: Holder, event: DeliverEvent): void {
     const pair = pairOf(mine.participant, theirs.participant);
     if (pair.isBroken) return;
@@ -272,7 +310,7 @@ function totalOrder(guarantees: GroupGuarantees): Checker<GroupEvent> {
     }
   }
 
-  const { observe, finish } = confirmed(guarantees, (participant, event) => {
+  const { observe, finish } = filterConfirmed(guarantees, (participant, event) => {
     if (event.type !== 'deliver') return;
     checkSequence(event);
     const position = positions[participant.index] ?? 0;
@@ -283,7 +321,8 @@ function totalOrder(guarantees: GroupGuarantees): Checker<GroupEvent> {
       holders.set(event.message, [mine]);
       return;
     }
-    if (others.some((other) => other.participant === participant)) return; // repeated deliveries are checked by `integrity`
+    // Ignore a duplicate delivery, which `integrity` reports.
+    if (others.some((other) => other.participant === participant)) return;
     for (const theirs of others) compare(mine, theirs, event);
     others.push(mine);
   });
@@ -292,8 +331,8 @@ function totalOrder(guarantees: GroupGuarantees): Checker<GroupEvent> {
 }
 
 /**
- * No gaps: each process delivers consecutive sequence numbers, also after it has received a state. Views may have
- * sequence numbers, too. Protocols without sequence numbers are not checked.
+ * No gaps: each process delivers consecutive sequence numbers. After it has received a state, it continues right after
+ * the last message in that state. Views take part if they have sequence numbers. Events without one are not checked.
  */
 function noGaps(): Checker<GroupEvent> {
   const findings = new Findings('no gaps');
@@ -313,10 +352,13 @@ function noGaps(): Checker<GroupEvent> {
   });
 }
 
-/** Compares each delivery with the earlier messages of its sender; `problem` says what is wrong with it. */
+/**
+ * Builds a checker that compares each delivery with the order in which messages were sent. `problem` receives the
+ * delivery, the message and the log of the delivering process. It returns the text of a violation, or undefined.
+ */
 function orderOfSends(
   property: string,
-  keepsPast: boolean,
+  { keepsPast }: { readonly keepsPast: boolean },
   problem: (event: DeliverEvent, sent: Sent, own: SenderLog) => string | undefined,
 ): Checker<GroupEvent> {
   const findings = new Findings(property);
@@ -333,29 +375,31 @@ function orderOfSends(
 
 /**
  * FIFO order: every member delivers the messages of one sender in the order in which they were sent, without gaps
- * (Hadzilacos and Toueg 1994, §3.1). Messages from before a member joined do not count.
+ * (Hadzilacos and Toueg 1994, §3.1). A member may skip messages that were sent before it joined.
  */
 function fifoOrder(): Checker<GroupEvent> {
-  return orderOfSends('FIFO order', false, ({ node, message, sender: name }, sent, own) => {
+  return orderOfSends('FIFO order', { keepsPast: false }, ({ node, message, sender: name }, sent, own) => {
     const { sender, index } = sent;
     const last = own.delivered.get(sender);
     const before = sender.own.sent[index - 1];
     if (last !== undefined && last.index > index) {
       return `${node} delivered ${message} after ${last.message}, which ${name} sent later.`;
     }
+    // Accept a duplicate (which `integrity` reports), the next message in order, and the sender's first message.
     if (last === sent || last === before || before === undefined) return undefined;
+    // A joiner may begin in the middle of a sender's messages, if the previous message was sent before it joined.
     if (last === undefined && before.order <= own.since) return undefined;
     return `${node} delivered ${message} of ${name} without ${before.message}, which came before.`;
   });
 }
 
 /**
- * Causal order: if the sender of a message had already delivered another one, then every member delivers the other one
- * first (Birman, Schiper, Stephenson 1991). Messages from before a member joined do not count. FIFO order has its own
- * checker.
+ * Causal order: if a process delivers message A and then sends message B, every member delivers A before B (Birman,
+ * Schiper, Stephenson 1991). A member may skip A if it was sent before the member joined. The order among the messages
+ * of one sender is left to `fifoOrder`.
  */
 function causalOrder(): Checker<GroupEvent> {
-  return orderOfSends('causal order', true, ({ node, message, sender }, { past }, own) => {
+  return orderOfSends('causal order', { keepsPast: true }, ({ node, message, sender }, { past }, own) => {
     for (const [origin, needed] of past) {
       if (needed.order >= own.since && (own.delivered.get(origin)?.index ?? -1) < needed.index) {
         return `${node} delivered ${message} before ${needed.message}, which ${sender} had delivered when it sent ${message}.`;
@@ -366,14 +410,14 @@ function causalOrder(): Checker<GroupEvent> {
 }
 
 /**
- * Same-view delivery: a message is delivered in one view by all that deliver it, and this is the view that each of them
- * is in (Chockler, Keidar, Vitenberg 2001, property 4.3).
+ * Same-view delivery: all processes that deliver a message deliver it in the same view (Chockler, Keidar, Vitenberg
+ * 2001, property 4.3). Also, the view that a delivery names must be the view that the process last installed.
  */
 function sameViewDelivery(guarantees: GroupGuarantees): Checker<GroupEvent> {
   const findings = new Findings('same-view delivery');
   const participants = new Participants(() => undefined);
   const first = new Map<string, DeliverEvent>();
-  const { observe, finish } = confirmed(guarantees, (_life, event) => {
+  const { observe, finish } = filterConfirmed(guarantees, (_participant, event) => {
     if (event.type !== 'deliver') return;
     const { message, node, view } = event;
     const known = first.get(message);
@@ -396,9 +440,10 @@ function sameViewDelivery(guarantees: GroupGuarantees): Checker<GroupEvent> {
 }
 
 /**
- * View agreement: views with the same id have the same members in the same order; the ids rise at each process; each
- * process is a member of its own views; and it delivers no message before its first view (Chockler, Keidar, Vitenberg
- * 2001, §3).
+ * View agreement (Chockler, Keidar, Vitenberg 2001, §3):
+ * - Views with the same id have the same members in the same order.
+ * - Each process installs views with increasing ids, and is a member of each view that it installs.
+ * - A process delivers no message before its first view.
  */
 function viewAgreement(): Checker<GroupEvent> {
   const findings = new Findings('view agreement');
@@ -435,21 +480,24 @@ function viewAgreement(): Checker<GroupEvent> {
 }
 
 /**
- * Primary uniqueness: every view contains a majority of the last one, so that there are never two groups side by side,
- * and there is only one first view. A member that asked to leave counts as part of the majority.
+ * Primary uniqueness (no split brain): the group is founded only once, and every view contains a majority of the
+ * members of the previous view. A member that has asked to leave is counted towards that majority.
  */
 function primaryUniqueness(): Checker<GroupEvent> {
   const findings = new Findings('primary uniqueness');
   const participants = new Participants(() => undefined);
   const leftAt = new Map<string, Millis>();
-  /** The last view of each node, also from before an exclusion. */
+  /** The last view that each node installed. Unlike `Participant.view`, it survives an exclusion. */
   const lastViews = new Map<string, GroupView>();
+  /** The first installation of each view, by view id. */
   const firstInstalls = new Map<number, InstallEvent>();
-  /** The first view, and those that some member has entered from an earlier one. */
+  /** The views that `checkViewsOfJoiners` can skip: those that founded a group or were entered from another view. */
   const connected = new Set<number>();
+  /** The transitions between two views that have been checked, so that each is reported only once. */
   const judged = new Set<string>();
   let founding: InstallEvent | undefined;
 
+  /** Counts the members of `before` that are in the new view, or had asked to leave by the time it was installed. */
   function keptCount(before: GroupView, { view, at }: InstallEvent): number {
     const hasLeft = (member: string): boolean => (leftAt.get(member) ?? Infinity) <= at;
     return before.members.filter((member) => view.members.includes(member) || hasLeft(member)).length;
@@ -470,11 +518,16 @@ function primaryUniqueness(): Checker<GroupEvent> {
     );
   }
 
+  /**
+   * Handles the first view of a process, which either joins the group or founds one. It founds a group if none of the
+   * view's members has installed a view before, or if the id is lower than that of the node's view before its
+   * exclusion.
+   */
   function enterFirstView(event: InstallEvent): void {
     const { node, view } = event;
     const hasOnlyNewMembers = ![node, ...view.members].some((member) => lastViews.has(member));
-    const countsAnew = view.id < (lastViews.get(node)?.id ?? -Infinity);
-    if (!hasOnlyNewMembers && !countsAnew) return;
+    const hasRestartedViewIds = view.id < (lastViews.get(node)?.id ?? -Infinity);
+    if (!hasOnlyNewMembers && !hasRestartedViewIds) return;
     connected.add(view.id);
     if (founding !== undefined) {
       findings.add(
@@ -485,8 +538,11 @@ function primaryUniqueness(): Checker<GroupEvent> {
     founding ??= event;
   }
 
-  // A view that only joiners have installed needs a majority of the view before it, too. For example, {c} after {a, b}
-  // is a split brain. Only the end shows this, because a joiner may install a view before the older members do.
+  /**
+   * Checks the views that only joiners have installed, against the view with the next lower id. For example, {c} after
+   * {a, b} is a split brain. This has to wait for the end of the run, because a joiner may install a view before the
+   * older members do.
+   */
   function checkViewsOfJoiners(): void {
     const installs = [...firstInstalls.values()].toSorted((a, b) => a.view.id - b.view.id);
     for (const [index, event] of installs.entries()) {
@@ -514,13 +570,13 @@ function primaryUniqueness(): Checker<GroupEvent> {
 }
 
 /**
- * State-transfer cut: a joiner's state is exactly that of every other member after the same message. Compares the
- * digests of all states and deliveries that carry one.
+ * State-transfer cut: the state that a joiner receives equals every other member's state after the same message. The
+ * checker compares the digests of all states and deliveries that have the same sequence number.
  */
 function stateCut(guarantees: GroupGuarantees): Checker<GroupEvent> {
   const findings = new Findings('state-transfer cut');
   const known = new Map<number, { readonly node: string; readonly digest: string }>();
-  const { observe, finish } = confirmed(guarantees, (_life, event) => {
+  const { observe, finish } = filterConfirmed(guarantees, (_participant, event) => {
     const { node, sequence, digest } = event;
     if (sequence === undefined || digest === undefined) return;
     const first = known.get(sequence);
@@ -536,7 +592,9 @@ function stateCut(guarantees: GroupGuarantees): Checker<GroupEvent> {
   return findings.checker(observe, finish);
 }
 
-/** Single leader per view: at most one member orders messages in a view, and it is the leader if the view names one. */
+/**
+ * Single leader per view: at most one member orders messages in a view. If the view names a leader, it is that member.
+ */
 function singleLeader(): Checker<GroupEvent> {
   const findings = new Findings('single leader per view');
   const orderers = new Map<number, string>();
@@ -561,21 +619,27 @@ function singleLeader(): Checker<GroupEvent> {
   });
 }
 
+/** What `groupLiveness` records about one process. An "order" is the position of an event in the run. */
 interface Progress {
-  /** When it installed the view it is in. */
+  /** When the process installed its current view. */
   installedAt: Millis;
-  /** The number of the event with its first view or its state. */
+  /** When it joined: the order of its last `state` event, or else of its first `install` event. */
   since: number;
-  /** By the order of events, because a test may close its members at the instant of `calm`. */
+  /**
+   * Whether it ended before the last `calm` event. Timestamps cannot decide this, because a test may close its members
+   * at the same virtual instant as `calm`.
+   */
   hasEndedBeforeCalm: boolean;
   readonly delivered: Set<string>;
   readonly sent: { readonly message: string; readonly order: number; readonly at: Millis }[];
 }
 
 /**
- * Liveness: within `withinMs` after the end of all faults, one view contains exactly the living members, and each has
- * delivered all messages that living members sent since it joined. If the sender or the receiver leaves, a message
- * is due only if it had `withinMs` to arrive. A run without a `calm` event, or without a member after it, is a violation.
+ * Liveness: the group recovers once the faults have ended.
+ * - Within `withinMs` of `calm`, all live processes have installed one view, which contains exactly these processes.
+ * - By the end of the run, the messages have been delivered (see `checkDelivered`).
+ *
+ * A run without a `calm` event is a violation. For a run that ends without a live process, see `checkEndedGroup`.
  */
 function groupLiveness({ withinMs }: { readonly withinMs: Millis }): Checker<GroupEvent> {
   const findings = new Findings('liveness after faults stop');
@@ -637,6 +701,11 @@ function groupLiveness({ withinMs }: { readonly withinMs: Millis }): Checker<Gro
   );
 }
 
+/**
+ * Checks that each correct process has delivered every message that a correct process sent after it joined. "Correct"
+ * means that it neither crashed nor was excluded. If the sender or the receiver left, a message is only required if it
+ * had `withinMs` without faults to arrive before that.
+ */
 function checkDelivered(
   findings: Findings,
   participants: Participants<Progress>,
@@ -656,7 +725,11 @@ function checkDelivered(
   }
 }
 
-/** Judges a run at whose end no process lives. That alone is no violation, because a test may close all members. */
+/**
+ * Checks a run that ends without a live process. That alone is not a violation, because a test may close all members.
+ * It is a violation if no member outlived the faults, unless a member of the latest view left voluntarily. Otherwise,
+ * this warns that liveness went untested, unless some member left at least `withinMs` after `calm`.
+ */
 function checkEndedGroup(
   findings: Findings,
   participants: Participants<Progress>,

@@ -1,5 +1,6 @@
 /**
- * Checkers for the history of a run: properties of groups, of replicated logs and of stores.
+ * Checkers that search the recorded events of a run for violated guarantees. They cover group communication, Raft,
+ * linearizability, liveness and queue limits.
  *
  * @module
  */

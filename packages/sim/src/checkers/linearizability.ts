@@ -1,32 +1,41 @@
+// Checks whether the operations that clients performed on a store are linearizable (Herlihy and Wing 1990): whether
+// each operation can be given an instant between its call and its return, such that executing the operations in that
+// order produces the responses that the clients saw. A `SequentialModel` says which responses are correct.
+//
+// Linearizability is a local property, so each key is checked separately. The search is the backtracking algorithm of
+// Wing and Gong (1993), with the memoization of Lowe (2017). It can take exponential time, so it gives up at a limit.
+//
+// An operation has one of three outcomes. `ok` means that it took effect. `fail` means that it certainly did not, so it
+// is left out. `info` means that the outcome is unknown: it may take effect at any time after its call, or never.
 import type { Millis } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import { warnOfNothingChecked, warnOfUnknown } from '../warnings.ts';
 import type { Violation, Operation } from '../history.ts';
 
-/** The correct responses of one object to a sequence of operations. */
+/** Specifies how one object (the value under one key) behaves when operations are applied one at a time. */
 export interface SequentialModel<Value, State> {
   readonly initial: State;
-  /** The state after the operation, or undefined when its response cannot be right in this state. */
+  /** Returns the state after the operation, or undefined if the operation's response is impossible in this state. */
   step(state: State, operation: Operation<Value>): State | undefined;
-  /** Equal for equal states. */
+  /** Returns a string that identifies the state. Two states with the same string are treated as equal. */
   keyOf(state: State): string;
   /**
-   * Returns the operations of one object without those with an unknown outcome that no other operation has observed.
-   * This makes the search shorter without changing its result (default: keeps all).
+   * An optional optimization. Given the operations on one object, returns them without those whose outcome is unknown
+   * and whose effect no other operation can have observed. This must not change the result of the check.
    */
   relevant?(operations: readonly Operation<Value>[]): readonly Operation<Value>[];
 }
 
 /** Limits of the search for a linearization. */
 export interface LinearizabilityOptions {
-  /** Most states to visit for each object (default 2,000,000). After that, it counts as undecided. */
+  /** How many states the search may visit for each key (default 2,000,000) before it reports the key as undecided. */
   readonly statesMax?: number;
 }
 
 /** The keys whose histories are not linearizable, and those that were too large to decide. */
 export interface LinearizabilityReport {
   readonly violations: readonly Violation[];
-  /** Objects for which the search reached its limit. */
+  /** The keys for which the search reached `statesMax`. Their histories may or may not be linearizable. */
   readonly undecided: readonly string[];
   readonly statesVisited: number;
 }
@@ -34,9 +43,9 @@ export interface LinearizabilityReport {
 const checker = 'linearizability';
 
 /**
- * Linearizability (Herlihy, Wing 1990): there is an order of the operations, each at one instant between its call and its
- * return, in which every response is right. The search is Wing and Gong's (1993) with Lowe's memory of what was tried
- * (2017), for each key by itself, which is enough because linearizability is local. Warns if no operation has succeeded.
+ * Checks that the operations are linearizable: each can be placed at one instant between its call and its return, such
+ * that `model` accepts every response in that order. Returns one violation for each key that has no such order. Warns
+ * if no operation has succeeded, because the check then proves nothing.
  */
 export function checkLinearizability<Value, State>(
   operations: readonly Operation<Value>[],
@@ -76,26 +85,39 @@ function describe({ process, f, value, out, call, return: end }: Operation): str
   return `${process}'s ${f}(${JSON.stringify(value)}) = ${JSON.stringify(out)} from ${call} to ${String(end)} ms`;
 }
 
-/** A call or a return, in a list from which operations are lifted out and put back. */
+/** The call or the return of an operation, as an element of a doubly linked list in order of time. */
 interface Node<Value> {
   readonly operation: Operation<Value>;
+  /** The operation's index, which is also its bit in `Search.#chosen`. */
   readonly number: number;
   readonly isCall: boolean;
-  /** Of a call: its return; absent when the outcome is unknown. */
+  /** For a call, the matching return. An operation with an unknown outcome has none. */
   match: Node<Value> | undefined;
   previous: Node<Value> | undefined;
   next: Node<Value> | undefined;
 }
 
+/**
+ * Searches for a linearization of the operations on one key.
+ *
+ * The list holds the calls and returns of the operations that have not been placed in the order yet. Any call that
+ * precedes the first return in the list may come next. The search takes the first such call that the model accepts,
+ * lifts the operation out of the list, and starts again from the front. If it reaches a return instead, it undoes its
+ * last choice and tries the following call. It succeeds when every operation that has a response is placed.
+ */
 class Search<Value, State> {
   readonly #model: SequentialModel<Value, State>;
   readonly #statesMax: number;
   readonly #head: Node<Value> | undefined;
+  /** A dummy node in front of the list, so that the first real node can be unlinked like any other. */
   readonly #sentinel: Node<Value>;
+  /** A bit set of the operations that have been placed. */
   readonly #chosen: Uint32Array;
+  /** Every combination of placed operations and resulting state that has been explored. */
   readonly #seen = new Set<string>();
+  /** How many `ok` operations are still to be placed. */
   #responsesLeft: number;
-  /** The operation whose return could be passed the fewest times. */
+  /** The operation with the latest return that forced the search to backtrack. A violation names it as the culprit. */
   stuckAt: Operation<Value> | undefined;
 
   constructor(
@@ -125,7 +147,7 @@ class Search<Value, State> {
     while (this.#responsesLeft > 0) {
       if (this.#seen.size > this.#statesMax) return 'undecided';
       const next = node?.isCall === true ? this.#model.step(state, node.operation) : undefined;
-      if (node !== undefined && next !== undefined && this.#choose(node, next)) {
+      if (node !== undefined && next !== undefined && this.#tryChoose(node, next)) {
         stack.push({ node, state });
         state = next;
         this.#lift(node);
@@ -133,7 +155,8 @@ class Search<Value, State> {
       } else if (node?.isCall === true) {
         node = node.next;
       } else {
-        // A return whose call was not chosen yet, or the end: something before must have been chosen wrongly.
+        // This is the return of an operation that has not been placed, or the end of the list. No later call may come
+        // next, so backtrack.
         if (node !== undefined && (node.operation.return ?? 0) >= (this.stuckAt?.return ?? 0)) {
           this.stuckAt = node.operation;
         }
@@ -147,8 +170,11 @@ class Search<Value, State> {
     return 'linearizable';
   }
 
-  /** False: the same operations were tried before and led to the same state. */
-  #choose({ number }: Node<Value>, state: State): boolean {
+  /**
+   * Marks the operation as placed and returns true, unless the same set of operations has already led to the same
+   * state. That branch has been explored, so this then returns false and changes nothing.
+   */
+  #tryChoose({ number }: Node<Value>, state: State): boolean {
     const word = number >> 5;
     const bit = 1 << (number & 31);
     this.#chosen[word] = (this.#chosen[word] ?? 0) | bit;
@@ -161,6 +187,7 @@ class Search<Value, State> {
     return false;
   }
 
+  /** Takes an operation's call and return out of the list. */
   #lift(node: Node<Value>): void {
     unlink(node);
     if (node.match === undefined) return;
@@ -168,6 +195,7 @@ class Search<Value, State> {
     this.#responsesLeft--;
   }
 
+  /** Undoes `#tryChoose` and `#lift`. The nodes must be relinked in the reverse order of their removal. */
   #putBack(node: Node<Value>): void {
     const word = node.number >> 5;
     this.#chosen[word] = (this.#chosen[word] ?? 0) & ~(1 << (node.number & 31));
@@ -180,8 +208,9 @@ class Search<Value, State> {
 }
 
 /**
- * The instants at which the order of events is unknown, because two of them have the same number. This is so in a history
- * that has only times, and in one that is put together from several recordings.
+ * Returns the instants at which the order of events is unknown. `callOrder` and `returnOrder` normally order the events
+ * of one instant, but two events can have the same number. This happens if a history has only timestamps, or was merged
+ * from several recordings.
  */
 function unorderedInstants(operations: readonly Operation[]): ReadonlySet<Millis> {
   const taken = new Set<string>();
@@ -198,7 +227,10 @@ function unorderedInstants(operations: readonly Operation[]): ReadonlySet<Millis
   return unordered;
 }
 
-/** Calls and returns as they happened. At an instant with an unknown order, calls come first, which allows more. */
+/**
+ * Builds the linked list of calls and returns, in order of time. At an instant whose order is unknown, the calls come
+ * first. That makes the operations concurrent, which avoids reporting a false violation.
+ */
 function timeline<Value>(operations: readonly Operation<Value>[], unordered: ReadonlySet<Millis>): Node<Value>[] {
   const nodes: { readonly at: Millis; readonly order: number; readonly node: Node<Value> }[] = [];
   const add = (node: Node<Value>, at: Millis, recordedOrder = 0): void => {
@@ -225,6 +257,7 @@ function link<Value>(before: Node<Value>, after: Node<Value>): void {
   after.previous = before;
 }
 
+/** Removes a node from the list. The node keeps its own pointers, so that `relink` can put it back. */
 function unlink<Value>({ previous, next }: Node<Value>): void {
   if (previous !== undefined) previous.next = next;
   if (next !== undefined) next.previous = previous;
@@ -236,8 +269,8 @@ function relink<Value>(node: Node<Value>): void {
 }
 
 /**
- * A register with `read`, `write` and `cas` (`value` is then `[expected, wanted]`, `out` whether it was so).
- * Objects are equal if they have the same content.
+ * The model of a register that starts as null and supports `read`, `write` and `cas` (compare and set). For `cas`,
+ * `value` is `[expected, wanted]`, and `out` is whether the register held `expected`. Objects are compared by content.
  */
 export const registerModel: SequentialModel<unknown, unknown> = {
   initial: null,
@@ -251,8 +284,10 @@ export const registerModel: SequentialModel<unknown, unknown> = {
   },
   keyOf: contentOf,
   relevant(operations) {
+    // An unknown write or `cas` matters only if another operation may have observed it. That is the case if a read
+    // returned its value or a `cas` expected it. It is also the case if a `cas` returned false after it was called,
+    // because any other value can cause that.
     const seen = new Set<string>();
-    // A failed `cas` can depend on a write that was never read.
     let lastFailureAt = -Infinity;
     for (const { f, value, out, type, return: end } of operations) {
       if (f === 'read' && type === 'ok') seen.add(contentOf(out));
@@ -273,7 +308,7 @@ function isSame(a: unknown, b: unknown): boolean {
   return a === b || (typeof a === 'object' && contentOf(a) === contentOf(b));
 }
 
-/** A text that is equal for equal values, whatever the order of their fields. */
+/** Returns a string that is the same for values with equal content, regardless of the order of their fields. */
 function contentOf(value: unknown): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
   if (Symbol.iterator in value) return `[${Array.from(value as Iterable<unknown>, contentOf).join()}]`;

@@ -2,13 +2,13 @@ import type { Millis } from '@grp/core';
 import { warnOfUnknown } from '../warnings.ts';
 import { Findings, type Checker } from '../history.ts';
 
-/** All faults have ended. */
+/** Marks the moment at which all faults ended. Record it when the test calls `world.calm()`. */
 export interface CalmEvent {
   readonly type: 'calm';
   readonly at: Millis;
 }
 
-/** An operation has succeeded. */
+/** Reports that an operation of this node has succeeded. */
 export interface ProgressEvent {
   readonly type: 'progress';
   readonly at: Millis;
@@ -16,8 +16,8 @@ export interface ProgressEvent {
 }
 
 /**
- * Liveness: after the last `calm`, all given clients make progress within `withinMs`. A run without a `calm` event is a
- * violation, and so is an empty list of nodes. Other events are ignored.
+ * Checks that the system recovers: each of `nodes` must report progress within `withinMs` of the last `calm` event. A
+ * run without a `calm` event is a violation, and so is an empty list of nodes. Events of other types are ignored.
  */
 export function livenessAfterCalm(options: {
   readonly withinMs: Millis;

@@ -1,7 +1,13 @@
+// Checkers for the five safety properties of Raft, from Figure 3 of "In Search of an Understandable Consensus
+// Algorithm" (Ongaro and Ousterhout 2014). The section numbers below refer to that paper. A sixth checker,
+// `exactlyOnce`, tests that a client's command is not executed twice or lost.
+//
+// A test records a `RaftEvent` whenever a server starts, changes its log or its role, or applies an entry. Each checker
+// sees the events of all servers in order, and rebuilds from them as much of the servers' state as it needs.
 import type { Millis } from '@grp/core';
 import { Findings, type Checker } from '../history.ts';
 
-/** An entry as checkers see it. Payloads are compared by identity: equal text, or the same object. */
+/** A log entry, as the checkers see it. Payloads are compared with `===`, so use strings or share the same object. */
 export interface LoggedEntry {
   readonly index: number;
   readonly term: number;
@@ -13,28 +19,35 @@ interface Happened {
   readonly node: string;
 }
 
-/** The events of the servers of one raft group, with the world's time. */
+/** An event on one server of a Raft group. `at` is the virtual time of the world, not that of the server's clock. */
 export type RaftEvent = Happened &
   (
     | {
-        /** A server starts, with this log from its disk: the entries after `base`, if they could be read. */
+        /**
+         * The server has started with this log, or has replaced its whole log, as when it installs a snapshot.
+         * `entries` are the entries that follow `base`.
+         */
         readonly type: 'start';
         readonly base: { readonly index: number; readonly term: number };
         readonly entries: readonly LoggedEntry[];
       }
-    /** The log changed: cut from `truncateFrom` on, then entries appended. */
+    /** The server removed its entries from `truncateFrom` on, if that is given, and then appended `entries`. */
     | { readonly type: 'log'; readonly truncateFrom?: number; readonly entries: readonly LoggedEntry[] }
-    /** A server took another role, or another term. */
+    /** The server's role or term has changed. */
     | {
         readonly type: 'role';
         readonly role: 'follower' | 'candidate' | 'leader';
         readonly term: number;
-        /** The term of an entry of its log; undefined where its log does not reach. */
+        /** Returns the term of the server's entry at this index, or undefined if its log has no such entry. */
         readonly termAt: (index: number) => number | undefined;
+        /** The index of the first entry in the log. Earlier entries have been compacted into a snapshot. */
         readonly firstIndex: number;
       }
     | { readonly type: 'apply'; readonly entry: LoggedEntry }
-    /** The state machine was set to a snapshot of everything up to `index`; 0: to its beginning. */
+    /**
+     * The state machine was reset to a snapshot that covers the entries up to `index`, or to its initial state if
+     * `index` is 0. Record this after each restart too.
+     */
     | { readonly type: 'restore'; readonly index: number }
   );
 
@@ -54,15 +67,20 @@ export function electionSafety(): Checker<RaftEvent> {
 /** Leader Append-Only: a leader never overwrites or deletes entries in its log; it only appends (§5.3). */
 export function leaderAppendOnly(): Checker<RaftEvent> {
   const findings = new Findings('leader append-only');
-  // The term in which each node leads, as far as reported.
+  // The term in which each node leads, according to its last `role` event.
   const leading = new Map<string, number>();
-  // A cut that counts only if its node still leads in the same term after the step in which it happened.
-  const cuts = new Map<string, { readonly from: number; readonly term: number; readonly at: number }>();
-  const settle = (node: string): void => {
-    const cut = cuts.get(node);
-    cuts.delete(node);
-    if (cut === undefined || leading.get(node) !== cut.term) return;
-    findings.add(`${node}, leader of term ${cut.term}, removed its entries from ${cut.from} on.`, { at: cut.at, node });
+  // Truncations by leaders that have not been judged yet. A deposed leader may report the truncation just before the
+  // `role` event of the same step. So a truncation is a violation only if the node still leads in the same term at its
+  // next `log` event, at its first event with a later time, or at the end of the run.
+  const truncations = new Map<string, { readonly from: number; readonly term: number; readonly at: number }>();
+  const judgeTruncation = (node: string): void => {
+    const truncation = truncations.get(node);
+    truncations.delete(node);
+    if (truncation === undefined || leading.get(node) !== truncation.term) return;
+    findings.add(`${node}, leader of term ${truncation.term}, removed its entries from ${truncation.from} on.`, {
+      at: truncation.at,
+      node,
+    });
   };
   return findings.checker(
     (event) => {
@@ -72,32 +90,33 @@ export function leaderAppendOnly(): Checker<RaftEvent> {
         else leading.delete(node);
       } else if (event.type === 'start') {
         leading.delete(node);
-        cuts.delete(node);
+        truncations.delete(node);
       }
-      if (cuts.has(node) && (cuts.get(node)?.at !== at || event.type === 'log')) settle(node);
+      if (truncations.has(node) && (truncations.get(node)?.at !== at || event.type === 'log')) judgeTruncation(node);
       const term = leading.get(node);
       if (event.type === 'log' && event.truncateFrom !== undefined && term !== undefined) {
-        cuts.set(node, { from: event.truncateFrom, term, at });
+        truncations.set(node, { from: event.truncateFrom, term, at });
       }
     },
     () => {
-      for (const node of cuts.keys()) settle(node);
+      for (const node of truncations.keys()) judgeTruncation(node);
     },
   );
 }
 
 /**
- * Log Matching: if two logs contain an entry with the same index and term, then the logs are identical in all entries up
- * through it (§5.3). Entries of one index and term must carry the same payload and follow an entry of the same term;
- * by induction that is the property.
+ * Log Matching: if two logs contain an entry with the same index and term, then the logs are identical in all entries
+ * up to that index (§5.3). The checker tests that entries with the same index and term have the same payload, and that
+ * their predecessors have the same term. The property follows by induction.
  */
 export function logMatching(): Checker<RaftEvent> {
   const findings = new Findings('log matching');
+  // Every entry seen so far, by index and term. `before` is its predecessor's term, if known, and `by` is its node.
   const known = new Map<
     string,
     { readonly payload: unknown; readonly before: number | undefined; readonly by: string }
   >();
-  // The terms of each node's log, by index.
+  // Each node's current log, as a map from index to term.
   const logs = new Map<string, Map<number, number>>();
 
   function append(node: string, at: number, log: Map<number, number>, { index, term, payload }: LoggedEntry): void {
@@ -139,26 +158,32 @@ export function logMatching(): Checker<RaftEvent> {
 
 type RoleEvent = Extract<RaftEvent, { readonly type: 'role' }>;
 
-/** A leader, with the part of its log that nobody had applied when it was elected. */
+/** A leader's election, with a copy of the part of its log that was not yet known to be committed. */
 interface Election {
   readonly node: string;
   readonly term: number;
-  /** The terms of its entries from the index `from` on. */
+  /** The terms of the leader's entries at the time of its election, starting at the index `from`. */
   readonly tail: readonly number[];
   readonly from: number;
 }
 
-/** Of a longer tail, only so many entries are checked. */
+/** The maximum length of `Election.tail`. Entries beyond it are not checked against that election. */
 const tailMax = 10_000;
 
 /**
  * Leader Completeness: an entry that is committed in a term is present in the logs of the leaders of all later terms
- * (§5.4). An entry counts as committed once any state machine applied it, in the term that its server was in then: the
- * commit itself can only have been earlier. A leader of an older term who learns late of its election may well lack it.
- * The commit can also come after the later election, as when a deposed leader commits without a majority.
+ * (§5.4).
+ *
+ * The checker treats an entry as committed when the first server applies it, and in the term that this server is in at
+ * that time. The real commit cannot have been in a later term. Leaders of that term or an earlier one are not checked:
+ * a candidate that learns late of its election may rightly lack the entry.
+ *
+ * The commit may also come after the later leader's election, for example if a deposed leader wrongly commits without a
+ * majority. The checker detects both orders.
  */
 export function leaderCompleteness(): Checker<RaftEvent> {
   const findings = new Findings('leader completeness');
+  // The committed entries, by index. `term` is the entry's own term, and `inTerm` is the term in which it was applied.
   const committed = new Map<number, { readonly term: number; readonly inTerm: number }>();
   const terms = new Map<string, number>();
   const leading = new Map<string, number>();
@@ -172,8 +197,10 @@ export function leaderCompleteness(): Checker<RaftEvent> {
     findings.add(message, { at, node });
   }
 
+  /** Records a newly committed entry, and checks it against the leaders that have already been elected. */
   function commit(entry: LoggedEntry, { node, at }: Happened): void {
     const { index, term } = entry;
+    // If the server has not reported a term yet, Infinity exempts the entry from all checks.
     const inTerm = Math.max(term, terms.get(node) ?? Infinity);
     committed.set(index, { term, inTerm });
     lastCommitted = Math.max(lastCommitted, index);
@@ -184,12 +211,13 @@ export function leaderCompleteness(): Checker<RaftEvent> {
     }
   }
 
+  /** Records a new leader, and checks its log against the entries that are already committed. */
   function elect(event: RoleEvent): void {
     const from = Math.max(lastCommitted + 1, event.firstIndex);
     const election = { node: event.node, term: event.term, tail: termsFrom(event, from), from };
     elections.push(election);
     for (const [index, { term, inTerm }] of committed) {
-      // Entries in a snapshot are compared by the state machines.
+      // An entry that the leader has compacted into a snapshot cannot be checked here.
       if (index < event.firstIndex || inTerm >= event.term) continue;
       const has = event.termAt(index);
       if (has !== term) return report(election, has, { index, term }, event.at);
@@ -210,7 +238,10 @@ export function leaderCompleteness(): Checker<RaftEvent> {
   });
 }
 
-/** A copy, because `termAt` may read a log that changes, or that is gone after a crash. */
+/**
+ * Copies the terms of the entries from the index `from` on. Calling `termAt` later would not work, because the log may
+ * have changed by then, or be gone after a crash.
+ */
 function termsFrom(event: RoleEvent, from: number): readonly number[] {
   const terms: number[] = [];
   while (terms.length < tailMax) {
@@ -222,8 +253,8 @@ function termsFrom(event: RoleEvent, from: number): readonly number[] {
 }
 
 /**
- * State Machine Safety: if a server has applied an entry at an index, no other server ever applies a different one there
- * (§5.4.3); and each applies them in order, without a gap.
+ * State Machine Safety: if a server has applied an entry at an index, no other server ever applies a different entry at
+ * that index (§5.4.3). Also checks that each server applies the entries in order and without gaps.
  */
 export function stateMachineSafety(): Checker<RaftEvent> {
   const findings = new Findings('state machine safety');
@@ -246,9 +277,9 @@ export function stateMachineSafety(): Checker<RaftEvent> {
   });
 }
 
-/** A command, named by its client. */
+/** An event in the life of a client's command, for `exactlyOnce`. `command` is a unique id that the client chooses. */
 export type CommandEvent =
-  /** A state machine executed it, as part of the entry at `index`. */
+  /** A state machine executed the command, as part of the entry at `index`. */
   | {
       readonly type: 'executed';
       readonly at: Millis;
@@ -256,14 +287,14 @@ export type CommandEvent =
       readonly command: string;
       readonly index: number;
     }
-  /** Its client received a success. */
+  /** The client was told that the command succeeded. */
   | { readonly type: 'acknowledged'; readonly at: Millis; readonly command: string }
-  /** Its client received the response that it was not executed and never will be. */
+  /** The client was told that the command was not executed and never will be. */
   | { readonly type: 'denied'; readonly at: Millis; readonly command: string };
 
 /**
- * Exactly once: no command is executed twice, that is, at two indexes of the log; each that was acknowledged was executed,
- * and none that was denied.
+ * Exactly once: no command is executed at two different log indexes, every acknowledged command was executed, and no
+ * denied command was. Events of other types are ignored.
  */
 export function exactlyOnce(): Checker<CommandEvent | { readonly type: string }> {
   const findings = new Findings('exactly once');

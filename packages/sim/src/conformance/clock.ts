@@ -1,25 +1,31 @@
+// The conformance suite for `Clock`. It checks that monotonic time never goes back, and that the timers of `wakeAt`
+// fire once, in order, never early and never after they were cancelled. The cases also run in real time on busy
+// machines, so they allow timers to be late. See suite.ts for the harness.
 import type { Clock } from '@grp/core';
 import {
   check,
   checkEqual,
-  pass,
   runSuite,
   until,
+  wait,
   type Cases,
   type CasesByFeature,
   type Environment,
   type SuiteOptions,
 } from './suite.ts';
 
-/** `punctual`: timers fire within 100 ms of their time, which is not certain on a busy machine. */
+/**
+ * The optional feature of a clock. `punctual` means that timers fire less than 100 ms late, which a real clock cannot
+ * guarantee on a busy machine.
+ */
 export type ClockFeature = 'punctual';
 
-/** A clock for its conformance suite. */
+/** The environment that `open` must return for `clockConformance`. */
 export interface OpenClock extends Environment {
   readonly clock: Clock;
 }
 
-/** Judges an implementation of the `Clock` port. */
+/** Registers the tests that an implementation of the `Clock` interface must pass, using `options.test`. */
 export function clockConformance(options: SuiteOptions<ClockFeature, OpenClock>): void {
   runSuite(options, cases, optionalCases);
 }
@@ -30,7 +36,7 @@ const cases: Cases<OpenClock> = {
     const startedAt = clock.now();
     let last = startedAt;
     for (let step = 0; step < 20; step++) {
-      await pass(opened, 2);
+      await wait(opened, 2);
       check(clock.now() >= last, 'time does not go back');
       last = clock.now();
     }
@@ -45,7 +51,7 @@ const cases: Cases<OpenClock> = {
     for (const at of times) clock.wakeAt(at, () => heard.push(clock.now() - at));
     checkEqual(heard.length, 0, 'wakeAt returns before any callback');
     await until(opened, () => heard.length >= times.length, 'every wake-up comes');
-    await pass(opened, 30);
+    await wait(opened, 30);
     checkEqual(heard.length, times.length, 'a wake-up comes once');
     check(
       heard.every((lateMs) => lateMs >= 0),
@@ -62,7 +68,8 @@ const cases: Cases<OpenClock> = {
   async 'keeps the order of different times'(opened) {
     const { clock } = opened;
     const heard: number[] = [];
-    // A pause of the process makes several timers overdue, and those have no order. A wrong clock fails with any gap.
+    // If the process stalls, several timers become overdue together and may fire in any order. So retry with wider gaps
+    // between the timers. A broken clock fails with every gap.
     for (const gapMs of [10, 50, 200, 500]) {
       const startedAt = clock.now();
       heard.length = 0;
@@ -81,15 +88,15 @@ const cases: Cases<OpenClock> = {
     let later = 0;
     const cancelLater = clock.wakeAt(clock.now() + 1, () => later++);
     await until(opened, () => later === 1, 'the other wake-up comes');
-    cancelLater(); // too late, and harmless
-    await pass(opened, 20);
+    cancelLater(); // Cancelling a timer that has already fired must be harmless.
+    await wait(opened, 20);
     checkEqual([heard, later], [0, 1], 'a cancelled wake-up does not come');
   },
   async 'lets a callback set and cancel others'(opened) {
     const { clock } = opened;
     let count = 0;
     let cancelled = 0;
-    // Late enough that the second callback comes first on a busy machine, too.
+    // The second callback of the chain cancels this timer. The delay is long enough for that even on a busy machine.
     const victimMs = 300;
     const victim = clock.wakeAt(clock.now() + victimMs, () => cancelled++);
     const again = (): void => {
@@ -98,7 +105,7 @@ const cases: Cases<OpenClock> = {
     };
     clock.wakeAt(clock.now(), again);
     await until(opened, () => count === 10, 'a chain of wake-ups continues');
-    await pass(opened, victimMs + 20);
+    await wait(opened, victimMs + 20);
     checkEqual(cancelled, 0, 'a callback cancels another');
   },
 };

@@ -1,3 +1,6 @@
+// The conformance suite for `Disk`. Every implementation is tested on file contents (reads, writes, truncation) and on
+// file names (listing, renaming, removal). Optional cases cover what survives a power cut, a full disk, and the lock
+// that keeps a second process out. See suite.ts for the harness.
 import { GrpError, type Disk } from '@grp/core';
 import {
   check,
@@ -13,27 +16,35 @@ import {
   type SuiteOptions,
 } from './suite.ts';
 
-/** `powerCut`: the environment can take the power away. `capacity`: it has a small disk. `lock`: it locks. */
+/**
+ * The optional features of a disk and its test environment:
+ * - `powerCut`: the environment can simulate a power cut.
+ * - `capacity`: the environment provides a disk that is small enough to fill.
+ * - `lock`: the disk's lock keeps other processes out.
+ */
 export type DiskFeature = 'powerCut' | 'capacity' | 'lock';
 
-/** A disk for its conformance suite. */
+/** The environment that `open` must return for `diskConformance`. */
 export interface OpenDisk extends Environment {
   /** An empty disk. */
   readonly disk: Disk;
-  /** Cuts the power and gives the disk as the next process finds it, for `powerCut`. */
+  /** Cuts the power, and returns the disk as the next process finds it. Required for the feature `powerCut`. */
   readonly powerCut?: () => Promise<Disk> | Disk;
-  /** A disk with room for at most 1 MiB, for `capacity`. */
+  /** A disk with room for at most 1 MiB. Required for the feature `capacity`. */
   readonly small?: Disk;
-  /** The same directory as another process opens it, for `lock`. */
+  /** The same directory as `disk`, opened as if by another process. Required for the feature `lock`. */
   readonly rival?: Disk;
 }
 
-/** Judges an implementation of the `Disk` port. */
+/** Registers the tests that an implementation of the `Disk` interface must pass, using `options.test`. */
 export function diskConformance(options: SuiteOptions<DiskFeature, OpenDisk>): void {
   runSuite(options, { ...contentCases, ...nameCases }, optionalCases);
 }
 
-// Awaits a promise while time passes, virtual or real.
+/**
+ * Awaits a disk operation while letting time pass. A plain `await` would hang on a simulated disk, whose operations
+ * complete only when virtual time advances.
+ */
 async function done<Result>(opened: OpenDisk, promise: Promise<Result>): Promise<Result> {
   let outcome: { readonly value: Result } | { readonly cause: unknown } | undefined;
   promise.then(
@@ -45,7 +56,8 @@ async function done<Result>(opened: OpenDisk, promise: Promise<Result>): Promise
   throw outcome?.cause;
 }
 
-async function fails(opened: OpenDisk, promise: Promise<unknown>, code: string): Promise<void> {
+/** Checks that the operation rejects with a `GrpError` that has this code. */
+async function checkFails(opened: OpenDisk, promise: Promise<unknown>, code: string): Promise<void> {
   try {
     await done(opened, promise);
   } catch (cause) {
@@ -120,7 +132,7 @@ const nameCases: Cases<OpenDisk> = {
       () => disk.remove('none'),
       () => disk.truncate('none', 0),
     ]) {
-      await fails(opened, operation(), 'DISK_NOT_FOUND');
+      await checkFails(opened, operation(), 'DISK_NOT_FOUND');
     }
     checkEqual(await done(opened, disk.list('')), [], 'a failed operation creates nothing');
   },
@@ -197,11 +209,12 @@ const optionalCases: CasesByFeature<DiskFeature, OpenDisk> = {
       const { small } = opened;
       check(small !== undefined, 'the environment has a small disk');
       await done(opened, small.preallocate('reserved', 65_536));
-      await fails(opened, small.write('f', 0, new Uint8Array(2_097_152)), 'DISK_FULL');
+      await checkFails(opened, small.write('f', 0, new Uint8Array(2_097_152)), 'DISK_FULL');
       for (let free = await done(opened, small.freeBytes()); free > 0; free = await done(opened, small.freeBytes())) {
         await done(opened, small.append('rest', new Uint8Array(free)));
       }
-      await fails(opened, small.append('rest', new Uint8Array(65_536)), 'DISK_FULL');
+      await checkFails(opened, small.append('rest', new Uint8Array(65_536)), 'DISK_FULL');
+      // The disk is full now, but a write into preallocated space must still succeed.
       await done(opened, small.write('reserved', 0, pattern(65_536, 1)));
       await done(opened, small.remove('rest'));
       await done(opened, small.write('f', 0, pattern(100, 2)));
@@ -212,11 +225,11 @@ const optionalCases: CasesByFeature<DiskFeature, OpenDisk> = {
       const { disk, rival } = opened;
       check(rival !== undefined, 'the environment has a rival');
       const unlock = await done(opened, disk.lock());
-      await fails(opened, rival.lock(), 'DISK_LOCKED');
+      await checkFails(opened, rival.lock(), 'DISK_LOCKED');
       await done(opened, unlock());
       await done(opened, unlock());
       await done(opened, rival.lock());
-      await fails(opened, disk.lock(), 'DISK_LOCKED');
+      await checkFails(opened, disk.lock(), 'DISK_LOCKED');
     },
   },
 };

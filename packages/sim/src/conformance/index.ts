@@ -1,5 +1,6 @@
 /**
- * Judges implementations of the ports of @grp/core: clocks, disks, networks.
+ * Conformance tests for implementations of the interfaces of @grp/core: `Clock`, `Disk`, `Logger`, `Random`, `Streams`
+ * and `Transport`.
  *
  * @module
  */

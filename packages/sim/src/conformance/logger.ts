@@ -10,7 +10,7 @@ import {
   type SuiteOptions,
 } from './suite.ts';
 
-/** `reads`: the environment can return the logged lines. */
+/** The optional feature of a logger's test environment. `reads` means that it can read the logged lines back. */
 export type LoggerFeature = 'reads';
 
 /** One line of a log. */
@@ -20,14 +20,14 @@ export interface LoggedLine {
   readonly fields: LogFields;
 }
 
-/** A logger for its conformance suite. */
+/** The environment that `open` must return for `loggerConformance`. */
 export interface OpenLogger extends Environment {
   readonly logger: Logger;
-  /** The logged lines so far, for `reads`. */
+  /** Returns the lines that have been logged so far. Required for the feature `reads`. */
   readonly lines?: () => readonly LoggedLine[];
 }
 
-/** Judges an implementation of the `Logger` port. */
+/** Registers the tests that an implementation of the `Logger` interface must pass, using `options.test`. */
 export function loggerConformance(options: SuiteOptions<LoggerFeature, OpenLogger>): void {
   runSuite(options, cases, optionalCases);
 }

@@ -9,17 +9,17 @@ import {
   type SuiteOptions,
 } from './suite.ts';
 
-/** `seeded`: the environment's two streams have one seed, and give the same numbers. */
+/** The optional feature of a random generator. `seeded` means that the same seed always gives the same numbers. */
 export type RandomFeature = 'seeded';
 
-/** A source of random numbers for its conformance suite. */
+/** The environment that `open` must return for `randomConformance`. */
 export interface OpenRandom extends Environment {
   readonly random: Random;
-  /** A second stream of the same seed, for `seeded`. */
+  /** A second generator with the same seed as `random`. Required for the feature `seeded`. */
   readonly twin?: Random;
 }
 
-/** Judges an implementation of the `Random` port. */
+/** Registers the tests that an implementation of the `Random` interface must pass, using `options.test`. */
 export function randomConformance(options: SuiteOptions<RandomFeature, OpenRandom>): void {
   runSuite(options, cases, optionalCases);
 }
@@ -37,7 +37,8 @@ const cases: Cases<OpenRandom> = {
   'spreads them evenly, bit by bit and in value'({ random }) {
     const count = 16_384;
     const numbers = draw(random, count);
-    // Six standard deviations of a fair coin (64): a good stream fails once in half a billion runs.
+    // The number of heads in 16,384 fair coin tosses has a standard deviation of 64. With a tolerance of six standard
+    // deviations, a good generator fails one such check about once in half a billion times.
     const isFair = (ones: number): boolean => Math.abs(ones - count / 2) < 6 * 64;
     for (let bit = 0; bit < 32; bit++) {
       check(isFair(numbers.filter((number) => (number >>> bit) % 2 === 1).length), `bit ${bit} is fair`);

@@ -1,39 +1,55 @@
+// The conformance suite for `Streams`, the interface for reliable byte streams such as TCP connections. See suite.ts
+// for the harness.
+//
+// Each case gets the `Streams` of two nodes. Usually `a` opens a stream (the "dialler") and `b` accepts it (the
+// "acceptor"). A `Side` records every handler call at one end of the stream, and the case then checks that record.
+//
+// The cases follow the life of a stream: opening, data and backpressure, and the ways in which it can end. `end` closes
+// one direction only (a half-close), and the stream closes as `ended` once both sides have called it. `abort` closes
+// the stream immediately, as `aborted` on that side and as `reset` on the other. `Streams.close` aborts all of a node's
+// streams.
 import type { Address, ByteStream, StreamEnd, StreamHandlers, Streams } from '@grp/core';
 import { joined } from '@grp/core/wire';
 import {
   check,
   checkBytes,
   checkEqual,
-  pass,
   pattern,
   runSuite,
   until,
+  wait,
   type Cases,
   type CasesByFeature,
   type Environment,
   type SuiteOptions,
 } from './suite.ts';
 
-/** `reuse`: the writer may change its buffer after `write`. `blackhole`: the environment names a silent address. */
+/**
+ * The optional features of streams and their test environment:
+ * - `reuse`: the writer may overwrite its buffer as soon as `write` returns.
+ * - `blackhole`: the environment provides an address that never responds.
+ */
 export type StreamsFeature = 'reuse' | 'blackhole';
 
 /**
- * More than the port demands, so only judged if claimed. `views`: `write` takes every typed array and `DataView`.
- * `guards`: a handler that fails aborts its stream, and not the process.
+ * Features that go beyond the `Streams` interface. They are tested only if `supports` sets them to `true`.
+ * - `views`: `write` accepts every kind of typed array, and a `DataView`.
+ * - `guards`: a handler that throws or rejects aborts its stream instead of crashing the process.
  */
 export type StreamsExtra = 'views' | 'guards';
 
-/** Streams of two nodes for their conformance suite. */
+/** The environment that `open` must return for `streamsConformance`. */
 export interface OpenStreams extends Environment {
-  /** Two nodes that reach each other. */
+  /** `a` and `b` belong to two nodes that can reach each other. */
   readonly a: Streams;
   readonly b: Streams;
-  /** An address that swallows everything, for the feature `blackhole`. */
+  /** An address that silently drops everything. Required for the feature `blackhole`. */
   readonly blackhole?: Address;
 }
 
-/** Judges an implementation of the `Streams` port. */
+/** Registers the tests that an implementation of the `Streams` interface must pass, using `options.test`. */
 export function streamsConformance(options: SuiteOptions<StreamsFeature | StreamsExtra, OpenStreams>): void {
+  // A string is the reason for skipping a feature, so the extras are skipped unless the caller overrides them.
   const supports = { views: 'optional', guards: 'optional', ...options.supports };
   const cases = {
     ...openingCases,
@@ -47,7 +63,7 @@ export function streamsConformance(options: SuiteOptions<StreamsFeature | Stream
   runSuite({ ...options, supports }, cases, { ...optionalCases, ...extraCases });
 }
 
-/** One side of a stream, and everything it heard. */
+/** One end of a stream. It counts the calls of its handlers, and keeps the data and the close reasons they receive. */
 class Side {
   stream: ByteStream | undefined;
   opened = 0;
@@ -55,21 +71,44 @@ class Side {
   drained = 0;
   readonly closed: StreamEnd[] = [];
   readonly data: Uint8Array[] = [];
-  /** Events after `onClose`; there must be none. */
+  /** The names of the handlers that were called after `onClose`. This must stay empty. */
   readonly late: string[] = [];
   readonly handlers: StreamHandlers;
 
+  /**
+   * @param extra handlers to call after each event is recorded. Their results are returned to the implementation, so
+   * that it sees a rejected promise.
+   */
   constructor(extra: StreamHandlers = {}) {
-    const heard = (what: string, count: () => unknown): unknown => {
-      if (this.closed.length > 0) this.late.push(what);
-      return count();
+    const noteIfLate = (handler: string): void => {
+      if (this.closed.length > 0) this.late.push(handler);
     };
     this.handlers = {
-      onOpen: () => heard('onOpen', () => (this.opened++, extra.onOpen?.())),
-      onData: (bytes) => heard('onData', () => (this.data.push(bytes), extra.onData?.(bytes))),
-      onEnd: () => heard('onEnd', () => (this.ended++, extra.onEnd?.())),
-      onDrain: () => heard('onDrain', () => (this.drained++, extra.onDrain?.())),
-      onClose: (reason) => heard('onClose', () => (this.closed.push(reason), extra.onClose?.(reason))),
+      onOpen: () => {
+        noteIfLate('onOpen');
+        this.opened++;
+        return extra.onOpen?.();
+      },
+      onData: (bytes) => {
+        noteIfLate('onData');
+        this.data.push(bytes);
+        return extra.onData?.(bytes);
+      },
+      onEnd: () => {
+        noteIfLate('onEnd');
+        this.ended++;
+        return extra.onEnd?.();
+      },
+      onDrain: () => {
+        noteIfLate('onDrain');
+        this.drained++;
+        return extra.onDrain?.();
+      },
+      onClose: (reason) => {
+        noteIfLate('onClose');
+        this.closed.push(reason);
+        return extra.onClose?.(reason);
+      },
     };
   }
 
@@ -97,6 +136,7 @@ function acceptWith(streams: Streams, side: Side): void {
   });
 }
 
+/** Opens a stream from `a` to `b`, and waits until both sides have it. */
 async function connect(opened: OpenStreams, dialler = new Side(), acceptor = new Side()): Promise<Link> {
   acceptWith(opened.b, acceptor);
   dial(opened.a, opened.b.self, dialler);
@@ -108,10 +148,10 @@ async function connect(opened: OpenStreams, dialler = new Side(), acceptor = new
   return { dialler, acceptor };
 }
 
-/** The reason why a side closed; also checks that it closed once and heard nothing afterwards. */
-async function closing(opened: OpenStreams, side: Side, withinMs = 5_000): Promise<StreamEnd> {
+/** Waits for `onClose` and returns its reason. Also checks that it is called only once, and that no handler follows. */
+async function waitForClose(opened: OpenStreams, side: Side, withinMs = 5_000): Promise<StreamEnd> {
   await until(opened, () => side.closed.length > 0, 'onClose is called', withinMs);
-  await pass(opened, 30);
+  await wait(opened, 30);
   checkEqual(side.closed.length, 1, 'onClose is called exactly once');
   checkEqual(side.late, [], 'nothing follows onClose');
   return side.closed[0] as StreamEnd;
@@ -120,7 +160,7 @@ async function closing(opened: OpenStreams, side: Side, withinMs = 5_000): Promi
 const openingCases: Cases<OpenStreams> = {
   async 'dials and accepts'(opened) {
     const { dialler, acceptor } = await connect(opened);
-    await pass(opened, 30);
+    await wait(opened, 30);
     checkEqual([dialler.opened, acceptor.opened], [1, 0], 'onOpen is called once, for the dialled side alone');
     checkEqual(dialler.stream?.peer, opened.b.self, 'the dialled stream knows its peer');
     const host = (address: string | undefined): string | undefined => address?.slice(0, address.lastIndexOf(':'));
@@ -138,23 +178,26 @@ const openingCases: Cases<OpenStreams> = {
   },
   async 'is refused where nobody listens'(opened) {
     const to = opened.b.self;
-    await finish(opened, opened.b);
+    await closeTwice(opened, opened.b);
     const dialler = dial(opened.a, to);
     dialler.stream?.write(pattern(10, 1));
-    checkEqual(await closing(opened, dialler), 'refused', 'a closed port refuses');
+    checkEqual(await waitForClose(opened, dialler), 'refused', 'a closed port refuses');
     checkEqual(dialler.opened, 0, 'a refused stream never opens');
   },
   async 'is refused or reset by an acceptor that wants it not, and without an acceptor'(opened) {
     const refusals: readonly StreamEnd[] = ['refused', 'reset'];
-    check(refusals.includes(await closing(opened, dial(opened.a, opened.b.self))), 'no acceptor refuses');
+    check(refusals.includes(await waitForClose(opened, dial(opened.a, opened.b.self))), 'no acceptor refuses');
     const cancel = opened.b.onAccept(() => undefined);
-    check(refusals.includes(await closing(opened, dial(opened.a, opened.b.self))), 'undefined refuses');
+    check(refusals.includes(await waitForClose(opened, dial(opened.a, opened.b.self))), 'undefined refuses');
     cancel();
     cancel();
   },
   async 'has one acceptor: a second replaces the first, and cancelling an old one changes nothing'(opened) {
     const first = new Side();
-    const cancelFirst = opened.b.onAccept((stream) => ((first.stream = stream), first.handlers));
+    const cancelFirst = opened.b.onAccept((stream) => {
+      first.stream = stream;
+      return first.handlers;
+    });
     const second = new Side();
     acceptWith(opened.b, second);
     cancelFirst();
@@ -164,13 +207,13 @@ const openingCases: Cases<OpenStreams> = {
   },
   async 'dials nonsense without a throw'(opened) {
     for (const text of ['no address', '', '999.1.1.1:70000', '[::1', '10.0.0.1:']) {
-      const reason = await closing(opened, dial(opened.a, text as Address));
+      const reason = await waitForClose(opened, dial(opened.a, text as Address));
       check(reason === 'unreachable' || reason === 'refused', `${JSON.stringify(text)} is unreachable, not ${reason}`);
     }
   },
 };
 
-/** Writes until the stream says that it is full. Returns the number of bytes. */
+/** Writes until `write` signals backpressure by returning false. Returns the number of bytes written. */
 function fill({ stream }: Side): number {
   const chunk = new Uint8Array(65_536);
   let bytes = chunk.length;
@@ -180,6 +223,7 @@ function fill({ stream }: Side): number {
   return bytes;
 }
 
+/** Cases that use a stream before it has opened. */
 const earlyCases: Cases<OpenStreams> = {
   async 'holds the writer back before it is open, and then lets it continue'(opened) {
     const acceptor = new Side();
@@ -197,14 +241,18 @@ const earlyCases: Cases<OpenStreams> = {
     dialler.stream?.write(pattern(5, 1));
     await until(opened, () => dialler.opened === 1 && acceptor.size === 5, 'a paused stream opens and sends');
 
-    await pass(opened, 100);
+    await wait(opened, 100);
     checkEqual(dialler.size, 0, 'a paused reader hears nothing');
     dialler.stream?.resume();
     await until(opened, () => dialler.size === 5, 'the response arrives after resume');
   },
 };
 
-/** The writer cuts its stream while it has more bytes than a kernel takes at once. */
+/**
+ * Builds a case in which the writer calls `cut` to abort its stream, right after writing more than a kernel buffers. If
+ * the reader misses any bytes, it must see a reset and no `onEnd`, or it would mistake the truncated data for all of
+ * it. With `isEnded`, the writer calls `end` before the cut.
+ */
 function cutCase(cut: (stream: ByteStream, streams: Streams) => unknown, { isEnded = false } = {}) {
   return async (opened: OpenStreams): Promise<void> => {
     const size = 12_000_000;
@@ -214,9 +262,9 @@ function cutCase(cut: (stream: ByteStream, streams: Streams) => unknown, { isEnd
     if (isEnded) dialler.stream?.end();
     cut(dialler.stream as ByteStream, opened.a);
 
-    const reason = await closing(opened, acceptor);
+    const reason = await waitForClose(opened, acceptor);
     if (acceptor.size < size) checkEqual([acceptor.ended, reason], [0, 'reset'], 'a cut stream has no orderly end');
-    checkEqual(await closing(opened, dialler), 'aborted', 'the side that cuts hears so');
+    checkEqual(await waitForClose(opened, dialler), 'aborted', 'the side that cuts hears so');
   };
 }
 
@@ -226,15 +274,24 @@ const cutCases: Cases<OpenStreams> = {
   'is reset by close with unsent bytes': cutCase((_, streams) => streams.close()),
   'is reset by end and close with unsent bytes': cutCase((_, streams) => streams.close(), { isEnded: true }),
   async 'keeps the last bytes and their end for a paused reader that has ended its own side'(opened) {
-    const acceptor: Side = new Side({ onEnd: () => (acceptor.stream?.write(pattern(100, 1)), acceptor.stream?.end()) });
+    const acceptor: Side = new Side({
+      onEnd: () => {
+        acceptor.stream?.write(pattern(100, 1));
+        acceptor.stream?.end();
+      },
+    });
     const { dialler } = await connect(opened, new Side(), acceptor);
     dialler.stream?.pause();
     dialler.stream?.end();
     await until(opened, () => acceptor.ended === 1, 'the peer hears onEnd');
 
-    await pass(opened, 100);
+    await wait(opened, 100);
     dialler.stream?.resume();
-    checkEqual([await closing(opened, dialler), dialler.size, dialler.ended], ['ended', 100, 1], 'nothing is lost');
+    checkEqual(
+      [await waitForClose(opened, dialler), dialler.size, dialler.ended],
+      ['ended', 100, 1],
+      'nothing is lost',
+    );
   },
 };
 
@@ -268,15 +325,16 @@ const bytesCases: Cases<OpenStreams> = {
   async 'holds the writer back while the reader is paused, within bounds, and loses nothing'(opened) {
     const { dialler, acceptor } = await connect(opened);
     acceptor.stream?.pause();
-    await pass(opened, 30);
+    await wait(opened, 30);
     const chunk = pattern(65_536, 6);
     const chunksMax = 512; // 32 MiB: more than any kernel buffers by itself
     let written = 0;
+    // Keep writing until the writer is stuck: `write` has returned false, and no `onDrain` follows within 300 ms.
     for (let stuckMs = 0; stuckMs < 300 && written < chunksMax;) {
       const drained = dialler.drained;
       written++;
       if (dialler.stream?.write(chunk) === true) continue;
-      for (stuckMs = 0; stuckMs < 300 && dialler.drained === drained; stuckMs += 10) await pass(opened, 10);
+      for (stuckMs = 0; stuckMs < 300 && dialler.drained === drained; stuckMs += 10) await wait(opened, 10);
     }
     check(written < chunksMax, 'a writer is held back before 32 MiB');
     checkEqual(acceptor.size, 0, 'a paused reader hears nothing');
@@ -306,19 +364,20 @@ const endingCases: Cases<OpenStreams> = {
     const { dialler, acceptor } = await connect(opened);
     dialler.stream?.write(pattern(10, 1));
     dialler.stream?.end();
-    dialler.stream?.write(pattern(10, 9)); // ignored
+    dialler.stream?.write(pattern(10, 9)); // A write after `end` must be ignored.
     await until(opened, () => acceptor.ended === 1, 'the peer hears onEnd');
     checkBytes(acceptor.bytes, pattern(10, 1), 'nothing after end is sent');
     acceptor.stream?.write(pattern(3_000, 2));
     await until(opened, () => dialler.size === 3_000, 'the other direction still works');
     checkEqual([dialler.closed, acceptor.closed], [[], []], 'a half-closed stream is not closed');
     acceptor.stream?.end();
-    checkEqual(await closing(opened, dialler), 'ended', 'both sides ended');
-    checkEqual(await closing(opened, acceptor), 'ended', 'both sides ended');
+    checkEqual(await waitForClose(opened, dialler), 'ended', 'both sides ended');
+    checkEqual(await waitForClose(opened, acceptor), 'ended', 'both sides ended');
     checkEqual([dialler.ended, acceptor.ended], [1, 1], 'each side hears onEnd once');
+    // None of these calls may throw on a closed stream.
     acceptor.stream?.write(pattern(1, 1));
     acceptor.stream?.end();
-    acceptor.stream?.abort(); // nothing of this throws
+    acceptor.stream?.abort();
   },
   async 'sends all that is queued before the end'(opened) {
     const { dialler, acceptor } = await connect(opened);
@@ -331,14 +390,14 @@ const endingCases: Cases<OpenStreams> = {
     const { dialler, acceptor } = await connect(opened);
     dialler.stream?.abort();
     dialler.stream?.abort();
-    checkEqual(await closing(opened, dialler), 'aborted', 'the side that aborts hears so');
-    checkEqual(await closing(opened, acceptor), 'reset', 'the other side hears of a reset');
+    checkEqual(await waitForClose(opened, dialler), 'aborted', 'the side that aborts hears so');
+    checkEqual(await waitForClose(opened, acceptor), 'reset', 'the other side hears of a reset');
   },
   async 'aborts before it is open'(opened) {
     acceptWith(opened.b, new Side());
     const dialler = dial(opened.a, opened.b.self);
     dialler.stream?.abort();
-    checkEqual(await closing(opened, dialler), 'aborted', 'an aborted dial says so');
+    checkEqual(await waitForClose(opened, dialler), 'aborted', 'an aborted dial says so');
     checkEqual(dialler.opened, 0, 'and never opens');
   },
   async 'may be aborted from its own handlers'(opened) {
@@ -347,16 +406,22 @@ const endingCases: Cases<OpenStreams> = {
     dialler.stream?.write(pattern(10, 1));
     await until(opened, () => acceptor.data.length === 1, 'bytes arrive');
     dialler.stream?.write(pattern(10, 2));
-    checkEqual(await closing(opened, acceptor), 'aborted', 'the acceptor aborted');
-    checkEqual(await closing(opened, dialler), 'reset', 'the dialler hears it');
+    checkEqual(await waitForClose(opened, acceptor), 'aborted', 'the acceptor aborted');
+    checkEqual(await waitForClose(opened, dialler), 'reset', 'the dialler hears it');
     checkEqual(acceptor.data.length, 1, 'no bytes after the abort');
   },
 };
 
-/** When the reader ends its own side. `paused`: at once, and it reads only after the writer has had time to finish. */
+/**
+ * The moments at which the reader of `halfCloseCase` can end its own direction. With `paused`, it ends immediately, but
+ * starts reading only after the writer has had time to finish.
+ */
 const moments = ['at once', 'in onData', 'in onEnd', 'paused'] as const;
 
-/** One side writes at once and ends. The other one only reads. */
+/**
+ * Builds a case in which one side writes `size` bytes and ends immediately. The other side, `reading`, writes nothing
+ * and ends its direction at `moment`. It must still receive every byte.
+ */
 function halfCloseCase(reading: keyof Link, moment: (typeof moments)[number], size: number) {
   return async (opened: OpenStreams): Promise<void> => {
     const sent = pattern(size, 1);
@@ -366,7 +431,7 @@ function halfCloseCase(reading: keyof Link, moment: (typeof moments)[number], si
       onEnd: () => reader.stream?.end(),
     });
     const begin = (side: Side): void => {
-      // Several writes, so that an encrypted stream has several records.
+      // Write in four parts, so that an encrypted stream carries several records.
       if (side === writer) {
         for (let at = 0; at < size; at += size / 4) side.stream?.write(sent.slice(at, at + size / 4));
       }
@@ -383,10 +448,10 @@ function halfCloseCase(reading: keyof Link, moment: (typeof moments)[number], si
 
     if (moment === 'paused') {
       await until(opened, () => writer.ended === 1, 'the writer hears the end of a paused reader');
-      await pass(opened, 100);
+      await wait(opened, 100);
       reader.stream?.resume();
     }
-    const ends = [await closing(opened, reader, 20_000), await closing(opened, writer)];
+    const ends = [await waitForClose(opened, reader, 20_000), await waitForClose(opened, writer)];
     checkBytes(reader.bytes, sent, 'all bytes arrive');
     checkEqual([...ends, reader.ended, writer.ended], ['ended', 'ended', 1, 1], 'both sides end in order');
   };
@@ -402,7 +467,8 @@ const halfCloseCases: Cases<OpenStreams> = Object.fromEntries(
   ]),
 );
 
-async function finish(opened: OpenStreams, streams: Streams): Promise<void> {
+/** Closes a node's `Streams` twice, and checks that both calls resolve within a second. */
+async function closeTwice(opened: OpenStreams, streams: Streams): Promise<void> {
   let closed = 0;
   void streams.close().then(() => closed++);
   void streams.close().then(() => closed++);
@@ -412,14 +478,14 @@ async function finish(opened: OpenStreams, streams: Streams): Promise<void> {
 const closingCases: Cases<OpenStreams> = {
   async 'close aborts what is open and refuses what comes'(opened) {
     const { dialler, acceptor } = await connect(opened);
-    await finish(opened, opened.b);
-    checkEqual(await closing(opened, acceptor), 'aborted', 'the closing side aborts');
-    checkEqual(await closing(opened, dialler), 'reset', 'the other side sees a reset');
-    checkEqual(await closing(opened, dial(opened.a, opened.b.self)), 'refused', 'a closed port refuses');
+    await closeTwice(opened, opened.b);
+    checkEqual(await waitForClose(opened, acceptor), 'aborted', 'the closing side aborts');
+    checkEqual(await waitForClose(opened, dialler), 'reset', 'the other side sees a reset');
+    checkEqual(await waitForClose(opened, dial(opened.a, opened.b.self)), 'refused', 'a closed port refuses');
   },
   async 'dialling after close fails without a throw'(opened) {
-    await finish(opened, opened.a);
-    await closing(opened, dial(opened.a, opened.b.self));
+    await closeTwice(opened, opened.a);
+    await waitForClose(opened, dial(opened.a, opened.b.self));
   },
 };
 
@@ -429,9 +495,9 @@ const optionalCases: CasesByFeature<StreamsFeature, OpenStreams> = {
       const { blackhole } = opened;
       check(blackhole !== undefined, 'the environment names a silent address');
       const dialler = dial(opened.a, blackhole, new Side(), 200);
-      await pass(opened, 100);
+      await wait(opened, 100);
       checkEqual(dialler.closed, [], 'it waits for the timeout');
-      checkEqual(await closing(opened, dialler, 1_000), 'timeout', 'then it says so');
+      checkEqual(await waitForClose(opened, dialler, 1_000), 'timeout', 'then it says so');
     },
   },
   reuse: {
@@ -446,17 +512,23 @@ const optionalCases: CasesByFeature<StreamsFeature, OpenStreams> = {
   },
 };
 
-/** Each handler fails in turn, on a stream of its own. `onClose` fails on all of them. */
+/**
+ * Builds a case that uses `fail` as each handler in turn, on a new stream each time, and checks that the stream is
+ * aborted. `onClose` fails on every one of these streams too.
+ */
 function failureCase(fail: () => unknown) {
   return async (opened: OpenStreams): Promise<void> => {
     for (const handler of ['onOpen', 'onData', 'onEnd', 'onDrain']) {
       const acceptor: Side = new Side({
-        onData: () => (acceptor.stream?.write(pattern(1, 1)), acceptor.stream?.end()),
+        onData: () => {
+          acceptor.stream?.write(pattern(1, 1));
+          acceptor.stream?.end();
+        },
       });
       acceptWith(opened.b, acceptor);
       const dialler = dial(opened.a, opened.b.self, new Side({ [handler]: fail, onClose: fail }));
       fill(dialler);
-      checkEqual(await closing(opened, dialler), 'aborted', `a failure of ${handler} aborts the stream`);
+      checkEqual(await waitForClose(opened, dialler), 'aborted', `a failure of ${handler} aborts the stream`);
     }
   };
 }

@@ -1,6 +1,14 @@
+// The harness that the conformance suites in this directory share. A suite is a set of test cases for one interface of
+// @grp/core, such as `Disk`. Running the same cases against the real and the simulated implementation shows that the
+// simulator behaves like the real thing.
+//
+// The caller supplies its test runner's `test` function, and an `open` function that creates an "environment": the
+// implementation under test, plus whatever the cases need around it. The cases receive it as `opened`. They let time
+// pass only through `wait` and `until`, so they work in both real and virtual time, and they use their own assertions,
+// so they work with any test runner.
 import { systemClock } from '@grp/core';
 
-/** The one thing a suite needs of a test runner. vitest's and jest's `test`, and `test` of `node:test`, fit. */
+/** The function that registers a test. The `test` functions of vitest, jest and `node:test` all fit. */
 export interface TestFunction {
   (name: string, body: () => Promise<void> | void): unknown;
   /** Skips a case that the implementation does not support, so that the report shows it. */
@@ -8,42 +16,46 @@ export interface TestFunction {
 }
 
 /**
- * The supported features: `true`, or the reason why a feature is missing, which is printed with the skipped case.
- * Features that are not listed must be supported.
+ * Says which optional features an implementation has. The value is `true`, or the reason why the feature is missing,
+ * which is printed with the skipped cases. A feature that is not listed is tested, unless it is a `StreamsExtra`.
  */
 export type Supports<Feature extends string> = Readonly<Partial<Record<Feature, true | string>>>;
 
-/** The test functions and features of a conformance suite. */
+/** Tells a conformance suite what to test, and with which test runner. */
 export interface SuiteOptions<Feature extends string, Opened extends Environment> {
-  /** The implementation's name, first word of each case. */
+  /** The implementation's name, with which the title of each case begins. */
   readonly name: string;
   readonly test: TestFunction;
   readonly supports?: Supports<Feature>;
-  /** Called at the start of each case, for a fresh environment. */
+  /** Creates a fresh environment. It is called at the start of each case. */
   readonly open: () => Promise<Opened> | Opened;
 }
 
-/** The environment of one case of a conformance suite. */
+/** What `open` returns for one test case. Each suite extends it with the implementation under test. */
 export interface Environment {
-  /** Lets virtual time pass. Left out: the suite waits in real time. */
+  /** Advances virtual time by `ms`. Omit it to make the suite wait in real time. */
   readonly run?: (ms: number) => Promise<void> | void;
+  /** Releases the environment after the case, whether it passed or failed. */
   close(): Promise<void> | void;
 }
 
-/** The cases of a suite: what an implementation does, and how that is checked. */
+/** The test cases of a suite, by title. A case fails by throwing. */
 export type Cases<Opened> = Readonly<Record<string, (opened: Opened) => Promise<void> | void>>;
 
 /** Cases for features that an implementation may lack. */
 export type CasesByFeature<Feature extends string, Opened> = Readonly<Record<Feature, Cases<Opened>>>;
 
-/** Hands each case to the test runner, with a fresh environment that is closed whatever happens. */
+/**
+ * Registers each case with the test runner. The cases of an unsupported feature are skipped, or registered as empty
+ * tests if the runner has no `skip`.
+ */
 export function runSuite<Feature extends string, Opened extends Environment>(
   { name, test, supports, open }: SuiteOptions<Feature, Opened>,
   cases: Cases<Opened>,
   optionalCases: CasesByFeature<Feature, Opened>,
 ): void {
-  const optional = Object.entries<Cases<Opened>>(optionalCases).flatMap(([feature, its]) =>
-    Object.entries(its).map((one) => [...one, supports?.[feature as Feature] ?? true] as const),
+  const optional = Object.entries<Cases<Opened>>(optionalCases).flatMap(([feature, featureCases]) =>
+    Object.entries(featureCases).map((entry) => [...entry, supports?.[feature as Feature] ?? true] as const),
   );
   for (const [title, body, support = true] of [...Object.entries(cases), ...optional]) {
     const run = async (): Promise<void> => {
@@ -60,49 +72,53 @@ export function runSuite<Feature extends string, Opened extends Environment>(
   }
 }
 
-/** An implementation breaks a promise of its port. */
+/** Thrown by a conformance test when the implementation violates a guarantee of its interface. */
 export class ConformanceError extends Error {
   override readonly name = 'ConformanceError';
 }
 
-export function check(condition: boolean, promise: string): asserts condition {
-  if (!condition) throw new ConformanceError(promise);
+/** Fails the case unless the condition holds. `guarantee` describes the expected behaviour, and becomes the message. */
+export function check(condition: boolean, guarantee: string): asserts condition {
+  if (!condition) throw new ConformanceError(guarantee);
 }
 
-export function checkEqual(actual: unknown, expected: unknown, promise: string): void {
+/** Fails the case unless both values have the same JSON text. */
+export function checkEqual(actual: unknown, expected: unknown, guarantee: string): void {
   const shown = JSON.stringify(actual);
   const wanted = JSON.stringify(expected);
-  check(shown === wanted, `${promise}: expected ${wanted}, got ${shown}`);
+  check(shown === wanted, `${guarantee}: expected ${wanted}, got ${shown}`);
 }
 
-export function checkBytes(actual: Uint8Array, expected: Uint8Array, promise: string): void {
-  check(actual.length === expected.length, `${promise}: expected ${expected.length} bytes, got ${actual.length}`);
+export function checkBytes(actual: Uint8Array, expected: Uint8Array, guarantee: string): void {
+  check(actual.length === expected.length, `${guarantee}: expected ${expected.length} bytes, got ${actual.length}`);
   const at = actual.findIndex((byte, index) => byte !== expected[index]);
-  check(at === -1, `${promise}: byte ${at} is ${actual[at]} instead of ${expected[at]}`);
+  check(at === -1, `${guarantee}: byte ${at} is ${actual[at]} instead of ${expected[at]}`);
 }
 
-/** Waits, in virtual time when the environment has one. */
-export async function pass({ run }: Pick<Environment, 'run'>, ms: number): Promise<void> {
+/** Waits for `ms`, in virtual time if the environment has it, and otherwise in real time. */
+export async function wait({ run }: Pick<Environment, 'run'>, ms: number): Promise<void> {
   if (run !== undefined) return run(ms);
   const clock = systemClock();
   await new Promise<void>((resolve) => clock.wakeAt(clock.now() + ms, resolve));
 }
 
-/** Waits for a condition. `promise` is the message if it does not become true. */
+/**
+ * Polls until the condition is true. Fails the case with the message `guarantee` if that takes more than `withinMs`.
+ */
 export async function until(
   environment: Pick<Environment, 'run'>,
   condition: () => boolean,
-  promise: string,
+  guarantee: string,
   withinMs = 3_000,
 ): Promise<void> {
   const stepMs = 5;
   for (let waitedMs = 0; !condition(); waitedMs += stepMs) {
-    check(waitedMs < withinMs, `${promise} (waited ${withinMs} ms)`);
-    await pass(environment, stepMs);
+    check(waitedMs < withinMs, `${guarantee} (waited ${withinMs} ms)`);
+    await wait(environment, stepMs);
   }
 }
 
-/** Bytes that differ from place to place and from `salt` to `salt`, so that loss, doubling and mixing show. */
+/** Returns pseudo-random bytes that depend only on `salt`. Lost, duplicated or mixed-up data shows in a comparison. */
 export function pattern(lengthBytes: number, salt: number): Uint8Array {
   const bytes = new Uint8Array(lengthBytes);
   let state = (salt * 2_654_435_761 + 1) >>> 0;

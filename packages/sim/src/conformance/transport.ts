@@ -1,47 +1,59 @@
+// The conformance suite for `Transport`, the interface for datagrams. Each case gets two transports, `a` and `b`, and
+// usually sends from `a` to `b`. The cases cover delivery, replacing and cancelling the listener, and closing. Most of
+// them tolerate a little loss, because they also run over real UDP. See suite.ts for the harness.
 import { tryParseAddress, type Address, type Transport } from '@grp/core';
 import {
   check,
   checkBytes,
   checkEqual,
-  pass,
   pattern,
   runSuite,
   until,
+  wait,
   type Cases,
   type CasesByFeature,
   type Environment,
   type SuiteOptions,
 } from './suite.ts';
 
-/** `empty`: payloads of 0 bytes arrive. `self`: a node may send to itself. `reuse`: the sender may change its buffer after `send`. */
+/**
+ * The optional features of a transport:
+ * - `empty`: a payload of 0 bytes is delivered.
+ * - `self`: a node can send to its own address.
+ * - `reuse`: the sender may overwrite its buffer as soon as `send` returns.
+ */
 export type TransportFeature = 'empty' | 'self' | 'reuse';
 
-/** Transports of two nodes for their conformance suite. */
+/** The environment that `open` must return for `transportConformance`. */
 export interface OpenTransports extends Environment {
-  /** Two nodes that reach each other; almost nothing may be lost between them. */
+  /** `a` and `b` are the transports of two nodes that can reach each other with little or no loss. */
   readonly a: Transport;
   readonly b: Transport;
 }
 
 type Received = { readonly from: Address; readonly payload: Uint8Array };
 
-/** Judges an implementation of the `Transport` port. */
+/** Registers the tests that an implementation of the `Transport` interface must pass, using `options.test`. */
 export function transportConformance(options: SuiteOptions<TransportFeature, OpenTransports>): void {
   runSuite(options, { ...deliveryCases, ...listenerCases, ...closingCases }, optionalCases);
 }
 
+/** Replaces the transport's listener, and returns an array that grows as datagrams arrive. */
 function listen(transport: Transport): Received[] {
   const received: Received[] = [];
   transport.onReceive((from, payload) => received.push({ from, payload }));
   return received;
 }
 
-// One datagram may be lost even where loss is rare, so that a case asks again.
+/**
+ * Sends the payload from `a` to `b`, and returns the next datagram that appears in `received`. Tries up to five times,
+ * because even a good network can lose a datagram.
+ */
 async function deliver(opened: OpenTransports, payload: Uint8Array, received: readonly Received[]): Promise<Received> {
   const before = received.length;
   for (let attempt = 0; attempt < 5 && received.length === before; attempt++) {
     opened.a.send(opened.b.self, payload);
-    for (let waited = 0; waited < 40 && received.length === before; waited++) await pass(opened, 5);
+    for (let waited = 0; waited < 40 && received.length === before; waited++) await wait(opened, 5);
   }
   const first = received[before];
   check(first !== undefined, 'a datagram arrives');
@@ -82,8 +94,9 @@ const deliveryCases: Cases<OpenTransports> = {
     const sent = Array.from({ length: 100 }, (_, index) => pattern(10 + index, index));
     for (const payload of sent) opened.a.send(opened.b.self, payload);
     await until(opened, () => received.length >= 90, 'at least 90 of 100 datagrams arrive');
-    await pass(opened, 50);
+    await wait(opened, 50);
     for (const { payload } of received) {
+      // Each datagram was sent with a different length, which identifies it.
       const original = sent[payload.length - 10];
       check(original !== undefined, `no datagram of ${payload.length} bytes was sent`);
       checkBytes(payload, original, 'each datagram is one that was sent');
@@ -113,7 +126,7 @@ const deliveryCases: Cases<OpenTransports> = {
     const received = listen(opened.b);
     const nonsense = ['127.0.0.1:9', 'no address', '', '999.1.1.1:70000', '[::1', 'x:0', '10.0.0.1:'];
     for (const text of nonsense) opened.a.send(text as Address, pattern(8, 5));
-    await pass(opened, 50);
+    await wait(opened, 50);
     await deliver(opened, pattern(8, 6), received);
   },
   async 'keeps order and sends each datagram once, when it says so'(opened) {
@@ -122,7 +135,7 @@ const deliveryCases: Cases<OpenTransports> = {
     const sent = Array.from({ length: 200 }, (_, index) => pattern(16, index));
     for (const payload of sent) opened.a.send(opened.b.self, payload);
     await until(opened, () => received.length >= sent.length, 'a fifo transport delivers everything');
-    await pass(opened, 100);
+    await wait(opened, 100);
     checkEqual(received.length, sent.length, 'a fifo transport delivers once');
     for (const [index, { payload }] of received.entries()) checkBytes(payload, sent[index] as Uint8Array, 'in order');
   },
@@ -131,7 +144,7 @@ const deliveryCases: Cases<OpenTransports> = {
 const listenerCases: Cases<OpenTransports> = {
   async 'drops what arrives without a listener, and works once there is one'(opened) {
     opened.a.send(opened.b.self, pattern(8, 1));
-    await pass(opened, 50);
+    await wait(opened, 50);
     const received = listen(opened.b);
     await deliver(opened, pattern(8, 2), received);
   },
@@ -142,7 +155,7 @@ const listenerCases: Cases<OpenTransports> = {
     await deliver(opened, pattern(8, 1), second);
     checkEqual(first.length, 0, 'the replaced listener hears nothing');
     cancelFirst();
-    await deliver(opened, pattern(8, 2), second); // an old cancel must not take the new listener away
+    await deliver(opened, pattern(8, 2), second); // Cancelling the old listener must not remove the new one.
   },
   async 'stops calling a cancelled listener'(opened) {
     const received: Uint8Array[] = [];
@@ -150,7 +163,7 @@ const listenerCases: Cases<OpenTransports> = {
     cancel();
     cancel();
     opened.a.send(opened.b.self, pattern(8, 1));
-    await pass(opened, 100);
+    await wait(opened, 100);
     checkEqual(received.length, 0, 'a cancelled listener hears nothing');
   },
 };
@@ -172,7 +185,7 @@ const closingCases: Cases<OpenTransports> = {
     opened.a.send(opened.b.self, pattern(8, 2));
     await until(opened, () => closed, 'close resolves', 1_000);
     opened.b.send(opened.a.self, pattern(8, 3));
-    await pass(opened, 100);
+    await wait(opened, 100);
     checkEqual(received.length, heard, 'nothing is delivered after close');
     checkEqual(atA.length, 0, 'nothing is sent after close');
   },
@@ -184,7 +197,7 @@ const closingCases: Cases<OpenTransports> = {
     });
     for (let count = 0; count < 10; count++) opened.a.send(opened.b.self, pattern(8, count));
     await until(opened, () => heard > 0, 'a datagram arrives');
-    await pass(opened, 100);
+    await wait(opened, 100);
     checkEqual(heard, 1, 'the listener hears nothing after it closed the transport');
   },
 };
