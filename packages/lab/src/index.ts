@@ -1,8 +1,8 @@
 /**
  * The scenarios, lessons and studies that run grp's protocols in `@grp/sim`.
  *
- * {@link simProtocols} lists the protocols that you can simulate, each with its scenarios. {@link labLessons} has the
- * lessons of `grp lab`, and {@link labStudies} has those among them that compare several rules on the same events.
+ * {@link simProtocols} lists the protocols that you can simulate, each with its scenarios. {@link labLessons} lists the
+ * lessons of `grp lab`. Some of these are studies ({@link labStudies}), which compare several rules on the same events.
  *
  * @module
  */

@@ -4,7 +4,8 @@
 // what the checkers found. The scenarios are implemented in the directory of their protocol. This file has one table
 // per protocol, which names them and derives their parameters from the common `ScenarioOptions`.
 //
-// To add a scenario, add it to its table. Help lists a table in order, and its first entry is the default.
+// To add a scenario, add it to its table. The CLI's help lists the scenarios in table order, and the first is the
+// default.
 import type { Millis } from '@grp/core';
 import type { TraceOptions } from '@grp/sim';
 import { chooseLayout, dfsChaosRun, dfsReadsRun, type DfsChaosKind } from './dfs/chaos.ts';
@@ -75,7 +76,7 @@ const ofGms = {
 
 /**
  * Unless a scenario sets `order`, `below` or `sequencer`, it uses total order over plain datagrams, without a
- * sequencer.
+ * sequencer. The exception is `path`, which uses a sequencer for even seeds.
  */
 const ofOrdering = {
   chaos: ordering.orderingChaosRun,

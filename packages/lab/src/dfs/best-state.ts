@@ -52,8 +52,9 @@ export function findShortfall(store: ZonedStore, status: RepairStatus | undefine
   if (littered !== undefined) return `${littered} has content of no version`;
 
   for (const field of ['lost', 'underReplicated'] as const) {
-    if (status[field] !== expected[field])
+    if (status[field] !== expected[field]) {
       return `the master reports ${field} ${status[field]}, not ${expected[field]}`;
+    }
   }
   const isFullyReplicated = expected.underReplicated === 0;
   // The master must not be idle while a replica is missing. It must be idle if none is missing, except that either

@@ -130,7 +130,7 @@ export interface Store {
   readonly transport: (host: Host) => TypedTransport<DfsMessage>;
   readonly startRaft: (host: Host, state: StateMachine, onEffect: (effect: Effect) => void) => RaftServer<StateMachine>;
   readonly logFaults: () => LogFaults;
-  /** See `DfsRun.echoMs`. */
+  /** Returns `DfsRun.echoMs`. If it is above 0, each deletion order is sent a second time after a delay. */
   readonly echoMs: () => Millis;
   readonly disk: (name: string) => BlobDisk;
   /** The simulated failure detector. Returns the servers that the nodes believe to be running. */
@@ -224,7 +224,7 @@ export class Calls {
    */
   request(request: MetaRequest, done: Asking['done'] = () => {}, write?: WriteAttempts): void {
     const ask = (): void => this.#attempt({ request, write, done }, 1);
-    // Some writes must carry a recent log position (see `WriteAttempts`). The list of servers contains one.
+    // Some writes must carry a recent log position (see `WriteAttempts`), which the reply to `servers` provides.
     if (write?.needsPosition(request, this.#host.clock.now()) === true) this.request({ kind: 'servers' }, ask);
     else ask();
   }
@@ -262,7 +262,7 @@ export class Calls {
       call.end();
       cancelTimeout();
       this.#position.note(reply, clock.now());
-      // `end` returns true if the position was too old, and it is safe to retry with a newer one.
+      // `write.end` returns true if the request's log position was too old, and it is safe to retry with a newer one.
       if (write?.end(sent, reply) === true) retry(this.#target, 0);
       else if (reply.kind === 'not-leader') retry(reply.leader, reply.leader === undefined ? 40 : 1);
       else done(reply);

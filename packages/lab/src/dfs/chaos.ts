@@ -59,7 +59,7 @@ const faults = {
     run.count('suspicion', suspected.size);
   },
   master: (run) => run.handOver(pick(run.random, run.servers) as string),
-  // Loses results of the log on all nodes, and slows down the disk that holds this server's Raft log.
+  // Draws new `LogFaults` for all nodes, and slows down the disk that holds this server's Raft log.
   log(run, name) {
     const { world, random } = run;
     run.logTrouble = { errors: below(random, 4) / 10, silence: below(random, 2) / 10 };
@@ -94,7 +94,7 @@ export interface DfsChaosOptions extends DfsRunOptions {
   readonly kinds?: readonly DfsChaosKind[];
   /** Whether each seed uses only a random subset of `kinds` (default true). */
   readonly swarm?: boolean;
-  /** Whether the run finally ends all faults, and requires the store to recover (default true). */
+  /** Whether the run ends with a calm phase, in which the store must recover (default true). */
   readonly settles?: boolean;
   /** How many files are stored before the faults begin, in addition to the clients' files (default 0). */
   readonly storedFiles?: number;
@@ -149,8 +149,8 @@ export function chooseLayout(seed: number): Pick<DfsRunOptions, 'zoneCount' | 'f
 
 /**
  * Tries to provoke stale reads: many clients work on two files while other servers try to replace the leader. With
- * `bounded`, the clocks drift only as much as leases tolerate. With `any`, they also stop and jump, which only `reads:
- * 'majority'` tolerates.
+ * `bounded`, the clocks drift only as much as leases tolerate. With `any`, they also stop and jump, which is safe only
+ * with `reads: 'majority'`.
  */
 export function dfsReadsRun(
   clocks: 'bounded' | 'any',

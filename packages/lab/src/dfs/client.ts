@@ -193,7 +193,7 @@ export class DfsClient {
     const streams = new Map<number, Call>();
     const write = this.#calls.beginWrite();
     // A real client streams the content to each server. Here a "stream" is a single message, which the network can
-    // lose, so it is retransmitted until the machine closes the stream.
+    // lose, so it is retransmitted until the machine closes the stream or `sendsMax` is reached.
     const open = ({ stream, to, blob, epoch }: Extract<PutEffect, { type: 'open-stream' }>): void => {
       const call = this.#calls.ask(to.address, 'put', { blob, epoch, content }, (response) => {
         if (typeof response === 'string') driver.push({ type: 'stream-failed', stream, problem: response });

@@ -1,4 +1,4 @@
-// Tells data loss that no store could have prevented from data loss that is a bug.
+// Decides whether lost data is a bug in the store, or a loss that no store could have prevented.
 //
 // The faults of a chaos run wipe disks and corrupt replicas without sparing the last one, so even a correct store loses
 // some blobs (the contents of file versions). These faults go through `Losses`, which "excuses" a blob if a fault has
@@ -22,7 +22,7 @@ export interface StoreView {
   disk(name: string): BlobDisk;
 }
 
-/** The longest allowed time between finding a replica intact and proposing a drop that relies on this finding. */
+/** For how long after finding a replica intact the store may still propose to delete the blob's other replicas. */
 const verifiedMs = 3_000;
 
 /** Destroys replicas on behalf of the faults, and tracks which blobs the store is therefore allowed to lose. */
@@ -50,7 +50,7 @@ export class Losses {
   /** Empties the disk of a crashed server. */
   wipe(name: string): void {
     const disk = this.#store.disk(name);
-    // Corrupting each replica first decides whether its blob is excused.
+    // `corrupt` decides whether a blob is excused, so call it for each replica before erasing the disk.
     for (const blob of disk.blobs.keys()) this.corrupt(name, blob);
     disk.wipe();
     this.#wipedLives.set(name, this.#store.truth.state.servers.get(name)?.life);

@@ -212,7 +212,8 @@ function joinStore(host: Host, store: Store, calls: Calls): { readonly incarnati
   const disk = store.disk(name);
   const server: { incarnation: number | undefined } = { incarnation: undefined };
   /**
-   * The highest log position that the master has sent since the join. It tells the master how recent an inventory is.
+   * The highest log position in the replies to the current join and to the heartbeats since. It is sent with each
+   * inventory, to tell the master how recent the inventory is.
    */
   let masterEpoch = 0;
   let joins = 0;

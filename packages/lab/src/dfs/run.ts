@@ -88,7 +88,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   readonly servers: readonly string[];
   /** The reference copy of the metadata. It has every entry that any server has applied, and is immune to faults. */
   readonly truth: DfsMeta;
-  /** How often the results of the log are currently lost or replaced by errors. */
+  /** How often the result of a Raft proposal or read barrier is currently dropped or replaced by an error. */
   logTrouble = noFaults;
   readonly #random: Random;
   /** The servers that the simulated failure detector reports as down even if they are running. */
@@ -267,8 +267,8 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   }
 
   /**
-   * Crashes a server, unless it is already down. `host` is a power failure, which can also lose unsynced writes to the
-   * Raft log. Unfinished writes of blobs can be lost with either kind.
+   * Crashes a server, unless it is already down. `process` kills its process, and `host` is a power failure. Either
+   * kind can lose unfinished writes to the Raft log and to blobs, but `process` usually keeps those to the log.
    */
   crash(name: string, kind: 'process' | 'host'): void {
     if (this.world.state(name) === 'crashed') return;
@@ -309,8 +309,8 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   }
 
   /**
-   * Reports each version whose content is neither intact on any disk nor held in the metadata (as that of a new small
-   * file is), unless the faults explain the loss.
+   * Reports each lost version, unless the faults explain the loss. A version is lost if no disk has a good replica of
+   * it, and the metadata does not hold its content either, as it does for a new small file.
    */
   inspect(): void {
     for (const { blob, name, version } of this.truth.state.blobs.values()) {
