@@ -1,3 +1,6 @@
+// The loop that injects random faults into a simulated cluster, and the network faults that several protocols share.
+// Each protocol passes its own table of faults to `chaos`. Every choice comes from the run's seeded random generator,
+// so a failing run can be replayed.
 import { below, chance, pick, sample, type Millis, type Random } from '@grp/core';
 import { chaos as storm, type PairNames, type World } from '@grp/sim';
 
@@ -8,33 +11,35 @@ export interface ChaosTarget {
   readonly hasViolations: boolean;
 }
 
-/** A run that counts the faults which the world does not count itself. */
+/** A run that can count a fault itself, for the faults that the simulator has no counter for. */
 export interface CountingTarget extends ChaosTarget {
   count(name: string): void;
 }
 
-/** The faults of a protocol by name. Each one gets a randomly chosen node. */
+/** A protocol's table of faults. Each function injects one kind of fault, and receives the name of a random node. */
 export type Faults<Run, Kind extends string> = Readonly<Record<Kind, (run: Run, name: string) => void>>;
 
 interface ChaosOptions<Run, Kind extends string> {
   readonly durationMs: Millis;
   readonly faults: Faults<Run, Kind>;
-  /** The faults that happen in this run. */
+  /** The entries of `faults` that this run chooses from. */
   readonly kinds: readonly Kind[];
   /** Chooses the time until the next fault. */
   readonly pauseMs: (random: Random) => Millis;
-  /** Chooses the node (default: any). */
+  /** Chooses the node for the next fault (default: `anyNode`). */
   readonly victim?: (run: Run) => string;
-  /** Lets this time pass (default: `world.runFor`). */
+  /** Advances the simulation between two faults, for example while generating traffic (default: `world.runFor`). */
   readonly pass?: (ms: Millis) => void;
 }
 
-/** Causes one random fault after the other until the time is over or a checker has found something. */
+/** Injects one random fault after another, until `durationMs` has passed or the run has recorded a violation. */
 export function chaos<Run extends ChaosTarget, Kind extends string>(run: Run, options: ChaosOptions<Run, Kind>): void {
   const { world, random } = run;
   const { durationMs, faults, kinds, pauseMs, victim = anyNode, pass = (ms) => world.runFor(ms) } = options;
   const endsAt = world.now + durationMs;
-  storm(world, { kinds: [], durationMs: 0 }); // streams split and join writes until `calm`
+  // With no kinds, the simulator's own chaos injects no faults. It only makes streams split and merge writes at
+  // arbitrary bytes, until `world.calm()`.
+  storm(world, { kinds: [], durationMs: 0 });
   while (world.now < endsAt && !run.hasViolations) {
     const kind = pick(random, kinds) as Kind;
     faults[kind](run, victim(run));
@@ -42,17 +47,20 @@ export function chaos<Run extends ChaosTarget, Kind extends string>(run: Run, op
   }
 }
 
-/** Any node, whatever its state. */
+/** Picks a random node, which may be crashed or paused. */
 export function anyNode({ world, random }: ChaosTarget): string {
   return pick(random, world.names) as string;
 }
 
-/** The names of a table of faults, in its order. */
+/** Returns the keys of a table of faults, in the order of the table. */
 export function kindsOf<Kind extends string>(faults: Readonly<Record<Kind, unknown>>): readonly Kind[] {
   return Object.keys(faults) as Kind[];
 }
 
-/** Cuts the link from this node to another one, or heals the network with this probability. */
+/**
+ * Returns a fault that cuts the link from the chosen node to a random node, in that direction only. With probability
+ * `healChance`, the fault heals all cuts and partitions instead.
+ */
 export function cut(healChance: number): (run: ChaosTarget, name: string) => void {
   return ({ world: { network, names }, random }, name) => {
     if (chance(random, healChance)) network.heal();
@@ -61,8 +69,9 @@ export function cut(healChance: number): (run: ChaosTarget, name: string) => voi
 }
 
 /**
- * Limits the lines from this node, to it, both, or all lines, to one of these bandwidths in bytes per second (default: 1
- * and 10 Mbit/s). With this probability, it makes all lines fast again.
+ * Returns a fault that throttles the chosen node's outgoing links, its incoming links, both, or every link in the
+ * network. It picks the limit from `bandwidths`, in bytes per second (default: 1 and 10 Mbit/s). With probability
+ * `healChance`, the fault removes all bandwidth limits instead.
  */
 export function slowLine(
   healChance: number,
@@ -80,7 +89,10 @@ export function slowLine(
   };
 }
 
-/** Splits the network in two, or heals it with this probability. */
+/**
+ * Returns a fault that splits the network into two random sides. With probability `healChance`, the fault heals all
+ * cuts and partitions instead.
+ */
 export function partition(healChance: number): (run: ChaosTarget) => void {
   return ({ world: { network, names }, random }) => {
     if (chance(random, healChance)) network.heal();

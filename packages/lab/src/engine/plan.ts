@@ -1,39 +1,51 @@
+// The format of a plan, and its validation. A plan is the script of a lesson's simulated run: a list of timed steps,
+// such as "n2 sends five messages" or "the leader crashes". It drives either a multicast group or a replicated log
+// (Raft), or it adds faults to a study that has its own script (see story.ts).
+//
+// Users can save a plan, edit it and run it again, so `parsePlan` checks each step and limits the sizes and times.
+// run-plan.ts executes the steps.
 import { defined, isRecord, type Millis } from '@grp/core';
 import type { GroupDelivery } from '@grp/sim/checkers';
 
-/** The name of a node, or `leader` for the one that leads at the time of the step. */
+/** The name of a node, or `leader` for whichever node is the leader when the step is executed. */
 export type Who = string;
 
 interface At {
-  /** Virtual ms since the group was formed. */
+  /**
+   * When the step is executed, in virtual ms since the plan began. For a group, it begins once the group has formed.
+   */
   readonly at: Millis;
 }
 
 /** One step of a plan. Plans are plain data, so that they can be saved, changed and run again. */
 export type Step = At &
+  /** The node sends `count` messages, one at a random moment in each interval of `everyMs`. */
   (
     | { readonly type: 'multicast'; readonly node: Who; readonly count: number; readonly everyMs: Millis }
     | { readonly type: 'crash'; readonly node: Who }
-    /** Crashes the node in a multicast, after this many sends. */
+    /** A leader multicasts by sending to one member after another. This step crashes it after `sends` such sends. */
     | { readonly type: 'crash-after-sends'; readonly node: Who; readonly sends: number }
     /** From now on, a leader crashes after each send of a multicast with probability 1 / `oneIn`. */
     | { readonly type: 'crash-chance'; readonly oneIn: number }
     /** The failure detectors of the nodes in `by` wrongly report `node` as down, for `lastsMs`. */
     | { readonly type: 'suspect'; readonly node: Who; readonly by: readonly string[]; readonly lastsMs: Millis }
+    /** Starts a new node, which asks to join. In a group, it sends its request to `contact`. */
     | { readonly type: 'join'; readonly node: string; readonly contact: string }
+    /** From now on, this share (0 to 1) of the messages on every link is lost. */
     | { readonly type: 'loss'; readonly share: number }
     | { readonly type: 'pause' | 'resume'; readonly node: Who }
     | { readonly type: 'partition'; readonly sides: readonly (readonly string[])[] }
+    /** Ends all partitions and cuts. */
     | { readonly type: 'heal' }
     /** Cuts the link between two nodes in both directions, or repairs it. */
     | (Link & { readonly type: 'cut' | 'mend' })
-    /** From now on, this share of the messages between the two is lost. */
+    /** From now on, this share of the messages between the two nodes is lost. */
     | (Link & { readonly type: 'link-loss'; readonly share: number })
-    /** From now on, messages between the two take this much longer than at first. */
+    /** From now on, messages between the two nodes take `extraMs` longer than the link's original delay. */
     | (Link & { readonly type: 'link-delay'; readonly extraMs: Millis })
-    /** Only for logs: a crashed server starts again, with the data on its disk. */
+    /** Restarts a crashed server with the data on its disk. Only a replicated log supports this step. */
     | { readonly type: 'restart'; readonly node: string }
-    /** Only for logs: each sync of the disk takes up to this much longer than at first. */
+    /** Adds up to `extraMs` to each disk sync of the server. Only a replicated log supports this step. */
     | { readonly type: 'slow-disk'; readonly node: Who; readonly extraMs: Millis }
   );
 
@@ -42,27 +54,32 @@ interface Link {
   readonly peer: string;
 }
 
-/** The nodes of a run, and the steps that happen to them. */
+/** The script of a simulated run: how many nodes it starts with, and what happens to them at which time. */
 export interface Plan {
-  /** n1 … nN, 1 … 32. */
+  /** The number of nodes at the start, from 1 to 32. They are named `n1`, `n2`, and so on. */
   readonly founders: number;
   readonly steps: readonly Step[];
   /** Virtual ms from the end of the last step to the end of the run. */
   readonly settleMs: Millis;
   /**
-   * The delay between each two members is drawn once from this range, so links keep the order of messages, as in
-   * Erlang. Only when a `link-delay` ends can a message overtake another one.
+   * The range of network delays. In a group, each direction of each link draws its delay once, so links preserve the
+   * order of messages, as in Erlang. A message can overtake another only when a `link-delay` step lowers the delay.
    */
   readonly delayMs: readonly [min: Millis, max: Millis];
-  /** The delivery level that the checkers demand of every level, and that `full` uses (default `agreed`). */
+  /**
+   * The delivery guarantee that the checkers demand of a group, whichever protocol level it runs (default `agreed`).
+   * The level `full` is also configured with it.
+   */
   readonly delivery?: GroupDelivery;
-  /** Only for the study of quorums: confirmations that a write waits for, and responses that a read waits for. */
+  /** Used only by the quorum study: a write waits for `w` confirmations, and a read waits for `r` responses. */
   readonly quorum?: { readonly w: number; readonly r: number };
 }
 
 const stepsMax = 1_000;
+/** One hour, in ms. */
 const timeMax = 3_600_000;
 
+/** Maps each field of a step to the entry of `checks` that validates it. */
 type Fields = Readonly<Record<string, 'who' | 'name' | 'time' | 'count' | 'share' | 'names' | 'sides'>>;
 const stepFields: Readonly<Record<Step['type'], Fields>> = {
   multicast: { node: 'who', count: 'count', everyMs: 'time' },
@@ -84,7 +101,10 @@ const stepFields: Readonly<Record<Step['type'], Fields>> = {
   'slow-disk': { node: 'who', extraMs: 'time' },
 };
 
-/** Reads a plan. Returns the plan, or a description of the first error. Unknown fields are ignored. */
+/**
+ * Validates a value from parsed JSON. Returns the plan, or a string that describes the first error. Unknown fields are
+ * ignored.
+ */
 export function parsePlan(value: unknown): Plan | string {
   if (!isRecord(value)) return 'a plan is an object';
   const { founders, steps, settleMs, delayMs, delivery, quorum } = value;

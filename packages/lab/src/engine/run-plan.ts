@@ -1,32 +1,38 @@
+// Executes a plan (plan.ts) in the simulator. Network faults and pauses work the same way everywhere, so this file
+// applies them directly to the simulated world. It delegates the other steps to a `PlannedSystem`, which is a multicast
+// group (gms/levels/run.ts), a replicated log (studies/raft.ts) or a study with its own script (story.ts).
 import { fraction, type Millis, type Random } from '@grp/core';
 import type { Delay, World } from '@grp/sim';
 import type { Plan, Step } from './plan.ts';
 
 type LinkStep = Extract<Step, { readonly peer: string }>;
-/** Steps that only some systems can take. */
+/** The steps that each system implements on its own, in `take`. No system supports all of them. */
 export type OwnStep = Extract<
   Step,
   { readonly type: 'crash-after-sends' | 'crash-chance' | 'suspect' | 'join' | 'restart' | 'slow-disk' }
 >;
 
-/** A simulated system to which the steps of a plan can happen. */
+/** What `runPlan` needs from a simulated system. */
 export interface PlannedSystem {
   readonly world: Pick<World<unknown>, 'names' | 'network' | 'now' | 'at' | 'state' | 'pause' | 'resume'>;
-  /** The node that leads now. */
+  /** Returns the name of the current leader. */
   leader(): string;
-  /** Lets a node send one message. */
+  /** Makes a node send one message. In a replicated log, this is a write. */
   multicast(node: string): void;
   crash(node: string): void;
+  /** Executes the step, or notes in the trace that it is unsupported. `leader` in `step.node` is already resolved. */
   take(step: OwnStep): void;
-  /** The delay of a link that takes this much longer than at first. */
+  /** Returns the link's original delay plus `extraMs`. It does not change the link. */
   delay(from: string, to: string, extraMs: Millis): Delay;
-  /** Adds a line to the trace. */
+  /** Adds a note to the trace that concerns the whole system, such as "heal". */
   trouble(label: string): void;
 }
 
 /**
- * Lets the steps of a plan happen from now on, and returns after how many ms the last one is over. A step that names a
- * node which never exists says so in the trace.
+ * Schedules the steps of a plan, relative to the current time. The caller then has to run the world. Returns the time
+ * in ms until the last step has finished, including all messages of a `multicast` step.
+ *
+ * If a step names a node that neither exists nor joins during the plan, a note in the trace points that out.
  */
 export function runPlan({ steps }: Plan, system: PlannedSystem, random: Random): Millis {
   const { world } = system;
@@ -47,7 +53,6 @@ export function runPlan({ steps }: Plan, system: PlannedSystem, random: Random):
   return Math.max(0, ...ends);
 }
 
-/** The nodes that a step names. */
 function namesIn(step: Step): readonly string[] {
   return [
     ...('node' in step ? [step.node] : []),
@@ -100,7 +105,7 @@ function takeStep(system: PlannedSystem, step: Step, random: Random): void {
   }
 }
 
-/** Changes a link in both directions. */
+/** Applies a step to both directions of a link, and notes it in the trace. */
 function changeLink(system: PlannedSystem, step: LinkStep): void {
   const { network } = system.world;
   const { node, peer, type } = step;

@@ -1,3 +1,10 @@
+// The base class for simulated runs of all protocols. A run is one execution of a cluster in the deterministic
+// simulator (`@grp/sim`), whose nodes, network and virtual clock are called the "world". Each protocol extends `Run`
+// with its own world, faults and checkers. A checker observes the events of the run and reports violations of one
+// property, such as total order.
+//
+// A scenario is a function that drives a run. It typically lets the cluster form, injects faults (see chaos.ts), ends
+// them with `calm`, waits for the cluster to recover, and returns the report from `finish`.
 import type { Millis, Random } from '@grp/core';
 import type {
   Checker,
@@ -14,7 +21,7 @@ import { faultsAmong } from './fault-counts.ts';
 
 /** Options of a run of any protocol. */
 export interface RunOptions {
-  /** All random choices of the run come from it. */
+  /** Determines all random choices of the run. */
   readonly seed: number | string;
   readonly nodeCount: number;
   readonly network?: Partial<LinkSettings> | undefined;
@@ -24,10 +31,11 @@ export interface RunOptions {
 /** The result of a run. */
 export interface RunReport {
   readonly violations: readonly (Violation & { readonly at: Millis })[];
+  /** Measurements by name, such as how long the cluster took to recover. */
   readonly figures: Readonly<Record<string, number>>;
-  /** SHA-256, in hex: the same options give the same hash. */
+  /** The SHA-256 of all events of the run, in hex. The same options always give the same hash. */
   readonly traceHash: string;
-  /** How often each fault and each step happened. A fault with count 0 was not tested. */
+  /** How often each fault and each protocol step happened. A fault whose count is 0 was not tested. */
   readonly counts: Readonly<Record<string, number>>;
   /** The part of `counts` that stands for faults. If it is empty, the run has tested only normal operation. */
   readonly faults?: Readonly<Record<string, number>>;
@@ -37,10 +45,7 @@ export interface RunReport {
   readonly trace: { readonly events: readonly TraceEvent[]; readonly omittedCount: number };
 }
 
-/**
- * A simulated cluster with its checkers. Each protocol extends this class with its cluster, its checkers and its faults;
- * `chaos` and the scenarios work on it.
- */
+/** A simulated cluster with its checkers. `App` is what runs on each node, and `Event` is what the checkers observe. */
 export abstract class Run<App, Event = never> {
   abstract readonly world: World<App>;
   protected abstract readonly checkers: readonly Checker<Event>[];
@@ -50,16 +55,17 @@ export abstract class Run<App, Event = never> {
   readonly #figures: Record<string, number> = {};
   readonly #counts: Record<string, number> = {};
 
-  /** For the scenario's own choices. */
+  /** The world's seeded generator, which the scenario uses for its own random choices. */
   get random(): Random {
     return this.world.random;
   }
 
+  /** Whether a violation has been recorded so far. The findings of `checkers` are not added until `finish`. */
   get hasViolations(): boolean {
     return this.#violations.length > 0;
   }
 
-  /** The nodes that run and have not left. */
+  /** Returns the nodes that are neither crashed, paused nor leaving. */
   running(): string[] {
     return this.world.names.filter((name) => this.world.state(name) === 'running' && !this.leaving.has(name));
   }
@@ -69,6 +75,7 @@ export abstract class Run<App, Event = never> {
     for (const checker of this.checkers) checker.observe(event);
   }
 
+  /** Records a violation that the scenario itself has found. `checker` names the property that was broken. */
   violate(checker: string, message: string, node?: string): void {
     const at = this.world.now;
     this.#violations.push(node === undefined ? { checker, message, at } : { checker, message, at, node });
@@ -78,18 +85,25 @@ export abstract class Run<App, Event = never> {
     this.#counts[name] = (this.#counts[name] ?? 0) + times;
   }
 
+  /** Records a measurement for the report. It replaces an earlier value of the same name. */
   figure(name: string, value: number): void {
     this.#figures[name] = value;
   }
 
-  /** Runs until the condition holds, and returns how long that took. Taking longer than `withinMs` is a violation. */
+  /**
+   * Like `wait`, but records a liveness violation if the condition still does not hold in the end. `what` names the
+   * awaited event in the message of that violation.
+   */
   until(condition: () => boolean, withinMs: Millis, what: string, stepMs: Millis = 10): Millis {
     const tookMs = this.wait(condition, withinMs, stepMs);
     if (!condition()) this.violate('liveness', `${what} took more than ${withinMs} ms.`);
     return tookMs;
   }
 
-  /** Runs until the condition holds or `withinMs` have passed, and returns how long that took. */
+  /**
+   * Advances the simulation in steps of `stepMs`, until the condition holds or more than `withinMs` has passed. Returns
+   * the elapsed time.
+   */
   wait(condition: () => boolean, withinMs: Millis, stepMs: Millis): Millis {
     const { world } = this;
     const startedAt = world.now;
@@ -97,13 +111,13 @@ export abstract class Run<App, Event = never> {
     return world.now - startedAt;
   }
 
-  /** Ends all faults, including loss that the network had from the start. */
+  /** Ends all faults, including any loss, duplication and reordering that the network had from the start. */
   calm(): void {
     this.world.calm();
     this.world.network.set({ loss: 0, duplication: 0, reorder: 0 });
   }
 
-  /** Asks all checkers. Call it once, at the end. */
+  /** Collects the violations from all checkers, and returns the report. Call it once, at the end of the run. */
   finish(): RunReport {
     this.#add(this.checkers.flatMap((checker) => checker.finish()));
     const { world } = this;
@@ -118,7 +132,10 @@ export abstract class Run<App, Event = never> {
     };
   }
 
-  /** Checks that the operations of all clients are linearizable. A run without clients, such as a study, has none. */
+  /**
+   * Checks that the clients' operations are linearizable, records any violations, and returns the operations. The count
+   * `undecided` tells for how many registers the search gave up. A run without clients has nothing to check.
+   */
   protected judge(history: OperationHistory): readonly Operation[] {
     const operations = history.all();
     const { violations, undecided } =
@@ -142,7 +159,7 @@ export function nodeNames(count: number): readonly string[] {
   return Array.from({ length: count }, (_, index) => `n${index + 1}`);
 }
 
-/** The middle of the values, or the upper one of two in the middle; 0 without values. */
+/** Returns the median, or 0 for an empty list. For an even number of values, it is the larger of the middle two. */
 export function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0;
 }

@@ -1,5 +1,5 @@
-// The fault of a slow node, and its liveness check. `slowNode` throttles a node's links in one or both directions.
-// `checkProgress` runs an open-loop load on the other nodes, which must serve it as well as if that node were dead.
+// Tests that one slow node does not hold back a cluster. `slowNode` throttles a node's links in one or both directions.
+// `checkProgress` then puts a steady load on the other nodes, which must serve it as if the slow node were dead.
 import { pick, type Millis } from '@grp/core';
 import type { Run } from './run.ts';
 
@@ -7,13 +7,15 @@ type AnyRun = Pick<Run<unknown>, 'world' | 'random' | 'count' | 'figure' | 'viol
 
 const directions = ['outgoing', 'incoming', 'both'] as const;
 
-/** The links of a slow node. */
+/** How `slowNode` throttles the links. */
 export interface SlowLinks {
   /** Bytes per second to or from each other node (default: 1 Mbit/s). */
   readonly bandwidth?: number;
-  /** Default: a random one. */
+  /** Which links of the node are throttled (default: chosen at random). */
   readonly direction?: (typeof directions)[number] | undefined;
-  /** More datagrams are dropped (default: what the link carries in 200 ms). */
+  /**
+   * Datagrams are dropped when this many bytes are queued (default: what the link carries in 200 ms, at least 1,500).
+   */
   readonly queueBytesMax?: number;
 }
 
@@ -27,22 +29,22 @@ export function slowNode(run: AnyRun, name: string, links: SlowLinks = {}): void
   run.count(`slow-${direction}`);
 }
 
-/** Calls at a fixed rate, which do not wait for each other. */
+/** An open-loop load: a call starts every `everyMs`, whether or not the earlier calls have finished. */
 export interface SteadyLoad {
-  /** Begins one call of a healthy node. It calls `succeed` if and when it has succeeded. */
+  /** Starts one call on a healthy node. It must invoke `succeed` when the call succeeds. */
   readonly call: (succeed: () => void) => void;
   readonly everyMs: Millis;
-  /** The time in which the others may still wait for the slow node. These calls are not checked (default 15 s). */
+  /** How long the cluster may take to adapt to the slow node. Calls during this time are not checked (default 15 s). */
   readonly graceMs?: Millis;
-  /** How long the load continues after that. */
+  /** How long the load continues after the grace period. */
   readonly durationMs: Millis;
-  /** A later success counts as a failure (default 2 s). */
+  /** A call that takes longer than this is treated as failed (default 2 s). */
   readonly withinMs?: Millis;
 }
 
 const onTimeShareMin = 0.95;
 
-/** Runs the load. It is a violation if fewer than 95 % of the checked calls succeed in time. */
+/** Runs the load, and records a violation if fewer than 95 % of the calls after the grace period succeed in time. */
 export function checkProgress(run: AnyRun, load: SteadyLoad): void {
   const { world } = run;
   const { call, everyMs, graceMs = 15_000, durationMs, withinMs = 2_000 } = load;

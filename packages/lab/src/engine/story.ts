@@ -1,22 +1,28 @@
+// A "story" is a study (study.ts) whose events are scripted in code rather than in a plan. Users can still experiment
+// with it: this file injects the steps of their plan as additional faults while the script runs.
 import { seededRandom, type Delay } from '@grp/sim';
 import type { TraceTap } from '../trace/tap.ts';
 import type { Plan } from './plan.ts';
 import { runPlan, type PlannedSystem } from './run-plan.ts';
 import type { StudyReport } from './study.ts';
 
-/** The plan of a study that runs by itself. Readers can add steps to it. */
+/** The default plan of a story. It has no steps, because the story's own script drives the run. */
 export const storyPlan: Plan = { founders: 5, steps: [], settleMs: 0, delayMs: [2, 8] };
 
-/** A study to which readers can add faults. */
+/** What `addFaults` needs from a story. */
 export interface Story {
   readonly world: PlannedSystem['world'] & { crash(name: string, kind: 'host'): void };
   readonly tap: TraceTap;
-  /** The delay of a link before anybody changes it. */
+  /** Returns a link's original delay, before any `link-delay` step. */
   readonly delay: (from: string, to: string) => { readonly minMs: number; readonly maxMs: number };
+  /** Crashes a node, for stories that have to do more than crash the node's host in the simulator. */
   readonly crash?: (name: string) => void;
 }
 
-/** Starts the steps that a reader has added. */
+/**
+ * Schedules the steps that the user has added to a story. Only network faults, pauses and crashes of named nodes have
+ * an effect: a story sends its own messages, and does not resolve the name `leader`.
+ */
 export function addFaults({ steps }: Pick<Plan, 'steps'>, { world, tap, delay, crash }: Story): void {
   if (steps.length === 0) return;
   const system: PlannedSystem = {
@@ -39,7 +45,10 @@ export function addFaults({ steps }: Pick<Plan, 'steps'>, { world, tap, delay, c
   runPlan({ ...storyPlan, steps }, system, seededRandom(1));
 }
 
-/** Violations with times relative to the start of the trace, which is later than that of the run. */
+/**
+ * Converts the times of violations from the world's clock to that of the trace, which begins at `startsAt`. A violation
+ * from before the trace gets the time 0.
+ */
 export function sinceStart(violations: StudyReport['violations'], startsAt: number): StudyReport['violations'] {
   return violations.map(({ at, ...violation }) => ({
     ...violation,

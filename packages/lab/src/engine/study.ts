@@ -1,3 +1,9 @@
+// The types that describe a study, and helpers for reading its report. A study is a lesson of `grp lab` that runs the
+// same events under several variants of a protocol, for example with FIFO, causal and total order. The studies
+// themselves are in ../studies.
+//
+// The command line and the browser show a run as a space-time diagram, in which messages are arrows between processes.
+// A "mark" is any other event in that diagram, such as a delivery or a crash.
 import type { SpaceTimeEvent } from '../spacetime/events.ts';
 import type { LabTrace } from '../trace/trace.ts';
 import type { Plan } from './plan.ts';
@@ -8,22 +14,23 @@ export interface StudyFact {
   readonly value: string;
 }
 
-/** The state of one server of a replicated log, from an instant on. */
+/** A snapshot of one server of a replicated log. It is valid from `at` until the server's next snapshot. */
 export interface ServerState {
-  /** Ms since the start of the trace. */
+  /** The time of the snapshot, in ms since the start of the trace. */
   readonly at: number;
   readonly node: string;
   readonly role: 'follower' | 'pre-candidate' | 'candidate' | 'leader' | 'stopped';
   readonly term: number;
-  /** The candidate that it voted for in this term. */
+  /** The candidate that this server voted for in this term. */
   readonly vote: string | undefined;
-  /** Servers that voted for it in this term. */
+  /** The servers that voted for this server in this term. */
   readonly votes: readonly string[];
   readonly log: readonly { readonly index: number; readonly term: number; readonly text: string }[];
-  /** Entries up to this index are on its disk, and are committed. */
+  /** The index of the last entry that is on this server's disk. */
   readonly durable: number;
+  /** The index of the last entry that this server knows to be committed. */
   readonly commit: number;
-  /** When its timer fires: a leader then sends a heartbeat, any other server starts an election. */
+  /** When the server's timer fires. A leader then sends a heartbeat, and any other server starts an election. */
   readonly timerAt: number | undefined;
 }
 
@@ -31,7 +38,7 @@ export interface ServerState {
 export interface StudyReport {
   readonly variant: string;
   readonly seed: number;
-  /** SHA-256, in hex: a replay must reproduce it. */
+  /** The SHA-256 of all events of the run, in hex. A replay must produce the same hash. */
   readonly traceHash: string;
   readonly violations: readonly {
     readonly checker: string;
@@ -46,45 +53,51 @@ export interface StudyReport {
   readonly servers?: readonly ServerState[];
 }
 
-/** A question that the reader answers before seeing the run. */
+/** A multiple-choice question that the user answers before the run reveals the outcome. */
 export interface StudyGuess {
   readonly question: string;
   readonly options: readonly string[];
-  /** Which of them is right, from 0, for a run of the study's own plan. */
+  /** Returns the index of the correct option, given the report of a run with the study's unchanged plan. */
   readonly answer: (report: Pick<StudyReport, 'facts' | 'violations'>) => number;
-  /** When the diagram begins to show the answer, in ms since the start of the trace. The question comes before. */
+  /**
+   * Returns the time at which the diagram starts to give the answer away, in ms since the start of the trace. The
+   * question has to be asked before then.
+   */
   readonly toldAt: (report: Pick<StudyReport, 'trace' | 'violations'>) => number;
 }
 
-/** A lesson that shows the same events under two or more rules. */
+/** A lesson that runs the same events under two or more variants of a protocol, so that users can compare them. */
 export interface LabStudy {
   readonly name: string;
-  /** To think about before the run. */
+  /** A question for the user to think about before the run. */
   readonly question: string;
-  /** The answer. */
+  /** The answer to `question`. */
   readonly explanation: string;
   readonly guess: StudyGuess;
-  /** The seed for which the expectations hold exactly. */
+  /** The default seed. `expect` describes the runs with this seed, and other seeds may behave differently. */
   readonly seed: number;
-  /** The one that is run when none is named. */
+  /** The default variant. */
   readonly variant: string;
-  /** The rules by name, each with a short description. */
+  /** Maps the name of each variant to a short description. */
   readonly variants: Readonly<Record<string, string>>;
-  /** The checkers that fail, by variant. */
+  /** For each variant, the names of the checkers that are expected to report a violation. */
   readonly expect: Readonly<Record<string, readonly string[]>>;
-  /** Messages that the diagram leaves out unless asked. */
+  /** The kinds of messages that the diagram hides by default. */
   readonly hidden: readonly string[];
-  /** Marks of the diagram that are kept when it is cut. */
+  /** Selects the important marks, which the diagram keeps when it has to omit rows. */
   readonly isKey?: (event: SpaceTimeEvent & { readonly type: 'mark' }) => boolean;
-  /** The steps that happen, if readers can change them. */
+  /** The default plan, if the study lets users change its steps. */
   readonly plan?: Plan;
-  /** The story runs by itself, and the plan adds faults to it (default: the plan is all that happens). */
+  /**
+   * True if the study's events are scripted in code, so that the plan only adds faults. By default, the plan describes
+   * everything that happens.
+   */
   readonly isStory?: boolean;
-  /** The same variant, seed and plan (default: its own) give the same report, hash included. */
+  /** Runs the study, by default with its own plan. The same arguments always give the same report and hash. */
   run(variant: string, seed: number, plan?: Plan): StudyReport | Promise<StudyReport>;
 }
 
-/** The time of the first mark in the diagram for which this holds; infinite if there is none. */
+/** Returns the time of the first mark that satisfies `holds`, or `Infinity` if there is none. */
 export function firstMark(
   { trace }: Pick<StudyReport, 'trace'>,
   holds: (mark: SpaceTimeEvent & { readonly type: 'mark' }) => boolean,
@@ -92,12 +105,12 @@ export function firstMark(
   return trace.events.find((event) => event.type === 'mark' && holds(event))?.at ?? Infinity;
 }
 
-/** The time of the first event that breaks a rule; infinite if there is none. */
+/** Returns the time of the earliest violation, or `Infinity` if no violation has a time. */
 export function firstViolation({ violations }: Pick<StudyReport, 'violations'>): number {
   return Math.min(...violations.map(({ at }) => at ?? Infinity));
 }
 
-/** The value of the first fact whose name starts with this text; empty if there is none. */
+/** Returns the value of the first fact whose `what` begins with `start`, or an empty string if there is none. */
 export function factOf({ facts }: Pick<StudyReport, 'facts'>, start: string): string {
   return facts.find(({ what }) => what.startsWith(start))?.value ?? '';
 }

@@ -1,3 +1,9 @@
+// Runs the real group protocol (`@grp/gms` over `@grp/link`, with the heartbeat failure detector) in the simulator. The
+// scenarios in run.ts and founding.ts build on it.
+//
+// Each `GmsMember` has a minimal application, which appends every delivered message to a list and hands that list to
+// joining members as its state. The member reports its sends, deliveries, views and state transfers as `GroupEvent`s,
+// from which the checkers of `@grp/sim` verify the group's guarantees.
 import type { Address, GrpError, Logger, NodeId } from '@grp/core';
 import { warn } from '@grp/core/edge';
 import { fnv1a } from '@grp/core/wire';
@@ -17,41 +23,53 @@ import { createWorld, type Host, type World } from '@grp/sim';
 import type { GroupEvent } from '@grp/sim/checkers';
 import { nodeNames, type RunOptions } from '../engine/run.ts';
 
-/** The port of groups in simulated worlds, as in real nodes. */
+/** The port on which simulated group members listen. Real nodes use the same number. */
 export const gmsPort = 7_947;
 
-/** A simulated cluster with one group. */
+/** Options for a simulated cluster whose nodes form one group. */
 export interface GmsClusterOptions extends RunOptions {
   readonly delivery?: DeliveryLevel;
   readonly config?: Partial<GmsConfig>;
   readonly heartbeat?: Partial<HeartbeatConfig>;
   readonly links?: Partial<LinkSettings>;
-  /** As for `join`, after the first node has created the group (default: none). */
+  /** The `expect` option that all members pass to `join` (default: none). The first node still creates the group. */
   readonly expect?: number | undefined;
+  /** Receives what the members do, such as sends, deliveries and new views, in the format of the group checkers. */
   readonly onEvent?: (event: GroupEvent) => void;
 }
 
-/** Quicker than the defaults, so that a minute of virtual time sees many failovers. */
-const quick = { intervalMs: 100, suspectMs: 1_000, hintMs: 400 };
+/** Shorter timeouts than the defaults, so that a minute of virtual time covers many failovers. */
+const fastHeartbeat = { intervalMs: 100, suspectMs: 1_000, hintMs: 400 };
 
-/** So little that the messages of most runs change from datagrams to streams. */
+/** Far below the default, so that the links switch from datagrams to streams in most runs. */
 const streamAfterBytes = 4_000;
 
-/** During a fault, a member may leave. The checkers know which messages may be lost then. */
+/**
+ * Warns of unexpected errors. The two ignored codes are normal when a member leaves during a fault, and the checkers
+ * know which messages may be lost in that case.
+ */
 function onError(error: GrpError): void {
   if (!['GMS_UNSENT', 'GMS_LEAVE_UNCONFIRMED'].includes(error.code)) warn(error);
 }
 
-/** One process of a group member in the simulator. The state of its application is the list of delivered messages. */
+/**
+ * One process of a group member in the simulator. Its application state is the list of messages that it has delivered.
+ * A node that restarts gets a new `GmsMember` with a new `id`.
+ */
 export class GmsMember {
   readonly group: LocalGroup;
   readonly id: NodeId;
   #isLeaveUnconfirmed = false;
   #row: string[] = [];
+  /** A running hash of `#row`, with which the checkers compare the states of members. */
   #digest = 0;
+  /** The chunks of a state transfer that have arrived so far. */
   #incoming = '';
   #sent = 0;
-  /** A received state. It is reported after the next view, because it belongs to that view. */
+  /**
+   * The event for a completed state transfer. It is held until the next view is reported, because it belongs to that
+   * view.
+   */
   #received: GroupEvent | undefined;
   readonly #notify: (event: GroupEvent) => void;
   readonly #now: () => number;
@@ -65,10 +83,10 @@ export class GmsMember {
     const transport = host.transport(gmsPort);
     const streams = host.streams(gmsPort);
     const links = createLinks({ transport, streams, clock, random, config: { streamAfterBytes, ...linkSettings } });
-    const detector = createHeartbeatDetector({ links, id: this.id, clock, config: { ...quick, ...heartbeat } });
+    const detector = createHeartbeatDetector({ links, id: this.id, clock, config: { ...fastHeartbeat, ...heartbeat } });
     const defer = (run: () => void): void => void clock.wakeAt(clock.now(), run);
     const ports = { links: detector.links, detector, clock, random, logger: this.#logger(host.logger), defer };
-    const state = this.#state();
+    const state = this.#stateTransfer();
     this.group = createGroup(ports, {
       name: host.name,
       id: this.id,
@@ -84,7 +102,7 @@ export class GmsMember {
     this.#notify({ type: 'start', at: now(), node: this.id });
   }
 
-  /** The messages so far, including those in a received state. */
+  /** The messages that this member has delivered, in order, including those that it received by state transfer. */
   get row(): readonly string[] {
     return this.#row;
   }
@@ -94,17 +112,21 @@ export class GmsMember {
     return this.group.status === 'left' && !this.#isLeaveUnconfirmed;
   }
 
+  /** Starts to join the group in the background, with a timeout of 50 virtual minutes. A failure is ignored. */
   join(seeds: readonly Address[], founding: Pick<JoinOptions, 'expect' | 'nodes' | 'joinOnly'> = {}): void {
     this.group.join(seeds, { timeoutMs: 3_000_000, ...founding }).catch(() => {});
   }
 
-  /** Sends a message of at least so many bytes. False: the group accepts no messages now. */
+  /**
+   * Multicasts a message with a unique id, padded to at least `bytes` bytes. Returns false if the group refuses it, for
+   * example because the send queue is full.
+   */
   post(bytes = 0): boolean {
     const message = `${this.id}:${this.#sent + 1}`;
     try {
       if (!this.group.post(new TextEncoder().encode(message.padEnd(bytes)))) return false;
     } catch {
-      return false; // not in the group, or cut off
+      return false; // This member is not in the group, or is cut off from the majority.
     }
     this.#sent++;
     this.#notify({ type: 'send', at: this.#now(), node: this.id, message });
@@ -135,24 +157,24 @@ export class GmsMember {
 
   #deliver({ sequence, view, sender, payload }: Delivery): void {
     const message = new TextDecoder().decode(payload).trimEnd();
-    this.#take(message);
+    this.#apply(message);
     const digest = `${this.#row.length}:${this.#digest}`;
     this.#notify({ type: 'deliver', at: this.#now(), node: this.id, message, sender, view, sequence, digest });
   }
 
-  #take(message: string): void {
+  #apply(message: string): void {
     this.#row.push(message);
     this.#digest = fnv1a(message, this.#digest);
   }
 
-  #state(): StateTransfer {
+  #stateTransfer(): StateTransfer {
     return {
       capture: () => {
         const text = JSON.stringify({ row: this.#row, view: this.group.view?.id });
         const pieces = text.match(/.{1,4096}/gs) ?? [];
         return pieces.map((piece) => new TextEncoder().encode(piece));
       },
-      restore: () => Promise.resolve(), // never called: there is `restoreChunk`
+      restore: () => Promise.resolve(), // Never called, because `restoreChunk` takes precedence.
       restoreChunk: (chunk, { isFirst, isLast }) => {
         this.#incoming = (isFirst ? '' : this.#incoming) + new TextDecoder().decode(chunk);
         if (isLast) this.#restore();
@@ -164,12 +186,15 @@ export class GmsMember {
     const { row, view } = JSON.parse(this.#incoming) as { row: string[]; view: number };
     this.#row = [];
     this.#digest = 0;
-    for (const message of row) this.#take(message);
+    for (const message of row) this.#apply(message);
     const digest = `${row.length}:${this.#digest}`;
     this.#received = { type: 'state', at: this.#now(), node: this.id, view, sequence: row.length, digest };
   }
 
-  // A leader logs once in each view that it begins to order messages.
+  /**
+   * Wraps the logger to turn the log event `gms.orders` into an `order` event for the checkers. A leader logs it once
+   * per view, when it begins to order messages.
+   */
   #logger(logger: Logger): Logger {
     return {
       log: (level, event, fields) => {
@@ -182,7 +207,10 @@ export class GmsMember {
   }
 }
 
-/** A world of group members `n1` … `nN` over `@grp/link`: the first one creates the group, and all others join it. */
+/**
+ * Creates a simulated world with the group members `n1` … `nN`. The first process of `n1` creates the group. All other
+ * processes join it, including `n1` after a restart.
+ */
 export function createGmsCluster(options: GmsClusterOptions): World<GmsMember> {
   const { seed, nodeCount, network, trace, expect } = options;
   const founding = { expect, joinOnly: expect !== undefined };
@@ -206,7 +234,7 @@ export function createGmsCluster(options: GmsClusterOptions): World<GmsMember> {
   return world;
 }
 
-/** What each member says of its group, for reports of violations. */
+/** Describes each member's status, view and progress in one line, for the message of a violation. */
 export function statusesOf(world: World<GmsMember>): string {
   const texts = world.names.map((name) => {
     if (world.state(name) !== 'running') return `${name} ${world.state(name)}`;

@@ -1,3 +1,17 @@
+// Simulated test runs of the real group protocol (`@grp/gms`). `GmsRun` connects a cluster (cluster.ts) to the checkers
+// of group communication, and provides the faults. Four scenarios use it, which protocols.ts offers to `grp sim run
+// gms`:
+// - `gmsChaosRun` injects random crashes, leaves, pauses and network faults.
+// - `gmsLimitsRun` fills the send queues, and pauses members for just less than the timeout.
+// - `gmsSlowRun` throttles the links of one member.
+// - `gmsPathRun` cuts the path between two members.
+//
+// Each scenario lets the group form, applies its faults, and then calls `settle` to end them. After that, the group
+// must become "whole": all nodes are in the same view (the agreed list of members) and have delivered the same
+// messages.
+//
+// The protocol only promises to recover while a majority of the view survives. Much of `GmsRun` therefore decides
+// whether another member may be taken down, so that a failed run points to a bug and not to an excess of faults.
 import { below, chance, pick, sample, type Cancel, type NodeId } from '@grp/core';
 import { heartbeatConfig } from '@grp/gms/portable';
 import type { Checker, World } from '@grp/sim';
@@ -7,6 +21,7 @@ import { Run, type RunReport } from '../engine/run.ts';
 import { checkProgress, slowNode } from '../engine/slow-node.ts';
 import { createGmsCluster, statusesOf, type GmsClusterOptions, type GmsMember } from './cluster.ts';
 
+/** The faults of `gmsChaosRun`. Those that stop a member do nothing unless the group can spare one (see `maySpare`). */
 const faults = {
   crash: (run, name) => run.takeDown('crash', name),
   'mid-multicast': (run, name) => run.takeDown('mid-multicast', name),
@@ -23,49 +38,54 @@ const faults = {
   leave: (run, name) => run.takeDown('leave', name),
   line: (run, name) => {
     slowLine(0.3)(run, name);
-    // At 1 Mbit/s, this message can take longer than the timeouts of the detector and of a flush.
+    // At 1 Mbit/s, a message of up to 300 kB can take longer than the timeouts of the failure detector and of a view
+    // change's flush.
     if (run.running().includes(name)) run.world.node(name).post(below(run.random, 300_000));
   },
 } satisfies Faults<GmsRun, string>;
 
 /** A kind of fault in a chaos run of a group. */
 export type GmsChaosKind = keyof typeof faults;
-/** The faults of a chaos run; each seed takes some of them. */
+/** All kinds of faults of a chaos run. By default, each seed uses a random subset. */
 export const gmsChaosKinds = kindsOf<GmsChaosKind>(faults);
 
-/** A run of a group under random faults. */
+/** Options for a simulated run of a group. */
 export interface GmsRunOptions extends Omit<GmsClusterOptions, 'onEvent'> {
   readonly durationMs: number;
   /** The faults that may happen (default: the seed chooses some). */
   readonly kinds?: readonly GmsChaosKind[];
 }
 
+/** After the faults have ended, the group must be whole again within this time. */
 const settleMs = 60_000;
 
 /** A simulated group with all checkers of group communication. */
 export class GmsRun extends Run<GmsMember, GroupEvent> {
   readonly world: World<GmsMember>;
   protected readonly checkers: readonly Checker<GroupEvent>[];
-  /** Members that will crash in the middle of a multicast. */
+  /** The ids of the "armed" members, which are set to crash in the middle of a multicast but have not done so yet. */
   readonly #armed = new Set<string>();
-  /** Removes the listeners of `#disarmAtViewChange`. */
+  /** The functions that remove the listeners added by `#disarmAtViewChange`. */
   readonly #watches: Cancel[] = [];
   /** The ids of members that ended before their leave was confirmed. */
   readonly #unconfirmed = new Set<NodeId>();
   #lastDeliveryAt = 0;
   #longestGapMs = 0;
+  /** Set at the end of `settle`. */
   #isOver = false;
 
   constructor(options: GmsRunOptions) {
     super();
     const { delivery = 'agreed' } = options;
-    // An excluded member sends its messages again when it is back. At `agreed`, messages that it had delivered meanwhile may
-    // be lost, so causal order does not hold for such a member.
+    // An excluded member sends its pending messages again after it has rejoined. With `agreed` delivery, the group may
+    // have lost messages that this member had delivered before, and on which the pending messages causally depend.
+    // Causal order is therefore checked only with `safe` delivery.
     const orders = delivery === 'safe' ? (['fifo', 'causal', 'total'] as const) : (['fifo', 'total'] as const);
     this.checkers = groupCheckers({ delivery, orders, withinMs: settleMs });
     this.world = createGmsCluster({ ...options, onEvent: (event) => this.observe(event) });
   }
 
+  /** Crashes a member, or its whole host, and tells the checkers. Does nothing if the member has already crashed. */
   crash(name: string, kind: 'process' | 'host' = 'process'): void {
     if (this.world.state(name) === 'crashed') return;
     const { id, hasLeftCleanly } = this.world.node(name);
@@ -86,7 +106,7 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
     this.world.node(name).leave();
   }
 
-  /** Everyone posts a few messages. */
+  /** Makes each running member post between 0 and `countMax` messages. */
   traffic(countMax: number): void {
     const { world } = this;
     for (const name of this.running()) {
@@ -94,13 +114,15 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
     }
   }
 
-  /** Ends the processes that have left. */
+  /**
+   * Stops the processes of members that have finished leaving, and calls off planned crashes that have become unsafe.
+   */
   reap(): void {
     for (const name of this.leaving) {
       if (this.world.state(name) === 'running' && this.world.node(name).group.status === 'left') this.crash(name);
     }
     // The view may have become too small to lose another member.
-    if (this.#armed.size > 0 && !this.#livesOn(0) && !this.#isSteadyTrio()) this.#disarm();
+    if (this.#armed.size > 0 && !this.#keepsMajority(0) && !this.#isSteadyTrio()) this.#disarm();
   }
 
   /** Calls off the planned crash as soon as a view change begins, because the next view may need that member. */
@@ -110,6 +132,7 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
     }
   }
 
+  /** Calls off all planned crashes. */
   #disarm(): void {
     this.#armed.clear();
     for (const cancel of this.#watches.splice(0)) cancel();
@@ -119,15 +142,17 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
   }
 
   /**
-   * Whether one more member may fail. Without a majority of the newest view, the group may be lost, which is no error.
+   * Whether the group can survive the failure of one more member. A group that loses the majority of its newest view
+   * may legitimately stop for good, so the scenarios must not take it that far.
    */
   maySpare(): boolean {
-    return this.#livesOn(1) || this.#isSteadyTrio();
+    return this.#keepsMajority(1) || this.#isSteadyTrio();
   }
 
   /**
-   * Whether this is a cluster of three whose members are all in the same view, with no view change pending. `#livesOn`
-   * keeps one member in reserve for a pending change, so by that rule alone, three members could never lose one.
+   * Whether this is a cluster of three whose members are all in the same view, with no view change pending.
+   * `#keepsMajority` keeps one member in reserve for a pending change, so by that rule alone, three members could never
+   * lose one.
    */
   #isSteadyTrio(): boolean {
     const { world } = this;
@@ -140,13 +165,20 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
     );
   }
 
-  // A view with one member less may have been decided already, without being installed anywhere.
-  #livesOn(without: number): boolean {
+  /**
+   * Whether a majority remains if `failures` more members fail. A next view that lacks one live member may already have
+   * been decided without being installed anywhere, so the calculation assumes that smaller view. For example, a view of
+   * five can spare a member if all five are live (3 of 4 remain), but not if only four are (2 of 4).
+   */
+  #keepsMajority(failures: number): boolean {
     const { members, live } = this.#newestView();
-    return (live - without - 1) * 2 > members - 1;
+    return (live - failures - 1) * 2 > members - 1;
   }
 
-  /** The size of the newest view, and how many of its members will stay. */
+  /**
+   * Returns the size of the newest view that any surviving process has installed, and how many of its members are live.
+   * A member is live if the same process is still running and joined, and is neither leaving nor armed.
+   */
   #newestView(): { readonly members: number; readonly live: number } {
     const { world } = this;
     const alive = world.names.filter((name) => world.state(name) !== 'crashed');
@@ -163,7 +195,9 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
     return { members: members.length, live: live.length };
   }
 
-  /** Whether all members are in one view and have delivered the same messages. */
+  /**
+   * Whether all nodes are running in one view, have delivered the same messages, and have none waiting to be ordered.
+   */
   isWhole(): boolean {
     const { world } = this;
     const { names } = world;
@@ -175,14 +209,14 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
       names.every((name) => {
         const { group } = world.node(name);
         const members = group.view?.members.map(({ id }) => id).toSorted() ?? [];
-        // After a cut, links wait before they send again.
+        // Links back off after a cut, so a member's messages may still be waiting even though the views agree.
         const isDrained = group.figures().ownBytes === 0;
         return group.status === 'joined' && isDrained && members.join() === wanted.join();
       })
     );
   }
 
-  /** Waits until the group is whole, and returns how long that took. */
+  /** Runs until the group is whole or `withinMs` has passed, and returns the elapsed time. It records no violation. */
   converge(withinMs: number): number {
     const isWhole = (): boolean => {
       this.reap();
@@ -191,7 +225,10 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
     return this.wait(isWhole, withinMs, 20);
   }
 
-  /** Ends all faults. Then all members must come together and deliver all messages. */
+  /**
+   * Ends all faults, restarts the stopped members, sends some more messages, and waits for the group to become whole.
+   * If it does not, `finish` reports a violation.
+   */
   settle(): void {
     const { world } = this;
     for (const name of this.leaving) this.crash(name);
@@ -214,11 +251,12 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
   }
 
   /**
-   * A leave takes time. If one of three members is excluded meanwhile, and the leave then ends unconfirmed, the last
-   * member has lost the majority of its view of two. Usually, the restart of the leaver repairs that, and the run
-   * checks that it does. The exception is a survivor that has already accepted a next view (see "After a majority has
-   * crashed" in the PROTOCOL.md of gms). It reports that a restart cannot help, so the run declares the leaver dead, as
-   * an operator would.
+   * Plays the operator in the one case where a cluster of three cannot recover by itself.
+   *
+   * Suppose that one member is excluded while another is leaving, and the leave then ends unconfirmed. The last member
+   * has now lost the majority of its view of two. Usually, the restart of the leaver repairs that, and the run checks
+   * that it does. The exception is a survivor that has already accepted a next view (see "After a majority has crashed"
+   * in the PROTOCOL.md of gms). It reports that a restart cannot help, so this method declares the leaver dead.
    */
   #releaseSurvivor(): void {
     for (const name of this.running()) {
@@ -252,12 +290,15 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
     this.#lastDeliveryAt = event.at;
   }
 
-  /** Causes one random fault of this kind. */
+  /** Injects a fault of this kind on a random node. */
   strike(kind: GmsChaosKind): void {
     faults[kind](this, anyNode(this));
   }
 
-  /** Restarts the member if it is down; otherwise ends it in this way, if the group can lose one more. */
+  /**
+   * Crashes the member, arms it to crash during a multicast, or makes it leave, provided that the group can spare it.
+   * If the member has already crashed, restarts it instead.
+   */
   takeDown(kind: 'crash' | 'mid-multicast' | 'leave', name: string): void {
     const { world } = this;
     if (world.state(name) === 'crashed') return this.restart(name);
@@ -275,12 +316,16 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
         if (this.#isOver || world.node(name).id !== id) return;
         this.crash(name);
       });
+      // Cause some multicasts. Only the sends of a leader count down to the crash, so a follower stays armed.
       for (let count = 0; count < 8; count++) world.node(name).post();
     }
   }
 }
 
-/** Random faults under random loss; then all faults end, and the group must become whole. */
+/**
+ * Injects random faults into a group while all members send messages. Then ends the faults, and checks that the group
+ * recovers and that no guarantee was broken.
+ */
 export function gmsChaosRun(options: GmsRunOptions): RunReport {
   const run = new GmsRun(options);
   const { world, random } = run;
@@ -302,12 +347,15 @@ export function gmsChaosRun(options: GmsRunOptions): RunReport {
   return run.finish();
 }
 
-/** So small that a thousand messages fill the send queue, and every window. */
+/** Limits so small that a thousand short messages fill the send queue and every flow-control window. */
 const smallWindows = { sendQueueBytes: 8_192, sendWindowBytes: 4_096, paceBytes: 4_096, ackBytes: 1_024 };
 
 /**
- * The limits of normal operation, with 1 to `nodeCount` members: a sender fills its queue while a member pauses for just
- * less than the timeout. All messages must arrive without further traffic, and the view must stay.
+ * Tests the limits of normal operation. In each round, one member fills its send queue, and then a member pauses for
+ * just less than the failure detector's timeout. All messages must arrive without further traffic to push them along,
+ * and the view must not change.
+ *
+ * The seed determines the number of members (1 to `nodeCount`) and the delivery guarantee.
  */
 export function gmsLimitsRun(options: GmsRunOptions): RunReport {
   const heartbeat = heartbeatConfig.defaults;
@@ -335,15 +383,17 @@ export function gmsLimitsRun(options: GmsRunOptions): RunReport {
     world.runFor(below(random, 3_000));
   }
 
-  const isLossy = (options.network?.loss ?? 0) > 0; // a lost heartbeat makes the silence longer
+  // A lost heartbeat can stretch the silence beyond the timeout, so a lossy network may change the view.
+  const isLossy = (options.network?.loss ?? 0) > 0;
   if (!isLossy && viewId() !== firstViewId) run.violate('accuracy', `A pause changed the view: ${statusesOf(world)}`);
   run.settle();
   return run.finish();
 }
 
 /**
- * One member has lines of 1 Mbit/s, and a healthy one sends more than that. With an odd seed, the slow member is the leader.
- * The messages must reach another healthy member in time, and a healthy leader must stay.
+ * Tests that one slow member does not hold back the group. Its links are throttled to 1 Mbit/s, while a healthy member
+ * sends 1.6 Mbit/s. The messages must reach another healthy member in time, and no healthy leader may be replaced. The
+ * slow member is the leader if the seed is odd, and a follower otherwise.
  */
 export function gmsSlowRun(options: GmsRunOptions): RunReport {
   const nodeCount = Math.max(3, options.nodeCount);
@@ -356,7 +406,7 @@ export function gmsSlowRun(options: GmsRunOptions): RunReport {
   const [sender, receiver] = sample(random, healthy, 2).map((name) => world.node(name)) as [GmsMember, GmsMember];
   slowNode(run, slow);
 
-  // Nobody else sends, so the position in this list gives the sequence.
+  // The success callback of each message. There is only one sender, so sequence number n belongs to index n - 1.
   const calls: (() => void)[] = [];
   receiver.group.on('message', ({ sequence }) => calls[sequence - 1]?.());
   checkProgress(run, {
@@ -367,28 +417,30 @@ export function gmsSlowRun(options: GmsRunOptions): RunReport {
     durationMs: options.durationMs,
   });
 
-  const rightful = slow === leader ? [leader, followers[0]] : [leader];
-  if (!rightful.includes(sender.group.view?.members[0]?.name)) {
+  // A slow leader may stay, or be replaced by the next member in the view.
+  const allowedLeaders = slow === leader ? [leader, followers[0]] : [leader];
+  if (!allowedLeaders.includes(sender.group.view?.members[0]?.name)) {
     run.violate('accuracy', `The slow member ${slow} has cost a healthy leader: ${statusesOf(world)}`);
   }
   run.settle();
   return run.finish();
 }
 
-/** A broken path may change the view for this long. */
+/** After a path has broken, the view may keep changing for this long. */
 const pathSettleMs = 12_000;
 
 /**
- * The path between two members breaks, in one direction or both, while all others work. The group must settle, with or
- * without one of the two, and become whole when the path works again.
+ * Cuts the network path between two members, in one or both directions, while all other paths work. The group may
+ * exclude one of the two, but its view must then stop changing. It must become whole again when the path is repaired.
  */
 export function gmsPathRun(options: GmsRunOptions): RunReport {
-  // The role joins with `expect`, and most programs without.
+  // Cover both ways of joining: a node's gms role passes `expect`, whereas most programs do not.
   const run = new GmsRun({ expect: Number(options.seed) % 2 === 0 ? 1 : undefined, ...options });
   const { world, random } = run;
   run.figure('joinMs', run.converge(20_000));
   const members = world.node('n1').group.view?.members.map(({ name }) => name) ?? [];
-  const [from, to] = sample(random, members.slice(0, 3), 2); // paths of the leader and its successor matter most
+  // Choose among the first three members, because the paths of the leader and its successor matter most.
+  const [from, to] = sample(random, members.slice(0, 3), 2);
   if (from !== undefined && to !== undefined) {
     world.network.cut({ from, to });
     if (chance(random, 0.5)) world.network.cut({ from: to, to: from });
@@ -404,10 +456,12 @@ export function gmsPathRun(options: GmsRunOptions): RunReport {
   const settled = newestView();
   pass(options.durationMs);
   const count = newestView() - settled;
-  const isLossy = (options.network?.loss ?? 0) > 0; // then members are sometimes suspected, and come back
+  // Packet loss occasionally causes a false suspicion and a rejoin, so a lossy run is allowed a few more views.
+  const isLossy = (options.network?.loss ?? 0) > 0;
   if (count > (isLossy ? 6 : 0)) {
     run.violate('settles', `${count} more views without the path from ${from} to ${to}: ${statusesOf(world)}`);
   }
+  // In a group of three or more, all members except at most one must be able to carry on.
   const continues = (): boolean =>
     world.names.filter((name) => world.node(name).group.status === 'joined').length >= members.length - 1;
   if (members.length > 2) run.wait(continues, pathSettleMs, 20);

@@ -1,66 +1,84 @@
+// Explains to a student why the workers of a group ended up with different colours. (See messages.ts for workers, and
+// index.ts for levels.) `LabRun` calls `firstDivergence` at the end of a run. It compares the workers' deliveries
+// position by position, and then searches the trace for the cause of the first mismatch. The result is a sentence such
+// as:
+//
+// "At position 3, n2 delivered n1-3, and n3 delivered n2-1: n1 crashed in the middle of this multicast, before it sent
+// n1-3 to n3."
+//
+// The cause is a heuristic that covers the known weaknesses of gms1 to gms4. This file also declares the report of a
+// run.
 import type { Departure, SpaceTimeEvent } from '../../spacetime/events.ts';
 import type { ColourChange } from './messages.ts';
 import type { Violation } from '@grp/sim';
 
-/** The first difference between workers, in one sentence, with the reason if it is known. */
+/** The first point at which the surviving workers of a run delivered different messages. */
 export interface Divergence {
-  /** The position among the changes, from 1. */
+  /** The position in the sequence of delivered messages, counted from 1. */
   readonly position: number;
-  /** The messages that were delivered there: one, or two different ones. */
+  /** The ids of the two different messages at this position, or a single id if one worker delivered nothing there. */
   readonly messages: readonly string[];
+  /** One sentence for the user that describes the difference and its likely cause. */
   readonly sentence: string;
 }
 
 /** The deliveries of one worker. */
 export interface WorkerRow {
   readonly node: string;
+  /** Whether the worker has joined the group and has not crashed. */
   readonly isLiving: boolean;
-  /** How many changes its first state contained. */
+  /** How many changes the worker received by state transfer. `messages[0]` is at position `base + 1`. */
   readonly base: number;
   readonly messages: readonly ColourChange[];
 }
 
-/** Everything that is needed to find the reason. */
+/** The records of a run from which the cause of a divergence is deduced. */
 export interface Evidence {
   readonly events: readonly SpaceTimeEvent[];
-  /** The member that numbered each message, in order. */
+  /** Which leader ordered each message, in chronological order. The level `full` does not report this. */
   readonly orders: readonly { readonly node: string; readonly message: string }[];
   readonly crashed: ReadonlySet<string>;
-  /** The last number that each node has accepted, if the level has numbers. */
+  /** The last sequence number that each node has accepted, if the level numbers its messages. */
   readonly reached: ReadonlyMap<string, number>;
 }
 
-interface Parting {
+/** Two workers that disagree: at `position`, the worker `has` delivered `message`, and the worker `other` did not. */
+interface Mismatch {
   readonly position: number;
   readonly has: WorkerRow;
   readonly message: ColourChange;
   readonly other: WorkerRow;
-  /** The message that the other one delivered at this position; undefined: it delivered nothing more. */
+  /** What `other` delivered at this position, or undefined if its deliveries end before it. */
   readonly instead: ColourChange | undefined;
 }
 
-/** The first position at which two living workers have different messages, or one has none. */
+/**
+ * Finds and explains the first position at which two living workers delivered different messages, or at which one
+ * delivered a message and the other did not. Returns undefined if they all agree.
+ */
 export function firstDivergence(rows: readonly WorkerRow[], evidence: Evidence): Divergence | undefined {
-  const parting = findParting(rows.filter(({ isLiving }) => isLiving));
-  if (parting === undefined) return undefined;
-  const { position, has, message, other, instead } = parting;
+  const mismatch = findMismatch(rows.filter(({ isLiving }) => isLiving));
+  if (mismatch === undefined) return undefined;
+  const { position, has, message, other, instead } = mismatch;
   const what =
     instead === undefined
       ? `At position ${position}, ${has.node} delivered ${message.id}, and ${other.node} delivered nothing more`
       : `At position ${position}, ${has.node} delivered ${message.id}, and ${other.node} delivered ${instead.id}`;
   const messages = [message.id, ...(instead === undefined ? [] : [instead.id])];
-  return { position, messages, sentence: `${what}: ${reason(parting, evidence)}.` };
+  return { position, messages, sentence: `${what}: ${explain(mismatch, evidence)}.` };
 }
 
-function findParting(rows: readonly WorkerRow[]): Parting | undefined {
+function findMismatch(rows: readonly WorkerRow[]): Mismatch | undefined {
   const end = Math.max(0, ...rows.map(({ base, messages }) => base + messages.length));
   for (let position = 1; position <= end; position++) {
+    // Skip the workers that joined later, and received this position only as part of their initial state.
     const here = rows
       .filter(({ base }) => base < position)
       .map((row) => ({ row, message: row.messages[position - row.base - 1] }));
     const first = here.find(({ message }) => message !== undefined);
     if (first?.message === undefined) continue;
     const id = first.message.id;
+    // Prefer a worker that delivered a different message to one that delivered nothing.
     const other =
       here.find(({ message }) => message !== undefined && message.id !== id) ??
       here.find(({ message }) => message === undefined);
@@ -71,10 +89,10 @@ function findParting(rows: readonly WorkerRow[]): Parting | undefined {
   return undefined;
 }
 
-function reason({ has, message, other, instead }: Parting, evidence: Evidence): string {
+function explain({ has, message, other, instead }: Mismatch, evidence: Evidence): string {
   if (instead === undefined) return whyMissing(message.id, other.node, evidence);
-  const twice = rivals(message.id, instead.id, evidence) ?? givenTwice(evidence);
-  if (twice !== undefined) return twice;
+  const conflict = explainRivalLeaders(message.id, instead.id, evidence) ?? explainReusedNumber(evidence);
+  if (conflict !== undefined) return conflict;
   if (!includes(other, message.id)) return whyMissing(message.id, other.node, evidence);
   if (!includes(has, instead.id)) return whyMissing(instead.id, has.node, evidence);
   return 'both received both messages, but in a different order';
@@ -88,8 +106,11 @@ function ordererOf(id: string, { orders }: Evidence): string | undefined {
   return orders.find(({ message }) => message === id)?.node;
 }
 
-// Two living members both numbered messages, so the others wrongly believed that one of them was down.
-function rivals(one: string, two: string, evidence: Evidence): string | undefined {
+/**
+ * Detects a split brain: two different leaders ordered the messages, and neither has crashed. A failure detector must
+ * then have reported one of them as down by mistake.
+ */
+function explainRivalLeaders(one: string, two: string, evidence: Evidence): string | undefined {
   const first = ordererOf(one, evidence);
   const second = ordererOf(two, evidence);
   if (first === undefined || second === undefined || first === second) return undefined;
@@ -97,8 +118,11 @@ function rivals(one: string, two: string, evidence: Evidence): string | undefine
   return `${first} had numbered ${one}, and ${second} had numbered ${two}, because both believed that they were the leader`;
 }
 
-// A new leader that has missed a message uses its number again.
-function givenTwice({ events }: Evidence): string | undefined {
+/**
+ * Looks for a sequence number that was given to two different messages, anywhere in the run. This happens when a new
+ * leader has missed one of its predecessor's messages.
+ */
+function explainReusedNumber({ events }: Evidence): string | undefined {
   const first = new Map<number, Departure>();
   for (const event of events) {
     if (event.type !== 'departure' || event.number === undefined) continue;
@@ -112,6 +136,7 @@ function givenTwice({ events }: Evidence): string | undefined {
   return undefined;
 }
 
+/** Explains why `node` never delivered a message: it was not sent to the node, was lost, or is stuck in its mailbox. */
 function whyMissing(id: string, node: string, evidence: Evidence): string {
   const sent = departures(evidence, node).filter(({ label, kind }) => kind === 'message' && label === id);
   if (sent.length === 0) {
@@ -126,7 +151,7 @@ function whyMissing(id: string, node: string, evidence: Evidence): string {
   return whyWaiting(id, node, evidence);
 }
 
-// The message arrived, but an earlier number is missing.
+/** Explains why `node` did not deliver a message that did arrive, by tracing the sequence number that it waits for. */
 function whyWaiting(id: string, node: string, evidence: Evidence): string {
   const wanted = (evidence.reached.get(node) ?? 0) + 1;
   const earlier = departures(evidence, node).filter(({ number }) => number === wanted);
@@ -149,34 +174,36 @@ function hasArrived({ serial }: Departure, { events }: Evidence): boolean {
   return events.some((event) => event.type === 'arrival' && event.serial === serial);
 }
 
-/** One worker at the end. */
+/** The state of one worker at the end of a run. */
 export interface WorkerReport {
   readonly node: string;
   readonly state: 'running' | 'paused' | 'crashed';
-  /** The last view it installed. */
+  /** The last view that its member installed, or undefined if it never joined. */
   readonly view: { readonly id: number; readonly members: readonly string[] } | undefined;
   readonly leads: boolean;
-  /** `#rrggbb`. */
+  /** The worker's colour, as `#rrggbb`. */
   readonly colour: string;
-  /** Changes that made the colour, those in a received state included. */
+  /** How many changes led to this colour, including those received by state transfer. */
   readonly count: number;
 }
 
-/** The result of a run. */
+/** The result of running a plan under one level. */
 export interface LabReport {
   readonly level: string;
   readonly seed: number;
-  /** SHA-256, in hex: a replay must reproduce it. */
+  /** The SHA-256 of all events of the run, in hex. A replay must produce the same hash. */
   readonly traceHash: string;
   readonly violations: readonly Violation[];
   readonly workers: readonly WorkerReport[];
-  /** Undefined: all living workers have delivered the same changes. */
+  /** Undefined if all surviving workers have delivered the same changes in the same order. */
   readonly divergence: Divergence | undefined;
   readonly figures: {
+    /** How many changes the workers multicast. */
     readonly sent: number;
-    /** Of the living, never delivered by their own sender. */
+    /** How many changes a surviving worker multicast but never delivered itself. */
     readonly lostOwn: number;
     readonly crashes: number;
+    /** How many messages were sent over the network, including acknowledgements and retransmissions. */
     readonly transmitted: number;
   };
   readonly events: readonly SpaceTimeEvent[];

@@ -1,3 +1,8 @@
+// The level `full`, which runs the production protocol (`@grp/gms` over `@grp/link`) behind the same `LevelMember`
+// interface as the textbook protocols gms1 to gms4. A lesson can thus run the same plan under both and compare them.
+//
+// Only the failure detector is replaced. There are no heartbeats: as on the other levels, the run tells each member
+// whom to suspect.
 import { Events, jsonCodec, type NodeId, type Transport } from '@grp/core';
 import { createGroup, valueState, type FailureDetector } from '@grp/gms/portable';
 import { createLinks } from '@grp/link';
@@ -5,15 +10,12 @@ import { levelPort, type LevelMember, type MemberEnvironment } from './member.ts
 import { changed, freshWorker, type ColourChange, type WorkerState } from './messages.ts';
 import type { Described } from '../../trace/tap.ts';
 
-/** A worker as JSON. */
+/** A worker's state in a form that JSON can carry, for state transfer. */
 interface SavedWorker extends Omit<WorkerState, 'bySender'> {
   readonly bySender: readonly (readonly [string, number])[];
 }
 
-/**
- * The real protocol as a level: `@grp/gms` over `@grp/link`, as in a node. Only the failure detector is that of the
- * plan, as for the other levels.
- */
+/** Starts one member of the level `full`. The first founder creates the group, and the other founders join it. */
 export function realMember(environment: MemberEnvironment): LevelMember {
   const { host, founders, delivery, addressOf, tap, tell, sent, isAlive } = environment;
   const { name, clock, random, logger } = host;
@@ -26,6 +28,7 @@ export function realMember(environment: MemberEnvironment): LevelMember {
     send(to, payload) {
       if (!isAlive()) return;
       recorded.send(to, payload);
+      // The datagrams of a multicast are not singled out here, so the plan may crash a leader after any datagram.
       if (member.isLeader) sent();
     },
   };
@@ -34,7 +37,7 @@ export function realMember(environment: MemberEnvironment): LevelMember {
     onTrust: (listener) => trusts.on(listener),
     hint() {},
   };
-  // Each change is one message, so the count is the sequence.
+  // Each message carries exactly one change, so the worker's count equals the sequence number of its last message.
   const state = valueState<SavedWorker>({
     capture: () => ({ ...worker, bySender: [...worker.bySender] }),
     restore(saved) {
@@ -51,11 +54,11 @@ export function realMember(environment: MemberEnvironment): LevelMember {
   });
   group.on('excluded', () => tell({ type: 'exclude' }));
   group.on('message', ({ payload, sequence, view }) => {
-    const message = jsonCodec.decode(payload) as ColourChange; // only this file sends
+    const message = jsonCodec.decode(payload) as ColourChange; // Only `multicast` below sends messages.
     worker = changed(worker, message);
     tell({ type: 'deliver', message, view, sequence, worker });
   });
-  // If it cannot join, the checker of liveness reports this.
+  // A failed join can be ignored here, because the liveness checker reports a member that never joins.
   const join = (contact?: string): void =>
     void group.join(contact === undefined ? [] : [addressOf(contact)]).catch(() => {});
   const member: LevelMember = {
@@ -77,9 +80,10 @@ export function realMember(environment: MemberEnvironment): LevelMember {
   return member;
 }
 
-// The numbers of the wire formats: PROTOCOL.md of link (§ packets) and of gms (§ frames).
+// These numbers come from the wire formats. See "Packets" in the PROTOCOL.md of link, and "Formats" in that of gms.
 const packetNames: Readonly<Record<number, string>> = { 0x20: 'ack', 0x30: 'hello', 0x40: 'welcome', 0x50: 'reset' };
 const dataPacket = 0x10;
+/** The offset of the first gms message's tag in a data packet: after 20 bytes of header and a 2-byte frame length. */
 const firstFrameAt = 22;
 const frameKinds: Readonly<Record<number, string>> = {
   0x21: 'request',
@@ -89,12 +93,12 @@ const frameKinds: Readonly<Record<number, string>> = {
   0x25: 'control',
 };
 
-/** Describes a datagram of the real group: by the ids of its changes, or else by its kind. */
+/** Labels a datagram for the diagram with the ids of the changes that it carries, or with its kind if it has none. */
 function describePacket(bytes: Uint8Array): Described {
   const type = (bytes[1] ?? 0) & 0xf0;
   if (type !== dataPacket) return named(packetNames[type] ?? 'packet');
   const kind = frameKinds[bytes[firstFrameAt] ?? 0] ?? 'packet';
-  // The changes of the lab are JSON, so that their ids can be read wherever they stand.
+  // Changes are encoded as JSON, so a text search finds their ids without parsing the frames.
   const ids = new TextDecoder().decode(bytes).matchAll(/"id":"(n\d{1,3}-\d{1,6})"/g);
   const label = [...ids].map(([, id]) => (kind === 'request' ? `?${id}` : id)).join(' ');
   return label === '' ? named(kind) : { label, kind };

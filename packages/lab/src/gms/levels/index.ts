@@ -1,3 +1,6 @@
+// The lessons on groups build up a multicast protocol in stages, called "levels". gms1 to gms4 are textbook protocols
+// (members.ts), each of which fixes a weakness of its predecessor. The last level, `full`, is grp's real protocol
+// (group-member.ts). This file lists the levels, and runs a plan under one of them.
 import { checkValue, is } from '@grp/core/edge';
 import { classicLevel, type StartMember } from './member.ts';
 import type { Plan } from '../../engine/plan.ts';
@@ -5,12 +8,12 @@ import type { LabReport } from './divergence.ts';
 import { LabRun } from './run.ts';
 import { realMember } from './group-member.ts';
 
-/** A protocol that a plan can be run under. */
+/** One version of the group protocol, under which a plan can be run. */
 export interface Level {
-  /** What this level adds to the one before, in a few words. */
+  /** What this level adds to the previous level, in a few words. */
   readonly about: string;
   readonly start: StartMember;
-  /** Whether promises must settle while it runs. */
+  /** Whether the level uses promises, so that the simulator has to run it asynchronously. */
   readonly isAsync: boolean;
 }
 
@@ -20,7 +23,7 @@ const classic = (level: 'gms1' | 'gms2' | 'gms3' | 'gms4', about: string): Level
   isAsync: false,
 });
 
-/** By name, from the simplest on. */
+/** All levels by name, from the simplest to the most complete. */
 export const levels: Readonly<Record<string, Level>> = {
   gms1: classic('gms1', 'a leader multicasts; nobody may die'),
   gms2: classic('gms2', 'when the leader dies, the next one leads'),
@@ -33,7 +36,10 @@ export const levels: Readonly<Record<string, Level>> = {
   },
 };
 
-/** Runs a plan under a level, from a seed. The same three give the same report, hash included. */
+/**
+ * Simulates a plan under the named level. The same arguments always give the same report and hash. Rejects with a
+ * `RangeError` if there is no such level.
+ */
 export async function runLevel(plan: Plan, level: string, seed: number): Promise<LabReport> {
   checkRun('runLevel', plan, level, seed);
   const { start, isAsync } = requireLevel(level);
@@ -41,7 +47,7 @@ export async function runLevel(plan: Plan, level: string, seed: number): Promise
   return isAsync ? run.run() : run.runSync();
 }
 
-/** As `runLevel`, at once; for levels that use no promises. */
+/** The synchronous form of `runLevel`. Use it only for levels whose `isAsync` is false. */
 export function runLevelSync(plan: Plan, level: string, seed: number): LabReport {
   checkRun('runLevelSync', plan, level, seed);
   return new LabRun({ plan, level, start: requireLevel(level).start, seed }).runSync();

@@ -1,5 +1,6 @@
 /**
- * The textbook protocols gms1 to gms4 as machines, without the simulator, for a host with real sockets.
+ * The textbook group protocols gms1 to gms4, as state machines that do no I/O and do not need the simulator. The
+ * command `grp gms workers --level` uses them to run these protocols in real processes.
  *
  * @module
  */
@@ -15,14 +16,17 @@ const machines = { gms1: Gms1, gms2: Gms2, gms3: Gms3, gms4: Gms4 };
 /** One of the textbook protocols. */
 export type ClassicLevel = 'gms1' | 'gms2' | 'gms3' | 'gms4';
 
-/** One member under a textbook protocol. It expects links that keep the order, and a detector that is always right. */
+/**
+ * The state machine of one member under a textbook protocol. It assumes that links preserve the order of messages, and
+ * that the failure detector is never wrong.
+ */
 export interface LevelMachine extends Machine<LevelInput, LevelEffect> {
   readonly isLeader: boolean;
-  /** Only a member may multicast. */
+  /** Whether the machine has a view. It must not be asked to multicast before then. */
   readonly isMember: boolean;
 }
 
-/** Creates a member. Without a view, it is outside the group and must join. */
+/** Creates the member named `self`. If `view` is undefined, it starts outside the group and needs a `join` input. */
 export function createLevelMachine(level: ClassicLevel, self: string, view: LevelView | undefined): LevelMachine {
   return new machines[level](self, view);
 }

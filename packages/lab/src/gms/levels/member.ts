@@ -1,3 +1,5 @@
+// The interface between a simulated run (run.ts) and the members of any level (index.ts), and its implementation for
+// the textbook protocols. group-member.ts implements it for the real protocol.
 import { drive, type Address } from '@grp/core';
 import type { Host, TypedMessages } from '@grp/sim';
 import type { GroupDelivery } from '@grp/sim/checkers';
@@ -14,39 +16,41 @@ import {
 
 export const levelPort = 7_947;
 
-/** Everything that a level needs for one member. */
+/** What the run provides to each member that it starts. */
 export interface MemberEnvironment {
   readonly host: Host;
-  /** The members of the first view, in order; a member that is not among them joins later. */
+  /** The members of the first view, in order. Any other member has to join later. */
   readonly founders: readonly string[];
   readonly delivery: GroupDelivery;
   readonly addressOf: (name: string) => Address;
   readonly nameOf: (address: Address) => string;
-  /** Shared by all members of the run. */
+  /** Carries message objects over the simulated network. All members of the run share it. */
   readonly messages: TypedMessages<Wire>;
+  /** Records messages for the space-time diagram. */
   readonly tap: TraceTap;
+  /** Reports an event of this member, such as a delivery, to the run. */
   readonly tell: (report: MemberReport) => void;
-  /** Call it after each send of a multicast, because the plan may crash the process there. */
+  /** Call this after each single send of a multicast. The plan may crash the process during the call. */
   readonly sent: () => void;
   readonly isAlive: () => boolean;
 }
 
 /** One process of the group, with its worker. */
 export interface LevelMember {
-  /** Whether it would number a message now. */
+  /** Whether this member considers itself the leader. */
   readonly isLeader: boolean;
   readonly isMember: boolean;
   multicast(message: ColourChange): void;
   join(contact: string): void;
-  /** The failure detector reports, rightly or wrongly, that a member is down. */
+  /** Tells this member that its failure detector considers `member` down, rightly or wrongly. */
   suspect(member: string): void;
-  /** The failure detector withdraws its report. gms1 to gms4 ignore this, because they expect a perfect detector. */
+  /** Withdraws a suspicion. gms1 to gms4 ignore this, because they assume a perfect failure detector. */
   trust(member: string): void;
 }
 
 export type StartMember = (environment: MemberEnvironment) => LevelMember;
 
-/** Starts members of one of the classical levels. */
+/** Returns a function that starts a member of gms1 to gms4, by connecting its state machine to the simulator. */
 export function classicLevel(level: ClassicLevel): StartMember {
   return ({ host, founders, messages, addressOf, nameOf, tap, tell, sent, isAlive }) => {
     const { name, clock } = host;
@@ -62,7 +66,7 @@ export function classicLevel(level: ClassicLevel): StartMember {
       machine,
       clock,
       perform(effect) {
-        if (!isAlive()) return; // it crashed after an earlier effect of the same step
+        if (!isAlive()) return; // An earlier send of the same step may have crashed this process.
         if (effect.type !== 'send') return tell(effect);
         transport.send(addressOf(effect.to), effect.wire);
         if (effect.inMulticast) sent();

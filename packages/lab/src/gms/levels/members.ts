@@ -1,3 +1,16 @@
+// The textbook group protocols gms1 to gms4, after the Erlang assignment "Groupy" of the course ID2201 at KTH. They
+// exist for teaching, and their flaws are deliberate: the lessons in docs/lab/gms.md show how each of them fails.
+//
+// All four use a leader to put messages into a total order:
+// 1. A member sends its message to the leader, as a `request`.
+// 2. The leader sends it to each other member in turn, as a `message`, and then delivers it itself.
+// 3. Each member delivers the leader's messages to its worker, the toy application in messages.ts.
+//
+// A `join` also goes to the leader, which multicasts a new `view`: the list of members, with the leader first.
+//
+// Each class extends the previous one. `Gms2` adds failover, `Gms3` adds sequence numbers, and `Gms4` adds
+// retransmission. They are state machines without I/O: `step` takes inputs and returns the effects to perform. As in
+// Erlang, a received message waits in a mailbox until the member is ready for it, which `judge` decides.
 import { type Wake, invariant, type Machine } from '@grp/core';
 import {
   changed,
@@ -11,32 +24,34 @@ import {
   type WorkerState,
 } from './messages.ts';
 
-/** What happens to a waiting message: the member uses it now, drops it, or keeps it for later. */
+/** What a member does with a message in its mailbox: process it now, discard it, or keep it for later. */
 type Verdict = 'take' | 'drop' | 'keep';
 
-/** Mailboxes in Erlang have no limit. Here, messages to a full mailbox are lost. */
+/** Erlang's mailboxes are unbounded. This one is not, and drops incoming messages when it is full. */
 const mailboxMax = 4_096;
 
 /**
- * gms1 (KTH ID2201, "Groupy", §3.1): the leader sends each message to the members one after the other, and the other
- * members send their messages to the leader. This is correct while no process crashes and no message is lost. A new
- * member receives the state with its first view; in the assignment, every worker multicasts its state.
+ * gms1 (Groupy §3.1): members send their messages to the leader, which forwards each to all members, one after the
+ * other. This is correct as long as no process crashes and no message is lost.
+ *
+ * A new member receives the state with its first view. This differs from the assignment, in which every worker
+ * multicasts its state.
  */
 export class Gms1 implements Machine<LevelInput, LevelEffect> {
   protected readonly self: string;
   protected view: LevelView | undefined;
-  /** The application. */
+  /** The state of the application. */
   protected worker: WorkerState = freshWorker;
   /**
-   * The member that it follows as leader, and then those that would take over. The view may still begin with an old
-   * leader.
+   * The line of succession: the member that this one follows as leader, and then those that would take over. It differs
+   * from `view.members` after the leader has been reported down, until the successor's view arrives.
    */
   protected ranks: readonly string[] = [];
-  // As in Erlang, messages that match no rule yet wait here. They are tried again in the order of arrival.
+  /** Received messages that have not been processed yet, in the order of arrival. */
   readonly #mailbox: { readonly from: string; readonly wire: Wire }[] = [];
   #effects: LevelEffect[] = [];
 
-  /** Without a view it is outside and has to join. */
+  /** If `view` is undefined, the member starts outside the group and has to join. */
   constructor(self: string, view: LevelView | undefined) {
     this.self = self;
     this.view = view;
@@ -73,12 +88,14 @@ export class Gms1 implements Machine<LevelInput, LevelEffect> {
     } else if (input.type === 'join') this.send(input.contact, { type: 'join', node: this.self });
   }
 
+  /** Decides whether a message in the mailbox can be processed now. A joining member waits for its first view. */
   protected judge(_from: string, wire: Wire): Verdict {
     if (this.view === undefined) return wire.type === 'view' ? 'take' : 'keep';
     if (wire.type === 'message' || wire.type === 'view') return this.isLeader ? 'drop' : 'take';
     return 'take';
   }
 
+  /** Processes a message that `judge` has accepted. A follower forwards requests and joins to its leader. */
   protected receive(_from: string, wire: Wire, _now: number): void {
     if (wire.type === 'message') this.deliver(wire.message, wire.number);
     else if (wire.type === 'view') this.install(wire);
@@ -87,7 +104,9 @@ export class Gms1 implements Machine<LevelInput, LevelEffect> {
     else if (wire.type === 'join') this.admit(wire.node);
   }
 
-  /** The leader sends a message to all others, and then delivers it itself. */
+  /**
+   * As the leader, gives a message its place in the total order: sends it to all others, and then delivers it locally.
+   */
   protected order(message: ColourChange): void {
     this.put({ type: 'order', message, view: this.current.id });
     const wire = { type: 'message', number: this.number(), message } as const;
@@ -95,6 +114,7 @@ export class Gms1 implements Machine<LevelInput, LevelEffect> {
     this.deliver(message, wire.number);
   }
 
+  /** As the leader, adds a node to the group by multicasting a new view. Ignores a repeated join. */
   protected admit(node: string): void {
     const { id, members } = this.current;
     if (members.includes(node)) return;
@@ -104,11 +124,14 @@ export class Gms1 implements Machine<LevelInput, LevelEffect> {
     this.install(wire);
   }
 
+  /** Returns the sequence number of the next multicast. It is always 0 before gms3. */
   protected number(): number {
     return 0;
   }
 
-  /** Sends to all others in the order of the list. The leader may crash after each message. */
+  /**
+   * Sends to all other members, in the order of the list. A crash between two sends leaves the multicast incomplete.
+   */
   protected multicast(wire: Numbered, members: readonly string[] = this.ranks): void {
     for (const to of members) if (to !== this.self) this.put({ type: 'send', to, wire, inMulticast: true });
   }
@@ -119,6 +142,7 @@ export class Gms1 implements Machine<LevelInput, LevelEffect> {
     this.put({ type: 'deliver', message, view: this.current.id, worker: this.worker, ...sequence });
   }
 
+  /** Switches to a view. If it is this member's first, the member also adopts the state that came with it. */
   protected install({ view, number, state }: Numbered & { readonly type: 'view' }): void {
     const { id, members } = view;
     if (this.view === undefined) {
@@ -144,6 +168,10 @@ export class Gms1 implements Machine<LevelInput, LevelEffect> {
     return this.view;
   }
 
+  /**
+   * Processes the mailbox like Erlang's selective receive. A processed message can make a kept message acceptable, so
+   * the scan then starts again from the oldest.
+   */
   #drain(now: number): void {
     for (let index = 0; index < this.#mailbox.length;) {
       const { from, wire } = this.#mailbox[index] as { readonly from: string; readonly wire: Wire };
@@ -161,8 +189,9 @@ export class Gms1 implements Machine<LevelInput, LevelEffect> {
 }
 
 /**
- * gms2 (Groupy §3.2) adds an election: if the leader is down, the next member in the list leads and multicasts a view
- * without it. A message that the old leader had sent to some members only is not repeated, so states may differ.
+ * gms2 (Groupy §3.2) adds failover: when the leader is reported down, the next member in the list takes over and
+ * multicasts a view without it. Nobody repeats a message that the old leader sent to only some members, so the workers
+ * can diverge.
  */
 export class Gms2 extends Gms1 {
   readonly #down = new Set<string>();
@@ -176,8 +205,8 @@ export class Gms2 extends Gms1 {
     this.#replaceLeader(now);
   }
 
-  // A member accepts views only from its leader. A view from the next leader waits until the old one is known to have
-  // crashed.
+  // A member accepts views only from the leader that it follows. A view from the successor stays in the mailbox until
+  // this member, too, has learned that the old leader is down.
   protected override judge(from: string, wire: Wire): Verdict {
     const verdict = super.judge(from, wire);
     if (verdict !== 'take' || wire.type !== 'view' || this.view === undefined) return verdict;
@@ -186,7 +215,7 @@ export class Gms2 extends Gms1 {
 
   protected override receive(from: string, wire: Wire, now: number): void {
     super.receive(from, wire, now);
-    if (wire.type === 'view') this.#replaceLeader(now); // its leader may already have failed
+    if (wire.type === 'view') this.#replaceLeader(now); // The view's leader may already have been reported down.
   }
 
   protected isDown(member: string): boolean {
@@ -201,6 +230,7 @@ export class Gms2 extends Gms1 {
     this.install(wire);
   }
 
+  /** Skips the leaders that are known to be down, and takes over if this member is next in line. */
   #replaceLeader(now: number): void {
     if (this.view === undefined || this.isLeader) return;
     const before = this.ranks[0];
@@ -210,13 +240,19 @@ export class Gms2 extends Gms1 {
 }
 
 /**
- * gms3 (Groupy §3.3) numbers all multicasts, also views, and every member keeps the last one. A new leader first
- * repeats the last message and then sends its view. Members recognise a repeated message by its number. This is correct
- * if links are reliable and keep the order, the failure detector is always right, and the last message is not a view of
- * a crashed leader.
+ * gms3 (Groupy §3.3) completes a multicast that a crash has interrupted. The leader numbers all multicasts, including
+ * views, and every member remembers the last one. A new leader resends that message before its own view, and members
+ * drop duplicates by their number. One message is enough, because a leader sends in the order of succession, so its
+ * successor has every message that any other member has.
+ *
+ * This requires reliable, ordered links and a failure detector that is never wrong. It also fails if the last message
+ * is a view of the crashed leader: members that already follow the successor never accept that view, and so wait for
+ * its number forever.
  */
 export class Gms3 extends Gms2 {
+  /** The last multicast that this member has sent or accepted. */
   protected last: Numbered | undefined;
+  /** The sequence number that this member expects next, or that it will assign next as the leader. */
   #next = 1;
 
   protected override judge(from: string, wire: Wire): Verdict {
@@ -247,30 +283,37 @@ export class Gms3 extends Gms2 {
     return this.#next;
   }
 
-  /** Remembers the number and the message. */
+  /** Remembers a multicast as the last one, and advances the sequence number. */
   protected note(wire: Numbered): void {
     this.#next = wire.number + 1;
     this.last = wire;
   }
 }
 
+/** The interval between retransmissions in gms4. */
 const tickMs = 100;
-/** Messages that one tick repeats to one member, at most. */
+/** The maximum number of messages that are retransmitted to one member per interval. */
 const repeatsMax = 32;
-/** Messages kept until all members have acknowledged them. Beyond this limit the oldest is dropped. */
-const owedMax = 4_096;
+/** The maximum length of each retransmission queue, `#unacked` and `#own`. Beyond it, the oldest message is dropped. */
+const pendingMax = 4_096;
 
 /**
- * gms4 (Groupy §4, "what could possibly go wrong") works with lossy links. Members acknowledge numbers, and the leader
- * repeats messages that are not acknowledged. A member repeats its request until it has delivered the message itself,
- * and the leader accepts each request once, in the order of its sender. A new leader knows only the last message, so it
- * cannot repeat older ones.
+ * gms4 (Groupy §4, "what could possibly go wrong") tolerates lossy links. Members acknowledge sequence numbers, and the
+ * leader retransmits what they have not acknowledged. A member repeats its request until it has delivered that message
+ * itself, and the leader accepts each request once, in the order in which its sender made them.
+ *
+ * A new leader still knows only the last message of its predecessor, so it cannot retransmit older messages.
  */
 export class Gms4 extends Gms3 {
-  readonly #owed: Numbered[] = [];
+  /** The leader's multicasts that some member may not have acknowledged yet, oldest first. */
+  readonly #unacked: Numbered[] = [];
+  /** The highest sequence number that each member has acknowledged. Acknowledgements are cumulative. */
   readonly #acked = new Map<string, number>();
+  /** This member's own messages that it has not delivered yet, oldest first. */
   readonly #own: ColourChange[] = [];
+  /** While this member is joining, the member to which it repeats its join request. */
   #contact: string | undefined;
+  /** When the next retransmission is due, or undefined if nothing is pending. */
   #tickAt: number | undefined;
 
   override nextDeadline(): number | undefined {
@@ -279,31 +322,32 @@ export class Gms4 extends Gms3 {
 
   override step(inputs: readonly (LevelInput | Wake)[], now: number): readonly LevelEffect[] {
     const effects = super.step(inputs, now);
-    const isWaiting = this.#own.length > 0 || this.#contact !== undefined || this.#owes();
+    const isWaiting = this.#own.length > 0 || this.#contact !== undefined || this.#awaitsAcks();
     this.#tickAt = isWaiting ? (this.#tickAt ?? now + tickMs) : undefined;
     return effects;
   }
 
   protected override handle(input: LevelInput | Wake, now: number): void {
     if (input.type === 'multicast') this.#own.push(input.message);
-    if (this.#own.length > owedMax) this.#own.shift();
+    if (this.#own.length > pendingMax) this.#own.shift();
     if (input.type === 'join') this.#contact = input.contact;
     super.handle(input, now);
     if (this.#tickAt === undefined || now < this.#tickAt) return;
     this.#tickAt = undefined;
-    this.#tick();
+    this.#retransmit();
   }
 
   protected override judge(from: string, wire: Wire): Verdict {
     if (wire.type === 'ack') return 'take';
     if (wire.type === 'request' && this.isLeader) {
+      // Take only the sender's next request. An earlier one is a duplicate, and a later one waits for the gap to fill.
       const { sender, count } = wire.message;
       const taken = this.worker.bySender.get(sender) ?? 0;
       if (count === taken + 1) return 'take';
       return count <= taken ? 'drop' : 'keep';
     }
     const verdict = super.judge(from, wire);
-    // The member has this message already, so its acknowledgement was lost. It sends it again.
+    // A duplicate suggests that the earlier acknowledgement was lost, so acknowledge again.
     if (verdict === 'drop' && !this.isLeader && 'number' in wire) this.#acknowledge(from);
     return verdict;
   }
@@ -311,7 +355,7 @@ export class Gms4 extends Gms3 {
   protected override receive(from: string, wire: Wire, now: number): void {
     if (wire.type === 'ack') {
       this.#acked.set(from, Math.max(wire.upTo, this.#acked.get(from) ?? 0));
-      while (this.#owed.length > 0 && !this.#owesSince((this.#owed[0] as Numbered).number)) this.#owed.shift();
+      while (this.#unacked.length > 0 && !this.#isUnacked((this.#unacked[0] as Numbered).number)) this.#unacked.shift();
       return;
     }
     super.receive(from, wire, now);
@@ -319,15 +363,18 @@ export class Gms4 extends Gms3 {
   }
 
   protected override multicast(wire: Numbered, members?: readonly string[]): void {
-    this.#owed.push(wire);
-    if (this.#owed.length > owedMax) this.#owed.shift();
+    this.#unacked.push(wire);
+    if (this.#unacked.length > pendingMax) this.#unacked.shift();
     super.multicast(wire, members);
   }
 
   protected override lead(now: number): void {
+    // `Gms3.lead` resends the last message without calling this class's `multicast`, so queue it here.
     const last = this.last;
-    if (last !== undefined) this.#owed.push(last);
+    if (last !== undefined) this.#unacked.push(last);
     super.lead(now);
+    // Order the requests that this member had sent to the old leader in vain. Iterate over a copy, because each
+    // delivery removes an entry.
     for (const message of Array.from(this.#own)) this.order(message);
   }
 
@@ -345,7 +392,10 @@ export class Gms4 extends Gms3 {
     this.send(to, { type: 'ack', upTo: this.number() - 1 });
   }
 
-  #tick(): void {
+  /**
+   * Repeats what is pending: a joiner's join request, a follower's requests, or the leader's unacknowledged messages.
+   */
+  #retransmit(): void {
     if (this.view === undefined) {
       if (this.#contact !== undefined) this.send(this.#contact, { type: 'join', node: this.self });
       return;
@@ -358,7 +408,7 @@ export class Gms4 extends Gms3 {
     }
     for (const to of this.#others) {
       const acked = this.#acked.get(to) ?? 0;
-      for (const wire of this.#owed.filter(({ number }) => number > acked).slice(0, repeatsMax)) this.send(to, wire);
+      for (const wire of this.#unacked.filter(({ number }) => number > acked).slice(0, repeatsMax)) this.send(to, wire);
     }
   }
 
@@ -366,11 +416,12 @@ export class Gms4 extends Gms3 {
     return this.ranks.filter((member) => member !== this.self && !this.isDown(member));
   }
 
-  #owes(): boolean {
-    return this.isLeader && this.#owed.length > 0 && this.#owesSince((this.#owed[0] as Numbered).number);
+  #awaitsAcks(): boolean {
+    return this.isLeader && this.#unacked.length > 0 && this.#isUnacked((this.#unacked[0] as Numbered).number);
   }
 
-  #owesSince(number: number): boolean {
+  /** Whether any other member that is not known to be down has yet to acknowledge this sequence number. */
+  #isUnacked(number: number): boolean {
     return this.#others.some((member) => (this.#acked.get(member) ?? 0) < number);
   }
 }

@@ -1,12 +1,16 @@
+// The messages, inputs and effects of the textbook protocols gms1 to gms4, and the toy application that runs on every
+// level. That application is the "worker": its state is a colour, which each delivered message changes. The result
+// depends on the order of the changes, so workers that deliver different sequences end up with visibly different
+// colours.
 import { nextColour, type Colour } from '@grp/gms/portable';
 import type { GroupView } from '@grp/sim/checkers';
 
-/** A change of colour, as a worker asks for it. */
+/** The application's message: a request that every worker change its colour. */
 export interface ColourChange {
-  /** `n3-2`: the second of n3. */
+  /** The sender and `count`. For example, `n3-2` is the second change that n3 has sent. */
   readonly id: string;
   readonly sender: string;
-  /** Among those of its sender, from 1. */
+  /** The position of this change among its sender's changes, counted from 1. */
   readonly count: number;
   /** The number that is added to the colour, 1 … 255. */
   readonly change: number;
@@ -16,14 +20,14 @@ export interface ColourChange {
 export interface WorkerState {
   readonly colour: Colour;
   readonly count: number;
-  /** How many of them each sender has sent. */
+  /** For each sender, the `count` of its last applied change. A gms4 leader uses it to detect duplicate requests. */
   readonly bySender: ReadonlyMap<string, number>;
 }
 
 /** A worker before the first change. */
 export const freshWorker: WorkerState = { colour: [0, 0, 0], count: 0, bySender: new Map() };
 
-/** The worker after one change more. */
+/** Returns the worker's state after it has applied a change. */
 export function changed({ colour, count, bySender }: WorkerState, message: ColourChange): WorkerState {
   return {
     colour: nextColour(colour, message.change),
@@ -32,34 +36,34 @@ export function changed({ colour, count, bySender }: WorkerState, message: Colou
   };
 }
 
-/** Members in the order of joining; the first one leads. */
+/** The members of the group, in the order in which they joined. The first member is the leader. */
 export interface LevelView {
-  /** Counted by the leaders for the checkers; the levels themselves have no such number. */
+  /** Each new view increments this number. It exists for the checkers and the diagram, and no protocol rule uses it. */
   readonly id: number;
   readonly members: readonly string[];
 }
 
-/** The messages of gms1 to gms4. */
+/** The messages that members of gms1 to gms4 send to each other. */
 export type Wire =
   | { readonly type: 'request'; readonly message: ColourChange }
   | { readonly type: 'join'; readonly node: string }
   | Numbered
   | { readonly type: 'ack'; readonly upTo: number };
 
-/** The multicasts of a leader. Levels below gms3 leave `number` at 0 and ignore it. */
+/** The messages that a leader multicasts. `number` is a sequence number from gms3 on, and is 0 in gms1 and gms2. */
 export type Numbered =
   | { readonly type: 'message'; readonly number: number; readonly message: ColourChange }
-  /** `state` is for a joiner: that of the leader's worker when it made the view. */
+  /** `state` is the state of the leader's worker when it created the view. A joining member starts from it. */
   | { readonly type: 'view'; readonly number: number; readonly view: LevelView; readonly state: WorkerState };
 
-/** What happens to a member. */
+/** An input of a member's state machine. `down` is a report from the failure detector. */
 export type LevelInput =
   | { readonly type: 'multicast'; readonly message: ColourChange }
   | { readonly type: 'receive'; readonly from: string; readonly wire: Wire }
   | { readonly type: 'down'; readonly member: string }
   | { readonly type: 'join'; readonly contact: string };
 
-/** An event that a member reports. The run adds the time and the name. */
+/** An event that a member reports to the run, which adds the time and the member's name. */
 export type MemberReport =
   | { readonly type: 'send'; readonly message: ColourChange }
   | { readonly type: 'order'; readonly message: ColourChange; readonly view: number }
@@ -71,17 +75,17 @@ export type MemberReport =
       readonly worker: WorkerState;
     }
   | { readonly type: 'install'; readonly view: GroupView; readonly sequence?: number }
-  /** It has received the state of a worker. `sequence`: that of the last message in the state. */
+  /** A joining member has received its initial state. `sequence` is the last sequence number that the state covers. */
   | { readonly type: 'state'; readonly view: number; readonly sequence?: number; readonly worker: WorkerState }
   | { readonly type: 'exclude' };
 
-/** What a member does: it sends a message, or tells its program something. */
+/** An output of a member's state machine: a message to send, or an event for its application. */
 export type LevelEffect =
   | Exclude<MemberReport, { readonly type: 'send' }>
-  /** `inMulticast`: one of several, and the leader may be made to crash after it. */
+  /** `inMulticast` marks one of the sends that make up a multicast, after which a lesson may crash the leader. */
   | { readonly type: 'send'; readonly to: string; readonly wire: Wire; readonly inMulticast: boolean };
 
-/** How a message is called in a trace. */
+/** Returns a message's label in the diagram. A request to the leader starts with `?`. */
 export function labelOf(wire: Wire): string {
   if (wire.type === 'request') return `?${wire.message.id}`;
   if (wire.type === 'message') return wire.message.id;

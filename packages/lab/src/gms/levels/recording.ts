@@ -1,20 +1,23 @@
+// Two tools that build on `runLevel`, which simulates a plan under one version ("level") of the group protocol:
+// - A recording saves a run as JSON. Runs are deterministic, so the plan, the level and the seed suffice to replay it.
+// - `measureLevel` repeats a standard plan with many seeds, to show how often a level breaks its guarantees.
 import { checkValue, is } from '@grp/core/edge';
 import { levels, runLevel } from './index.ts';
 import { parsePlan, type Plan, type Step } from '../../engine/plan.ts';
 
-/** A run written down: all that is needed to run it again, and the hash that must come out. */
+/** A saved run: everything that is needed to replay it, and the hash that the replay must produce. */
 export interface LabRecording {
   readonly schema: 'grp.lab.recording/1';
-  /** Where the plan came from. */
+  /** The name of the lesson that the plan came from. */
   readonly scenario: string;
   readonly level: string;
   readonly seed: number;
   readonly plan: Plan;
-  /** Undefined in one that was changed by hand: then nothing is compared. */
+  /** If this is missing, a replay is not compared with the original run. Remove it when you edit the recording. */
   readonly traceHash?: string;
 }
 
-/** Reads a recording from a file. Returns the recording, or a description of the first error. */
+/** Validates a value from parsed JSON. Returns the recording, or a string that describes the first error. */
 export function parseRecording(value: unknown): LabRecording | string {
   if (typeof value !== 'object' || value === null) return 'a recording is an object';
   const { schema, scenario, level, seed, plan, traceHash } = value as Readonly<Record<string, unknown>>;
@@ -50,9 +53,14 @@ function plan(...steps: readonly Step[]): Plan {
 }
 
 /**
- * Random runs of 5 workers with 20 changes each, by their faults: none; the leader crashes after a send with
- * probability 1/100; one message in a hundred is lost; both; crashes while four workers join; n2 wrongly suspects the
- * leader for half a second.
+ * The plans under which `measureLevel` can measure a level. In each, five workers multicast 20 changes apiece. They
+ * differ in their faults:
+ * - `calm`: none.
+ * - `crashes`: after each send of a multicast, the leader crashes with probability 1/100.
+ * - `loss`: one message in a hundred is lost.
+ * - `loss-and-crashes`: both of these.
+ * - `joins-and-crashes`: leaders crash while four more workers join.
+ * - `suspicion`: n2 wrongly suspects the leader for half a second.
  */
 export const levelConditions = {
   calm: plan(),
@@ -65,18 +73,18 @@ export const levelConditions = {
 
 /** How often each guarantee was broken under one level. */
 export interface LevelRates {
-  /** Runs in which living workers differ, in %. */
+  /** The percentage of runs in which the surviving workers delivered different sequences. */
   readonly diverged: number;
-  /** Runs in which a living worker never delivered a change of its own, in %. */
+  /** The percentage of runs in which a surviving worker never delivered one of its own changes. */
   readonly lostOwn: number;
-  /** Runs with any violation, in %. */
+  /** The percentage of runs with any violation. */
   readonly violated: number;
   readonly crashesPerRun: number;
-  /** Runs that broke a checker, in %, by checker. */
+  /** For each checker that reported a violation, the percentage of runs in which it did. */
   readonly byChecker: Readonly<Record<string, number>>;
 }
 
-/** How often a level fails under one of the conditions, over the seeds 1 … `seedCount`. */
+/** Runs a level under one of the `levelConditions` with the seeds 1 to `seedCount`, and returns how often it failed. */
 export async function measureLevel(
   level: string,
   condition: keyof typeof levelConditions,

@@ -1,3 +1,12 @@
+// Simulates one lesson on groups: it runs a plan (engine/plan.ts) under one version, or "level", of the group protocol.
+// `runLevel` in index.ts is the entry point. A run has three phases:
+// 1. The founders start, and the run waits until all of them have installed a view of the whole group.
+// 2. `runPlan` executes the steps. It calls back into `LabRun` to multicast, crash, join and so on.
+// 3. The group gets `plan.settleMs` to recover, and then the run builds its report.
+//
+// `LabRun` also plays the failure detector for all members. It reports real crashes after a short delay, and is wrong
+// only when a `suspect` step says so. `RunLog` collects what the members report, for the checkers, for the space-time
+// diagram, and for the explanation of any divergence (divergence.ts).
 import { below, chance, fraction, type Millis, type Random } from '@grp/core';
 import { hexOf as toHex } from '@grp/core/wire';
 import { createWorld, History, seededRandom, TypedMessages, type World } from '@grp/sim';
@@ -12,16 +21,18 @@ import { freshWorker, type ColourChange, type MemberReport, type Wire, type Work
 
 export interface LabRunOptions {
   readonly plan: Plan;
-  /** Its name, for the report. */
+  /** The name of the level, for the report. */
   readonly level: string;
   readonly start: StartMember;
   readonly seed: number;
 }
 
+/** If the founders have not formed a group after this long, the plan begins anyway. */
 const formWithinMs = 60_000;
+/** The checkers require the group to recover within this time after the last step of the plan. */
 const livenessMs = 5_000;
 
-/** A simulated group under one level, to which the steps of a plan happen. */
+/** One run of a plan on a simulated group, whose members all use the same level. */
 export class LabRun implements PlannedSystem {
   readonly #options: LabRunOptions;
   readonly world: World<LevelMember>;
@@ -29,12 +40,18 @@ export class LabRun implements PlannedSystem {
   readonly #messages = new TypedMessages<Wire>();
   readonly #tap = new TraceTap(() => this.world.now);
   readonly #founders: readonly string[];
+  // Link delays, messages and faults have separate random generators. A level that draws more numbers for its faults
+  // thus still gets the same delays and messages as the other levels.
   readonly #delays: Random;
   readonly #changes: Random;
   readonly #faults: Random;
+  /** The fixed delay of each direction of each link. The key is "FROM TO". */
   readonly #delayOf = new Map<string, number>();
+  /** Maps addresses to node names. */
   readonly #names = new Map<string, string>();
+  /** How many changes each node has multicast. */
   readonly #counts = new Map<string, number>();
+  /** How many more sends each node survives, as set by a `crash-after-sends` step. It crashes when this reaches 0. */
   readonly #sendsLeft = new Map<string, number>();
   #crashOneIn = Infinity;
   #beganAt = 0;
@@ -53,27 +70,28 @@ export class LabRun implements PlannedSystem {
     for (const name of this.#founders) this.#add(name);
   }
 
-  /** Runs to the end, for levels without promises. */
+  /** Runs the plan to its end. This works only for levels that use no promises. */
   runSync(): LabReport {
-    while (!this.#isFormed()) this.world.runFor(10);
+    while (!this.#mayBegin()) this.world.runFor(10);
     this.#begin();
     this.world.runFor(this.#endsAt - this.world.now);
     return this.#report();
   }
 
-  /** Runs to the end; promises settle. */
+  /** Runs the plan to its end, and lets the members' promises settle between events. */
   async run(): Promise<LabReport> {
-    while (!this.#isFormed()) await this.world.run(10);
+    while (!this.#mayBegin()) await this.world.run(10);
     this.#begin();
     await this.world.run(this.#endsAt - this.world.now);
     return this.#report();
   }
 
+  /** The time since the plan began. */
   get #now(): number {
     return this.world.now - this.#beganAt;
   }
 
-  #isFormed(): boolean {
+  #mayBegin(): boolean {
     const world = this.world;
     const isWhole = (node: string): boolean => this.#log.of(node).view?.members.length === this.#founders.length;
     return world.now >= formWithinMs || this.#founders.every(isWhole);
@@ -84,6 +102,7 @@ export class LabRun implements PlannedSystem {
     this.#beganAt = this.world.now;
     this.#log.formed();
     const lastAt = runPlan(plan, this, this.#changes);
+    // The event `calm` tells the checkers that no more faults are scheduled, which starts the liveness deadline.
     this.world.at(this.#beganAt + lastAt, () => this.#log.history.record({ type: 'calm', at: lastAt }));
     this.#endsAt = this.#beganAt + lastAt + plan.settleMs;
   }
@@ -114,13 +133,15 @@ export class LabRun implements PlannedSystem {
 
   multicast(sender: string): void {
     const world = this.world;
-    const change = 1 + below(this.#changes, 255); // always drawn, so that a crash does not change later random numbers
+    // Draw the number even if the sender cannot send, so that a crash does not shift the later random numbers.
+    const change = 1 + below(this.#changes, 255);
     if (!world.names.includes(sender) || world.state(sender) !== 'running' || !world.node(sender).isMember) return;
     const count = (this.#counts.get(sender) ?? 0) + 1;
     this.#counts.set(sender, count);
     world.node(sender).multicast({ id: `${sender}-${count}`, sender, count, change });
   }
 
+  /** Starts a node, and gives its links to and from all other nodes their fixed delays. */
   #add(name: string): void {
     const world = this.world;
     this.#log.of(name);
@@ -135,6 +156,7 @@ export class LabRun implements PlannedSystem {
     }
   }
 
+  /** Returns the delay of one direction of a link. It is drawn from the plan's range on first use. */
   #delay(pair: string): number {
     const [min, max] = this.#options.plan.delayMs;
     const known = this.#delayOf.get(pair) ?? min + fraction(this.#delays) * (max - min);
@@ -147,6 +169,7 @@ export class LabRun implements PlannedSystem {
     if (world.names.includes(name) || !world.names.includes(contact)) return;
     this.#add(name);
     world.node(name).join(contact);
+    // The new member has missed the reports of earlier crashes.
     for (const dead of this.#log.crashed) this.#suspect(name, dead);
   }
 
@@ -166,7 +189,10 @@ export class LabRun implements PlannedSystem {
     this.world.node(by).suspect(member);
   }
 
-  // The failure detector is like Erlang's monitors: always right, and it reports a crash after the last message.
+  /**
+   * Crashes a node, and reports that to the members that are running. Like an Erlang monitor, the report is meant to
+   * arrive after the node's last message, so it takes 5 to 20 ms longer than the link's original delay.
+   */
   crash(name: string): void {
     const world = this.world;
     if (!world.names.includes(name) || world.state(name) === 'crashed') return;
@@ -180,6 +206,7 @@ export class LabRun implements PlannedSystem {
     }
   }
 
+  /** Crashes a leader in the middle of a multicast, if a `crash-after-sends` or `crash-chance` step calls for it. */
   #afterSend(name: string): void {
     const left = (this.#sendsLeft.get(name) ?? Infinity) - 1;
     this.#sendsLeft.set(name, left);
@@ -243,36 +270,44 @@ export class LabRun implements PlannedSystem {
   }
 }
 
-/** The events that one member has reported so far. */
+/** What the run knows about one member from its reports. */
 interface MemberLog {
   view: GroupView | undefined;
   worker: WorkerState;
+  /** How many changes the member received with its latest state transfer. */
   base: number;
+  /** The changes that it has delivered since that transfer, or since the start. */
   readonly row: ColourChange[];
-  /** Messages that it has sent but not delivered. */
+  /** The ids of the changes that it has multicast but not yet delivered itself. */
   readonly waiting: Set<string>;
 }
 
-/** Passes on what members report: to the checkers, to the trace, and to the search for the first difference. */
+/**
+ * Passes the members' reports on to the checkers and the diagram, and keeps the records that `firstDivergence` needs.
+ */
 export class RunLog {
   readonly members = new Map<string, MemberLog>();
   readonly crashed = new Set<string>();
   sent = 0;
   readonly history: History<GroupEvent>;
+  /** Which leader ordered each message, in chronological order. */
   readonly orders: { readonly node: string; readonly message: string }[] = [];
+  /** The last sequence number that each member has accepted. */
   readonly reached = new Map<string, number>();
   readonly #note: (text: string) => void;
   readonly #tap: TraceTap;
 
-  /** @param note writes into the trace of the world, so that its hash covers what members delivered */
+  /** @param note writes to the simulator's trace, so that the trace hash also covers what the members delivered */
   constructor(delivery: GroupDelivery, tap: TraceTap, note: (text: string) => void) {
-    // Without a majority rule, because the levels trust their failure detector. Other checkers notice a lost majority.
+    // Do not require each view to have a majority, because gms1 to gms4 trust their failure detector and let any
+    // survivor continue. The other checkers still notice the damage of a split brain.
     const checkers = groupCheckers({ delivery, quorum: 'none', withinMs: livenessMs });
     this.history = new History<GroupEvent>({ checkers, keepMax: 0 });
     this.#note = note;
     this.#tap = tap;
   }
 
+  /** Returns a member's log, and creates it on first use. */
   of(node: string): MemberLog {
     let member = this.members.get(node);
     if (member === undefined) {
@@ -282,7 +317,7 @@ export class RunLog {
     return member;
   }
 
-  /** Starts the trace, with the present views. */
+  /** Discards the diagram of the group's formation, and starts it afresh with each member's current view. */
   formed(): void {
     this.#tap.clear();
     for (const [node, { view }] of this.members) if (view !== undefined) this.#showView(node, view);
@@ -314,6 +349,7 @@ export class RunLog {
     }
   }
 
+  /** Records a report that moves the member forward: a new view, a state transfer or a delivery. */
   #advance(
     member: MemberLog,
     node: string,
@@ -352,7 +388,7 @@ export class RunLog {
   }
 }
 
-/** `#rrggbb`. */
+/** Formats a worker's colour as `#rrggbb`. */
 function hexOf({ colour }: WorkerState): string {
   return `#${toHex(Uint8Array.from(colour))}`;
 }
