@@ -24,8 +24,8 @@ const serialBytes = 8;
  * itself stays in this object, and the datagram carries only its serial number. All nodes of a world must therefore
  * share one instance.
  *
- * A message uses `sizeOf(message)` bytes of the link's bandwidth. The default and the minimum is 8. A message that is
- * too long for one datagram is sent as several, and it is delivered if the last datagram arrives.
+ * A message uses `sizeOf(message)` bytes of the link's bandwidth (default 8, which is also the minimum). A message that
+ * is too long for one datagram is sent as several, and it is delivered if the last datagram arrives.
  *
  * Only the latest `keepMax` messages are kept (default 1,048,576). An older message that is still in flight is lost.
  */

@@ -135,8 +135,8 @@ export interface World<App> {
   /** Returns the controls of the node's disk, for example to inject faults. */
   disk(name: string): DiskControl;
   /**
-   * Ends all faults. Restores the network to its initial settings, repairs the disks, clocks and CPUs, resumes the
-   * paused nodes and restarts the crashed nodes.
+   * Ends all faults. Heals the network and restores its initial settings, stops injecting disk faults, resets the
+   * clocks and CPUs, resumes the paused nodes and restarts the crashed nodes. Data that is already damaged stays so.
    */
   calm(): void;
   /** Calls the listener once, at the next call of `calm`, before any fault is ended. */
@@ -518,7 +518,8 @@ class SimWorld<App> implements World<App> {
       return;
     }
     // The start function is asynchronous. Make the runner yield to promises, so that it can continue. By the time it
-    // settles, the node may have crashed or restarted, so both handlers check that they are not stale.
+    // settles, the process may be gone. Ignore its result if the node has restarted since, and its error if the process
+    // has ended.
     engine.settled = true;
     const fail = this.#runner.watchStart(machine.name);
     app.then(
@@ -549,7 +550,7 @@ class SimWorld<App> implements World<App> {
       ip: host.ip,
       incarnation,
       clock: processClock(proc),
-      // Never change the label of a fork. It determines the random numbers, so old seeds would stop reproducing.
+      // Never change the labels passed to `fork`. They determine the random numbers, so old seeds would not reproduce.
       random: engine.random.fork(`node:${name}`).fork(`life:${incarnation}`),
       logger: {
         log(level, event, fields) {
@@ -578,7 +579,7 @@ class SimWorld<App> implements World<App> {
     const engine = this.#engine;
     const draws = engine.random.fork('buggify').fork(`${name}:${proc.incarnation}`);
     return (site, probability = 0.05) => {
-      // Each seed enables about a quarter of the sites. The choice depends only on the seed and the name, so it is the
+      // Each seed enables about a quarter of the sites. The choice depends only on the seed and the site, so it is the
       // same on every node and at every call.
       const isEnabled = chance(engine.random.fork('buggify-names').fork(site), 0.25);
       const happens = isEnabled && proc.alive && chance(draws, probability);

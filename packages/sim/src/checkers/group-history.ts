@@ -9,7 +9,7 @@
 // - `Participants` tracks each process's current view and how the process ended.
 // - `DeliveriesByView` collects what each process delivered in each view, for the agreement checkers.
 // - `Sends` tracks the order in which messages were sent, for the FIFO and causal order checkers.
-// - `filterConfirmed` drops the deliveries that the other members need not agree with.
+// - `confirmed` drops the deliveries that the other members need not agree with.
 import type { Millis } from '@grp/core';
 import type { CalmEvent } from './liveness.ts';
 
@@ -319,9 +319,9 @@ export interface GroupGuarantees {
  * With `safe` delivery, every fact is passed on immediately. With `agreed` delivery, the last deliveries of a crashed
  * or excluded process may differ (the non-uniform properties of Défago, Schiper, Urbán 2004, §2). The facts of a
  * process are therefore held back until they are confirmed, which happens when it installs its next view. The facts of
- * its last view are passed on at the end of the run, if `isLastViewConfirmed`.
+ * its last view are passed on or dropped at the end of the run (see `isLastViewConfirmed`).
  */
-export function filterConfirmed(
+export function confirmed(
   { delivery, withinMs }: GroupGuarantees,
   take: (participant: Participant<unknown>, fact: Fact) => void,
 ): { readonly observe: (event: GroupEvent) => void; readonly finish: () => void } {
@@ -335,12 +335,12 @@ export function filterConfirmed(
   let calmAt = Infinity;
 
   /**
-   * Whether the others must agree with what the process delivered in its last view. They must if it did not crash, was
-   * not excluded, and no later view exists.
+   * Whether the others must agree with what the process delivered in its last view. They need not if it crashed or was
+   * excluded. Otherwise they must, provided that no later view exists.
    *
-   * A process that leaves during faults may be cut off, and the others then treat it as crashed. So if a later view
-   * exists, a leaver's deliveries are binding only if it left after `calm`, and either the group had had `withinMs` to
-   * recover or no process is alive at the end.
+   * If there is a later view, only the deliveries of a process that left voluntarily can be binding. It must have left
+   * after `calm`, because during faults it may be cut off and treated as crashed. In addition, either the group must
+   * have had `withinMs` to recover by then, or no process may be alive at the end.
    */
   function isLastViewConfirmed(participant: Participant<Fact[]>): boolean {
     const { end, endedAt, view } = participant;

@@ -13,7 +13,7 @@ import type { Millis } from '@grp/core';
 import { warnOfChoice, warnOfNothingChecked, warnOfUnknown } from '../warnings.ts';
 import { Findings, type Checker } from '../history.ts';
 import {
-  filterConfirmed,
+  confirmed,
   firstMissing,
   Participants,
   DeliveriesByView,
@@ -310,7 +310,7 @@ function totalOrder(guarantees: GroupGuarantees): Checker<GroupEvent> {
     }
   }
 
-  const { observe, finish } = filterConfirmed(guarantees, (participant, event) => {
+  const { observe, finish } = confirmed(guarantees, (participant, event) => {
     if (event.type !== 'deliver') return;
     checkSequence(event);
     const position = positions[participant.index] ?? 0;
@@ -332,7 +332,7 @@ function totalOrder(guarantees: GroupGuarantees): Checker<GroupEvent> {
 
 /**
  * No gaps: each process delivers consecutive sequence numbers. After it has received a state, it continues right after
- * the last message in that state. Views take part if they have sequence numbers. Events without one are not checked.
+ * the last message in that state. Views may be numbered in the same sequence. Events without a number are ignored.
  */
 function noGaps(): Checker<GroupEvent> {
   const findings = new Findings('no gaps');
@@ -417,7 +417,7 @@ function sameViewDelivery(guarantees: GroupGuarantees): Checker<GroupEvent> {
   const findings = new Findings('same-view delivery');
   const participants = new Participants(() => undefined);
   const first = new Map<string, DeliverEvent>();
-  const { observe, finish } = filterConfirmed(guarantees, (_participant, event) => {
+  const { observe, finish } = confirmed(guarantees, (_participant, event) => {
     if (event.type !== 'deliver') return;
     const { message, node, view } = event;
     const known = first.get(message);
@@ -491,7 +491,7 @@ function primaryUniqueness(): Checker<GroupEvent> {
   const lastViews = new Map<string, GroupView>();
   /** The first installation of each view, by view id. */
   const firstInstalls = new Map<number, InstallEvent>();
-  /** The views that `checkViewsOfJoiners` can skip: those that founded a group or were entered from another view. */
+  /** The views that founded a group, or that a member entered from another view. `checkViewsOfJoiners` skips them. */
   const connected = new Set<number>();
   /** The transitions between two views that have been checked, so that each is reported only once. */
   const judged = new Set<string>();
@@ -576,7 +576,7 @@ function primaryUniqueness(): Checker<GroupEvent> {
 function stateCut(guarantees: GroupGuarantees): Checker<GroupEvent> {
   const findings = new Findings('state-transfer cut');
   const known = new Map<number, { readonly node: string; readonly digest: string }>();
-  const { observe, finish } = filterConfirmed(guarantees, (_participant, event) => {
+  const { observe, finish } = confirmed(guarantees, (_participant, event) => {
     const { node, sequence, digest } = event;
     if (sequence === undefined || digest === undefined) return;
     const first = known.get(sequence);
@@ -702,9 +702,9 @@ function groupLiveness({ withinMs }: { readonly withinMs: Millis }): Checker<Gro
 }
 
 /**
- * Checks that each correct process has delivered every message that a correct process sent after it joined. "Correct"
- * means that it neither crashed nor was excluded. If the sender or the receiver left, a message is only required if it
- * had `withinMs` without faults to arrive before that.
+ * Checks that messages have reached their receivers, considering only processes that neither crashed nor were excluded.
+ * A receiver must have delivered every message that was sent after it joined. If the sender or the receiver left, a
+ * message is required only if it had at least `withinMs` without faults in which to arrive.
  */
 function checkDelivered(
   findings: Findings,
@@ -727,8 +727,10 @@ function checkDelivered(
 
 /**
  * Checks a run that ends without a live process. That alone is not a violation, because a test may close all members.
- * It is a violation if no member outlived the faults, unless a member of the latest view left voluntarily. Otherwise,
- * this warns that liveness went untested, unless some member left at least `withinMs` after `calm`.
+ * - If all members ended before `calm`, and none left the latest view voluntarily, the faults have destroyed the group.
+ *   This is a violation.
+ * - Otherwise, liveness was tested only if some member stayed for `withinMs` after `calm` and then left. If none did,
+ *   this prints a warning.
  */
 function checkEndedGroup(
   findings: Findings,

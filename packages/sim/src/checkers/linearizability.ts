@@ -20,8 +20,8 @@ export interface SequentialModel<Value, State> {
   /** Returns a string that identifies the state. Two states with the same string are treated as equal. */
   keyOf(state: State): string;
   /**
-   * An optional optimization. Given the operations on one object, returns them without those whose outcome is unknown
-   * and whose effect no other operation can have observed. This must not change the result of the check.
+   * An optional filter that shortens the search. It receives the operations on one object, and may drop an operation
+   * with an unknown outcome if no other operation can have observed it. This must not change the result of the check.
    */
   relevant?(operations: readonly Operation<Value>[]): readonly Operation<Value>[];
 }
@@ -284,9 +284,9 @@ export const registerModel: SequentialModel<unknown, unknown> = {
   },
   keyOf: contentOf,
   relevant(operations) {
-    // An unknown write or `cas` matters only if another operation may have observed it. That is the case if a read
-    // returned its value or a `cas` expected it. It is also the case if a `cas` returned false after it was called,
-    // because any other value can cause that.
+    // A write (or `cas`) with an unknown outcome matters only if another operation may have observed it. Keep it if a
+    // read returned its value or a `cas` expected its value. Also keep it if some `cas` returned false after the write
+    // began, because even a value that nobody ever read can make a `cas` fail.
     const seen = new Set<string>();
     let lastFailureAt = -Infinity;
     for (const { f, value, out, type, return: end } of operations) {

@@ -111,7 +111,8 @@ export function leaderAppendOnly(): Checker<RaftEvent> {
  */
 export function logMatching(): Checker<RaftEvent> {
   const findings = new Findings('log matching');
-  // Every entry seen so far, by index and term. `before` is its predecessor's term, if known, and `by` is its node.
+  // Every entry seen so far, by index and term. `before` is its predecessor's term, if known, and `by` is the node that
+  // reported it.
   const known = new Map<
     string,
     { readonly payload: unknown; readonly before: number | undefined; readonly by: string }
@@ -174,9 +175,9 @@ const tailMax = 10_000;
  * Leader Completeness: an entry that is committed in a term is present in the logs of the leaders of all later terms
  * (§5.4).
  *
- * The checker treats an entry as committed when the first server applies it, and in the term that this server is in at
- * that time. The real commit cannot have been in a later term. Leaders of that term or an earlier one are not checked:
- * a candidate that learns late of its election may rightly lack the entry.
+ * The checker cannot see commits, so it treats an entry as committed when the first server applies it, in that server's
+ * current term. The real commit cannot have been in a later term. Leaders of that term or an earlier one are not
+ * checked, because a candidate that learns late of its election may legitimately lack the entry.
  *
  * The commit may also come after the later leader's election, for example if a deposed leader wrongly commits without a
  * majority. The checker detects both orders.
@@ -217,7 +218,7 @@ export function leaderCompleteness(): Checker<RaftEvent> {
     const election = { node: event.node, term: event.term, tail: termsFrom(event, from), from };
     elections.push(election);
     for (const [index, { term, inTerm }] of committed) {
-      // An entry that the leader has compacted into a snapshot cannot be checked here.
+      // Entries that the leader has compacted into a snapshot are left to `stateMachineSafety`.
       if (index < event.firstIndex || inTerm >= event.term) continue;
       const has = event.termAt(index);
       if (has !== term) return report(election, has, { index, term }, event.at);

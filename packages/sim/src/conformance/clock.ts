@@ -5,9 +5,9 @@ import type { Clock } from '@grp/core';
 import {
   check,
   checkEqual,
+  pass,
   runSuite,
   until,
-  wait,
   type Cases,
   type CasesByFeature,
   type Environment,
@@ -36,7 +36,7 @@ const cases: Cases<OpenClock> = {
     const startedAt = clock.now();
     let last = startedAt;
     for (let step = 0; step < 20; step++) {
-      await wait(opened, 2);
+      await pass(opened, 2);
       check(clock.now() >= last, 'time does not go back');
       last = clock.now();
     }
@@ -51,7 +51,7 @@ const cases: Cases<OpenClock> = {
     for (const at of times) clock.wakeAt(at, () => heard.push(clock.now() - at));
     checkEqual(heard.length, 0, 'wakeAt returns before any callback');
     await until(opened, () => heard.length >= times.length, 'every wake-up comes');
-    await wait(opened, 30);
+    await pass(opened, 30);
     checkEqual(heard.length, times.length, 'a wake-up comes once');
     check(
       heard.every((lateMs) => lateMs >= 0),
@@ -89,7 +89,7 @@ const cases: Cases<OpenClock> = {
     const cancelLater = clock.wakeAt(clock.now() + 1, () => later++);
     await until(opened, () => later === 1, 'the other wake-up comes');
     cancelLater(); // Cancelling a timer that has already fired must be harmless.
-    await wait(opened, 20);
+    await pass(opened, 20);
     checkEqual([heard, later], [0, 1], 'a cancelled wake-up does not come');
   },
   async 'lets a callback set and cancel others'(opened) {
@@ -105,7 +105,7 @@ const cases: Cases<OpenClock> = {
     };
     clock.wakeAt(clock.now(), again);
     await until(opened, () => count === 10, 'a chain of wake-ups continues');
-    await wait(opened, victimMs + 20);
+    await pass(opened, victimMs + 20);
     checkEqual(cancelled, 0, 'a callback cancels another');
   },
 };

@@ -14,10 +14,10 @@ import {
   check,
   checkBytes,
   checkEqual,
+  pass,
   pattern,
   runSuite,
   until,
-  wait,
   type Cases,
   type CasesByFeature,
   type Environment,
@@ -49,7 +49,7 @@ export interface OpenStreams extends Environment {
 
 /** Registers the tests that an implementation of the `Streams` interface must pass, using `options.test`. */
 export function streamsConformance(options: SuiteOptions<StreamsFeature | StreamsExtra, OpenStreams>): void {
-  // A string is the reason for skipping a feature, so the extras are skipped unless the caller overrides them.
+  // Skip the extras by default. Any string in `supports` skips a feature, and is printed as the reason.
   const supports = { views: 'optional', guards: 'optional', ...options.supports };
   const cases = {
     ...openingCases,
@@ -151,7 +151,7 @@ async function connect(opened: OpenStreams, dialler = new Side(), acceptor = new
 /** Waits for `onClose` and returns its reason. Also checks that it is called only once, and that no handler follows. */
 async function waitForClose(opened: OpenStreams, side: Side, withinMs = 5_000): Promise<StreamEnd> {
   await until(opened, () => side.closed.length > 0, 'onClose is called', withinMs);
-  await wait(opened, 30);
+  await pass(opened, 30);
   checkEqual(side.closed.length, 1, 'onClose is called exactly once');
   checkEqual(side.late, [], 'nothing follows onClose');
   return side.closed[0] as StreamEnd;
@@ -160,7 +160,7 @@ async function waitForClose(opened: OpenStreams, side: Side, withinMs = 5_000): 
 const openingCases: Cases<OpenStreams> = {
   async 'dials and accepts'(opened) {
     const { dialler, acceptor } = await connect(opened);
-    await wait(opened, 30);
+    await pass(opened, 30);
     checkEqual([dialler.opened, acceptor.opened], [1, 0], 'onOpen is called once, for the dialled side alone');
     checkEqual(dialler.stream?.peer, opened.b.self, 'the dialled stream knows its peer');
     const host = (address: string | undefined): string | undefined => address?.slice(0, address.lastIndexOf(':'));
@@ -241,7 +241,7 @@ const earlyCases: Cases<OpenStreams> = {
     dialler.stream?.write(pattern(5, 1));
     await until(opened, () => dialler.opened === 1 && acceptor.size === 5, 'a paused stream opens and sends');
 
-    await wait(opened, 100);
+    await pass(opened, 100);
     checkEqual(dialler.size, 0, 'a paused reader hears nothing');
     dialler.stream?.resume();
     await until(opened, () => dialler.size === 5, 'the response arrives after resume');
@@ -249,9 +249,9 @@ const earlyCases: Cases<OpenStreams> = {
 };
 
 /**
- * Builds a case in which the writer calls `cut` to abort its stream, right after writing more than a kernel buffers. If
- * the reader misses any bytes, it must see a reset and no `onEnd`, or it would mistake the truncated data for all of
- * it. With `isEnded`, the writer calls `end` before the cut.
+ * Builds a case in which the writer calls `cut` to abort its stream, right after writing more than a kernel can
+ * buffer. If the reader misses any bytes, it must see a reset and no `onEnd`, or it would mistake the truncated data
+ * for the whole stream. With `isEnded`, the writer calls `end` before the cut.
  */
 function cutCase(cut: (stream: ByteStream, streams: Streams) => unknown, { isEnded = false } = {}) {
   return async (opened: OpenStreams): Promise<void> => {
@@ -285,7 +285,7 @@ const cutCases: Cases<OpenStreams> = {
     dialler.stream?.end();
     await until(opened, () => acceptor.ended === 1, 'the peer hears onEnd');
 
-    await wait(opened, 100);
+    await pass(opened, 100);
     dialler.stream?.resume();
     checkEqual(
       [await waitForClose(opened, dialler), dialler.size, dialler.ended],
@@ -325,7 +325,7 @@ const bytesCases: Cases<OpenStreams> = {
   async 'holds the writer back while the reader is paused, within bounds, and loses nothing'(opened) {
     const { dialler, acceptor } = await connect(opened);
     acceptor.stream?.pause();
-    await wait(opened, 30);
+    await pass(opened, 30);
     const chunk = pattern(65_536, 6);
     const chunksMax = 512; // 32 MiB: more than any kernel buffers by itself
     let written = 0;
@@ -334,7 +334,7 @@ const bytesCases: Cases<OpenStreams> = {
       const drained = dialler.drained;
       written++;
       if (dialler.stream?.write(chunk) === true) continue;
-      for (stuckMs = 0; stuckMs < 300 && dialler.drained === drained; stuckMs += 10) await wait(opened, 10);
+      for (stuckMs = 0; stuckMs < 300 && dialler.drained === drained; stuckMs += 10) await pass(opened, 10);
     }
     check(written < chunksMax, 'a writer is held back before 32 MiB');
     checkEqual(acceptor.size, 0, 'a paused reader hears nothing');
@@ -448,7 +448,7 @@ function halfCloseCase(reading: keyof Link, moment: (typeof moments)[number], si
 
     if (moment === 'paused') {
       await until(opened, () => writer.ended === 1, 'the writer hears the end of a paused reader');
-      await wait(opened, 100);
+      await pass(opened, 100);
       reader.stream?.resume();
     }
     const ends = [await waitForClose(opened, reader, 20_000), await waitForClose(opened, writer)];
@@ -495,7 +495,7 @@ const optionalCases: CasesByFeature<StreamsFeature, OpenStreams> = {
       const { blackhole } = opened;
       check(blackhole !== undefined, 'the environment names a silent address');
       const dialler = dial(opened.a, blackhole, new Side(), 200);
-      await wait(opened, 100);
+      await pass(opened, 100);
       checkEqual(dialler.closed, [], 'it waits for the timeout');
       checkEqual(await waitForClose(opened, dialler, 1_000), 'timeout', 'then it says so');
     },

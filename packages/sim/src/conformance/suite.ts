@@ -3,9 +3,9 @@
 // simulator behaves like the real thing.
 //
 // The caller supplies its test runner's `test` function, and an `open` function that creates an "environment": the
-// implementation under test, plus whatever the cases need around it. The cases receive it as `opened`. They let time
-// pass only through `wait` and `until`, so they work in both real and virtual time, and they use their own assertions,
-// so they work with any test runner.
+// implementation under test, plus whatever the cases need around it. The cases receive it as `opened`. They wait only
+// through `pass` and `until`, so they work in both real and virtual time. They use the assertions in this file, so they
+// work with any test runner.
 import { systemClock } from '@grp/core';
 
 /** The function that registers a test. The `test` functions of vitest, jest and `node:test` all fit. */
@@ -95,8 +95,8 @@ export function checkBytes(actual: Uint8Array, expected: Uint8Array, guarantee: 
   check(at === -1, `${guarantee}: byte ${at} is ${actual[at]} instead of ${expected[at]}`);
 }
 
-/** Waits for `ms`, in virtual time if the environment has it, and otherwise in real time. */
-export async function wait({ run }: Pick<Environment, 'run'>, ms: number): Promise<void> {
+/** Lets `ms` pass, in virtual time if the environment has a `run` function, and otherwise in real time. */
+export async function pass({ run }: Pick<Environment, 'run'>, ms: number): Promise<void> {
   if (run !== undefined) return run(ms);
   const clock = systemClock();
   await new Promise<void>((resolve) => clock.wakeAt(clock.now() + ms, resolve));
@@ -114,11 +114,11 @@ export async function until(
   const stepMs = 5;
   for (let waitedMs = 0; !condition(); waitedMs += stepMs) {
     check(waitedMs < withinMs, `${guarantee} (waited ${withinMs} ms)`);
-    await wait(environment, stepMs);
+    await pass(environment, stepMs);
   }
 }
 
-/** Returns pseudo-random bytes that depend only on `salt`. Lost, duplicated or mixed-up data shows in a comparison. */
+/** Returns pseudo-random bytes seeded by `salt`, so that a comparison reveals lost, duplicated or mixed-up data. */
 export function pattern(lengthBytes: number, salt: number): Uint8Array {
   const bytes = new Uint8Array(lengthBytes);
   let state = (salt * 2_654_435_761 + 1) >>> 0;

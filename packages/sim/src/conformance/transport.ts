@@ -6,10 +6,10 @@ import {
   check,
   checkBytes,
   checkEqual,
+  pass,
   pattern,
   runSuite,
   until,
-  wait,
   type Cases,
   type CasesByFeature,
   type Environment,
@@ -53,7 +53,7 @@ async function deliver(opened: OpenTransports, payload: Uint8Array, received: re
   const before = received.length;
   for (let attempt = 0; attempt < 5 && received.length === before; attempt++) {
     opened.a.send(opened.b.self, payload);
-    for (let waited = 0; waited < 40 && received.length === before; waited++) await wait(opened, 5);
+    for (let waited = 0; waited < 40 && received.length === before; waited++) await pass(opened, 5);
   }
   const first = received[before];
   check(first !== undefined, 'a datagram arrives');
@@ -94,7 +94,7 @@ const deliveryCases: Cases<OpenTransports> = {
     const sent = Array.from({ length: 100 }, (_, index) => pattern(10 + index, index));
     for (const payload of sent) opened.a.send(opened.b.self, payload);
     await until(opened, () => received.length >= 90, 'at least 90 of 100 datagrams arrive');
-    await wait(opened, 50);
+    await pass(opened, 50);
     for (const { payload } of received) {
       // Each datagram was sent with a different length, which identifies it.
       const original = sent[payload.length - 10];
@@ -126,7 +126,7 @@ const deliveryCases: Cases<OpenTransports> = {
     const received = listen(opened.b);
     const nonsense = ['127.0.0.1:9', 'no address', '', '999.1.1.1:70000', '[::1', 'x:0', '10.0.0.1:'];
     for (const text of nonsense) opened.a.send(text as Address, pattern(8, 5));
-    await wait(opened, 50);
+    await pass(opened, 50);
     await deliver(opened, pattern(8, 6), received);
   },
   async 'keeps order and sends each datagram once, when it says so'(opened) {
@@ -135,7 +135,7 @@ const deliveryCases: Cases<OpenTransports> = {
     const sent = Array.from({ length: 200 }, (_, index) => pattern(16, index));
     for (const payload of sent) opened.a.send(opened.b.self, payload);
     await until(opened, () => received.length >= sent.length, 'a fifo transport delivers everything');
-    await wait(opened, 100);
+    await pass(opened, 100);
     checkEqual(received.length, sent.length, 'a fifo transport delivers once');
     for (const [index, { payload }] of received.entries()) checkBytes(payload, sent[index] as Uint8Array, 'in order');
   },
@@ -144,7 +144,7 @@ const deliveryCases: Cases<OpenTransports> = {
 const listenerCases: Cases<OpenTransports> = {
   async 'drops what arrives without a listener, and works once there is one'(opened) {
     opened.a.send(opened.b.self, pattern(8, 1));
-    await wait(opened, 50);
+    await pass(opened, 50);
     const received = listen(opened.b);
     await deliver(opened, pattern(8, 2), received);
   },
@@ -163,7 +163,7 @@ const listenerCases: Cases<OpenTransports> = {
     cancel();
     cancel();
     opened.a.send(opened.b.self, pattern(8, 1));
-    await wait(opened, 100);
+    await pass(opened, 100);
     checkEqual(received.length, 0, 'a cancelled listener hears nothing');
   },
 };
@@ -185,7 +185,7 @@ const closingCases: Cases<OpenTransports> = {
     opened.a.send(opened.b.self, pattern(8, 2));
     await until(opened, () => closed, 'close resolves', 1_000);
     opened.b.send(opened.a.self, pattern(8, 3));
-    await wait(opened, 100);
+    await pass(opened, 100);
     checkEqual(received.length, heard, 'nothing is delivered after close');
     checkEqual(atA.length, 0, 'nothing is sent after close');
   },
@@ -197,7 +197,7 @@ const closingCases: Cases<OpenTransports> = {
     });
     for (let count = 0; count < 10; count++) opened.a.send(opened.b.self, pattern(8, count));
     await until(opened, () => heard > 0, 'a datagram arrives');
-    await wait(opened, 100);
+    await pass(opened, 100);
     checkEqual(heard, 1, 'the listener hears nothing after it closed the transport');
   },
 };
