@@ -1,3 +1,13 @@
+// The Maelstrom workloads that need only eventual consistency: `broadcast`, `g-set` and `pn-counter`.
+//
+// Each node keeps a map whose values can be merged in any order, which makes it a state-based CRDT (Shapiro et al.
+// 2011). A node answers clients from its local map, and gossips the entries that have changed to its neighbours:
+//
+//     node ── gossip { sequence, entries } ──▶ neighbour: merges the entries, and passes on whatever was new
+//     node ◀───── gossip_ok { sequence } ───── neighbour
+//
+// A node retransmits an entry until the neighbour acknowledges it, however long a partition lasts. All nodes that are
+// connected therefore converge on the same state.
 import { isRecord, type Cancel, type Millis } from '@grp/core';
 import {
   canonicalText,
@@ -10,28 +20,26 @@ import {
   type WorkloadContext,
 } from './protocol.ts';
 
-/** Changes within this time are sent in one message. */
+/** How long a node collects changes before it sends them, so that they share a message. */
 const gatherMs = 50;
-/** An unanswered message is repeated after this time. */
+/** How long a node waits for an acknowledgement before it retransmits. */
 const retryMs = 500;
 const entriesPerMessage = 512;
-/** Limits of a node. */
+/** The most keys that a node stores. It refuses new keys beyond this. */
 const entriesMax = 1_000_000;
 
 interface Neighbour<Value> {
-  /** Changes that the neighbour may not have yet. */
+  /** The entries whose latest value the neighbour has not acknowledged yet. */
   readonly due: Map<string, Value>;
-  /** The message that it has not confirmed. */
+  /** The message that awaits an acknowledgement. A retransmission replaces it, and has a new sequence number. */
   sent?: { readonly sequence: number; readonly at: Millis; readonly entries: readonly (readonly [string, Value])[] };
 }
 
 /**
- * Spreads a state that only grows. A node sends each change to its neighbours until they confirm it, also after a long
- * partition, and they pass it on. So connected nodes end with the same state (Shapiro et al. 2011, state-based, with
- * deltas).
- * @param join merges the states of two nodes under one key. It is commutative, associative and idempotent, and returns
+ * Creates this node's copy of the replicated map. All other nodes are its neighbours until `connect` is called.
+ * @param join merges two values of the same key. The merge must be commutative, associative and idempotent. Returns
  * undefined if `theirs` contains nothing new.
- * @param read reads a state that another node has sent; undefined if it is invalid
+ * @param read validates a value that another node has sent, and returns undefined if it is invalid
  */
 function startGossip<Value>(
   { self, nodes, clock, send }: WorkloadContext,
@@ -43,7 +51,7 @@ function startGossip<Value>(
   let lastSequence = 0;
   let cancel: Cancel | undefined;
 
-  /** Tells the neighbours what they may not have, until they have confirmed everything. */
+  /** Starts the timer that sends due entries, unless it is running. The timer repeats while any entry is due. */
   function scheduleGossip(): void {
     cancel ??= clock.wakeAt(clock.now() + gatherMs, () => {
       cancel = undefined;
@@ -51,9 +59,9 @@ function startGossip<Value>(
         if (neighbour.due.size === 0) continue;
         scheduleGossip();
         if (neighbour.sent !== undefined && clock.now() - neighbour.sent.at < retryMs) continue;
-        const some = [...neighbour.due].slice(0, entriesPerMessage);
-        neighbour.sent = { sequence: ++lastSequence, at: clock.now(), entries: some };
-        send(name, { type: 'gossip', sequence: lastSequence, entries: some });
+        const batch = [...neighbour.due].slice(0, entriesPerMessage);
+        neighbour.sent = { sequence: ++lastSequence, at: clock.now(), entries: batch };
+        send(name, { type: 'gossip', sequence: lastSequence, entries: batch });
       }
     });
   }
@@ -64,7 +72,10 @@ function startGossip<Value>(
     if (entries.size > 0) scheduleGossip();
   }
 
-  /** Takes a change of this node, or of a neighbour. False: there is no room. */
+  /**
+   * Merges a value into the map, and queues any change for all neighbours except `from`, which sent it. Returns false
+   * if the key is new and the map is full.
+   */
   function put(key: string, value: Value, from?: string): boolean {
     const ours = entries.get(key);
     if (ours === undefined && entries.size >= entriesMax) return false;
@@ -80,6 +91,7 @@ function startGossip<Value>(
     const neighbour = neighbours.get(from);
     if (type === 'gossip_ok' && neighbour?.sent !== undefined && neighbour.sent.sequence === sequence) {
       for (const [key, value] of neighbour.sent.entries) {
+        // An entry that has changed again since it was sent stays due.
         if (neighbour.due.get(key) === value) neighbour.due.delete(key);
       }
       delete neighbour.sent;
@@ -88,7 +100,7 @@ function startGossip<Value>(
     for (const entry of reported as readonly unknown[]) {
       const [key, sent] = Array.isArray(entry) ? (entry as readonly unknown[]) : [];
       const value = read(sent);
-      // A change that cannot be stored is not confirmed.
+      // If the map is full, withhold the acknowledgement, so that the sender tries again.
       if (typeof key === 'string' && value !== undefined && !put(key, value, from)) return;
     }
     send(from, { type: 'gossip_ok', sequence });
@@ -99,8 +111,8 @@ function startGossip<Value>(
 }
 
 /**
- * `broadcast`: every node receives all values. `g-set`: a set that only grows. The two differ in the name of the response's
- * field. Maelstrom refuses responses with unknown fields.
+ * Implements `broadcast` and `g-set`, which are both a grow-only set. They return the result of a read in different
+ * fields, and one response cannot carry both, because Maelstrom rejects unknown fields.
  */
 export function setWorkload(context: WorkloadContext, responseField: 'messages' | 'value'): Workload {
   const gossip = startGossip<Json>(
@@ -109,11 +121,11 @@ export function setWorkload(context: WorkloadContext, responseField: 'messages' 
     (value) => value as Json | undefined,
   );
   const add = (element: unknown, reply: Reply): void =>
-    gossip.put(canonicalText(element), element as Json) ? reply.ok() : noRoom(reply);
+    gossip.put(canonicalText(element), element as Json) ? reply.ok() : replyFull(reply);
   const requests: Workload['requests'] = {
     topology: ({ topology }, reply) => {
       const { self, nodes } = context;
-      // A topology may not name this node.
+      // If the topology has no entry for this node, keep the current neighbours.
       const names = isRecord(topology) ? topology[self] : undefined;
       if (isTexts(names)) gossip.connect([...new Set(names)].filter((name) => name !== self && nodes.includes(name)));
       reply.ok();
@@ -125,12 +137,15 @@ export function setWorkload(context: WorkloadContext, responseField: 'messages' 
   return { requests, receive: gossip.receive, stop: gossip.stop };
 }
 
-/** The sums by which one node has raised and lowered the counter. */
+/** The total of the increments and the total of the decrements made at one node. Neither total ever decreases. */
 type Tally = readonly [plus: number, minus: number];
 
-/** `pn-counter`: a counter. All nodes add to it, also negative numbers. */
+/**
+ * Implements `pn-counter`, a counter that any node can increment or decrement. The map holds one tally per node, and
+ * each node changes only its own tally.
+ */
 export function counterWorkload(context: WorkloadContext): Workload {
-  const gossip = startGossip<Tally>(context, laterTally, readTally);
+  const gossip = startGossip<Tally>(context, mergeTallies, readTally);
   const requests: Workload['requests'] = {
     add: ({ delta }, reply) => {
       if (!Number.isSafeInteger(delta)) {
@@ -139,7 +154,7 @@ export function counterWorkload(context: WorkloadContext): Workload {
       const by = Number(delta);
       const [plus, minus] = gossip.entries.get(context.self) ?? [0, 0];
       const next = [plus + Math.max(by, 0), minus + Math.max(-by, 0)] as const;
-      return gossip.put(context.self, next) ? reply.ok() : noRoom(reply);
+      return gossip.put(context.self, next) ? reply.ok() : replyFull(reply);
     },
     read: (_, reply) =>
       reply.ok({ value: [...gossip.entries.values()].reduce((sum, [plus, minus]) => sum + plus - minus, 0) }),
@@ -147,12 +162,12 @@ export function counterWorkload(context: WorkloadContext): Workload {
   return { requests, receive: gossip.receive, stop: gossip.stop };
 }
 
-function noRoom(reply: Reply): void {
+function replyFull(reply: Reply): void {
   reply.error(maelstromErrors.temporarilyUnavailable, 'this node is full');
 }
 
-/** Each of the two only rises. */
-function laterTally(ours: Tally | undefined, [plus, minus]: Tally): Tally | undefined {
+/** Because the totals never decrease, the higher value of each is the newer one. */
+function mergeTallies(ours: Tally | undefined, [plus, minus]: Tally): Tally | undefined {
   if (ours === undefined) return [plus, minus];
   if (plus <= ours[0] && minus <= ours[1]) return undefined;
   return [Math.max(plus, ours[0]), Math.max(minus, ours[1])];

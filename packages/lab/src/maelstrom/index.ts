@@ -1,3 +1,10 @@
+// A node for Maelstrom (https://github.com/jepsen-io/maelstrom), Jepsen's workbench for distributed systems. Maelstrom
+// starts several processes, simulates their network and clients, and checks the results against a "workload", which is
+// the specification of a service such as a set or a key-value store.
+//
+// `MaelstromNode` handles what all workloads share: parsing, the `init` handshake, dispatch and replies. The replicated
+// workloads are in gossip.ts and replicated.ts. The node does no I/O itself. `grp lab maelstrom` connects it to stdin
+// and stdout, and tests connect it to a simulated network.
 import { type Clock, defined, type Logger, type Random, silentLogger } from '@grp/core';
 import type { RaftPreset } from '@grp/raft';
 import { counterWorkload, setWorkload } from './gossip.ts';
@@ -13,7 +20,10 @@ import {
 } from './protocol.ts';
 import { replicatedWorkload } from './replicated.ts';
 
-/** `unique-ids`: ids that no other node and no other process of this node gives, without messages between nodes. */
+/**
+ * Implements `unique-ids` without any messages between nodes. An id combines the name of the node, a random id of this
+ * process, and a counter. The random part keeps ids unique if the node restarts.
+ */
 function uniqueIdsWorkload({ self, random }: WorkloadContext): Workload {
   const runId = `${random.nextU32().toString(36)}${random.nextU32().toString(36)}`;
   let number = 0;
@@ -30,31 +40,31 @@ const makers = {
   'txn-list-append': replicatedWorkload,
 } as const satisfies Record<string, (context: WorkloadContext) => Workload>;
 
-/** The exercises of Maelstrom that a node can do. */
+/** The name of a Maelstrom workload that a `MaelstromNode` can serve. */
 export type MaelstromWorkload = keyof typeof makers;
-/** Their names, in the order in which help lists them. */
+/** The names of the supported Maelstrom workloads, in the order in which help lists them. */
 export const maelstromWorkloads = Object.keys(makers) as readonly MaelstromWorkload[];
 
-/** Options of a node for Maelstrom. */
+/** Options of a `MaelstromNode`. */
 export interface MaelstromNodeOptions {
   /** The workload of Maelstrom that this node serves. */
   readonly workload: MaelstromWorkload;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger?: Logger;
-  /** Calls back after the present call, `queueMicrotask` for example. */
+  /** Defers a callback until the current call has returned, as `queueMicrotask` does. */
   readonly later: (callback: () => void) => void;
-  /** Timings of raft (default `lan`). */
+  /** The Raft timeouts for the workloads `lin-kv` and `txn-list-append` (default `lan`). */
   readonly preset?: RaftPreset;
-  /** Puts one message on the network, as a line without its end. */
+  /** Sends one message to Maelstrom. `line` is JSON without a trailing newline. */
   readonly send: (line: string) => void;
-  /** Called after a bug in grp; the node sends nothing more. */
+  /** Called if the node hits a bug in grp. The node cannot continue, so the caller should stop it. */
   readonly onFatal: (cause: unknown) => void;
 }
 
 /**
- * One node of a test by Maelstrom (https://github.com/jepsen-io/maelstrom). It reads and writes lines of JSON. It does
- * nothing until Maelstrom sends it its name.
+ * One node in a Maelstrom test (https://github.com/jepsen-io/maelstrom). Pass each line of input to `receive`, and the
+ * node writes its output through the option `send`. It refuses requests until the message `init` has told it its name.
  */
 export class MaelstromNode {
   readonly #options: MaelstromNodeOptions;
@@ -67,12 +77,12 @@ export class MaelstromNode {
     this.#logger = options.logger ?? silentLogger;
   }
 
-  /** Lines that were no messages, or not for this node. */
+  /** How many lines were dropped because they were malformed or addressed to another node. */
   get droppedCount(): number {
     return this.#droppedCount;
   }
 
-  /** Takes one line. Never throws. */
+  /** Handles one line of input. A line that is not a valid message for this node is logged and dropped. */
   receive(line: string): void {
     const message = parseMessage(line);
     const self = this.#running?.self;
@@ -82,6 +92,7 @@ export class MaelstromNode {
       return;
     }
     const { src, dest, body } = message;
+    // Requests from Maelstrom have a `msg_id`. The messages that our nodes send to each other do not.
     if (body.msg_id === undefined) this.#running?.workload.receive?.(src, body);
     else this.#respond(message, this.#replyTo(dest, src, body));
   }

@@ -1,7 +1,8 @@
+// Maelstrom's message format, and the interfaces between a `MaelstromNode` (index.ts) and the workload that it serves.
 import { isRecord, type Clock, type Random, parseRecord } from '@grp/core';
 import type { RaftPreset } from '@grp/raft';
 
-/** A value of JSON. */
+/** Any JSON value. */
 export type Json = null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json };
 
 /** The payload of a message. Its other fields depend on its type. */
@@ -20,11 +21,11 @@ export interface MaelstromMessage {
 }
 
 /**
- * Maelstrom's own error codes (its doc/protocol.md, "Errors"). A definite error means that the request was certainly
- * not executed.
+ * Maelstrom's error codes (see "Errors" in its doc/protocol.md). All except `timeout` are "definite": they promise that
+ * the request has had no effect and never will.
  */
 export const maelstromErrors = {
-  /** Indefinite: done, not done, or done later. */
+  /** The outcome is unknown. The request may have been executed, or may still be executed later. */
   timeout: 0,
   notSupported: 10,
   temporarilyUnavailable: 11,
@@ -33,7 +34,7 @@ export const maelstromErrors = {
   preconditionFailed: 22,
 } as const;
 
-/** Undefined: the line is no message. Never throws. */
+/** Parses one line of input. Returns undefined if it is not a valid message. */
 export function parseMessage(line: string): MaelstromMessage | undefined {
   const { src, dest, body } = parseRecord(line) ?? {};
   if (typeof src !== 'string' || typeof dest !== 'string' || !isRecord(body)) return undefined;
@@ -43,12 +44,15 @@ export function parseMessage(line: string): MaelstromMessage | undefined {
   return { src, dest, body: body as MaelstromBody };
 }
 
-/** Texts and nothing else. */
+/** Whether the value is an array of strings. */
 export function isTexts(value: unknown): value is readonly string[] {
   return Array.isArray(value) && value.every((item) => typeof item === 'string');
 }
 
-/** The same text for equal values, whatever the order of their fields. Keys and elements are compared by it. */
+/**
+ * Serializes a value as JSON with sorted object keys, so that equal values give the same string. The workloads use this
+ * to compare keys and set elements, which can be any JSON.
+ */
 export function canonicalText(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalText).join(',')}]`;
   if (!isRecord(value)) return JSON.stringify(value) ?? 'null';
@@ -56,9 +60,9 @@ export function canonicalText(value: unknown): string {
   return `{${fields.map((name) => `${JSON.stringify(name)}:${canonicalText(value[name])}`).join(',')}}`;
 }
 
-/** Responds to a request, now or later. Only the first response counts. */
+/** Responds to a request, immediately or later. Any response after the first is ignored. */
 export interface Reply {
-  /** `fields` are added to `type`, which is that of the request with `_ok` at the end. */
+  /** Reports success with these fields. The type of the response is that of the request, followed by `_ok`. */
   ok(fields?: object): void;
   /** @param code one of `maelstromErrors` */
   error(code: number, text: string): void;
@@ -67,25 +71,25 @@ export interface Reply {
 /** The parts of a node that a workload uses. */
 export interface WorkloadContext {
   readonly self: string;
-  /** All nodes, this one among them. */
+  /** The names of all nodes, including this one. */
   readonly nodes: readonly string[];
   readonly clock: Clock;
   readonly random: Random;
-  /** Calls back after the present call. */
+  /** Defers a callback until the current call has returned. */
   readonly later: (callback: () => void) => void;
-  /** Timings of raft. */
+  /** The Raft timeouts. */
   readonly preset: RaftPreset;
   /** Sends a message to another node. It may be lost. */
   readonly send: (to: string, body: MaelstromBody) => void;
-  /** A bug: the node has to end. */
+  /** Reports a bug after which the node cannot continue. */
   readonly onFatal: (cause: unknown) => void;
 }
 
-/** One of Maelstrom's exercises, on one node. */
+/** One node's implementation of a Maelstrom workload. */
 export interface Workload {
-  /** Responds to a request, by its type. */
+  /** The handler for each type of request. */
   readonly requests: Readonly<Record<string, (body: MaelstromBody, reply: Reply) => void>>;
-  /** Takes a message of another node that needs no response. */
+  /** Handles a message from another node. */
   receive?(from: string, body: MaelstromBody): void;
   stop?(): void;
 }

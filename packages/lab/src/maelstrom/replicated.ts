@@ -1,3 +1,16 @@
+// The Maelstrom workloads that need consensus: `lin-kv`, a linearizable key-value store, and `txn-list-append`,
+// transactions over lists. They run grp's real Raft code over Maelstrom's network, so that an independent checker can
+// test it. The log is kept in memory, because Maelstrom does not restart nodes.
+//
+// A client may send a request to any node. The node serves a read from its own state, after it has confirmed with the
+// leader that this state is current (Raft's ReadIndex). It proposes a write to Raft. If another node is the leader, the
+// proposal is refused, and the node forwards the write:
+//
+//     client ── write ────▶ follower ── forward ────▶ leader: commits and applies the command
+//     client ◀─ write_ok ── follower ◀─ forwarded ─── leader
+//
+// The nodes use no Raft sessions, so a command that is proposed twice could be applied twice. A write is therefore
+// retried only if it certainly was not executed. If its outcome is unknown, the client gets a timeout error.
 import { fromBase64, toBase64 } from '@grp/core/wire';
 import { jsonCodec, type Cancel, type Millis } from '@grp/core';
 import { raftConfig, raftPresets, type StateMachine } from '@grp/raft/portable';
@@ -21,31 +34,28 @@ import {
   type WorkloadContext,
 } from './protocol.ts';
 
-/** A request that was certainly not executed is tried again after this time … */
+/** The pause before a request that certainly was not executed is retried. */
 const retryMs = 40;
-/** … for this long. After that, the client gets an error. */
+/** How long after its arrival a request may still be retried. After that, the client gets a definite error. */
 const retryForMs = 1_500;
-/** How long to wait if it is unknown whether a request was executed. */
+/** How long after its arrival a request without a known outcome fails with a timeout error. */
 const outcomeTimeoutMs = 4_000;
-/** How many requests may wait here. More are refused. */
+/** The most requests that may be in progress on one node. Further requests are refused. */
 const requestsMax = 10_000;
 
+/** A client's request that has not been answered yet. */
 interface Waiting {
   readonly request: StoreRequest;
   readonly reply: Reply;
   readonly since: Millis;
-  /** Stops waiting for an unknown result. */
+  /** Cancels the timer for `outcomeTimeoutMs`. */
   readonly cancelEnd: Cancel;
-  /** Ends the present attempt to forward the request. */
+  /** Stops waiting for the leader's response to the forwarded request. */
   cancelForward: Cancel;
   isOver: boolean;
 }
 
-/**
- * `lin-kv` and `txn-list-append` with grp's raft over Maelstrom's network. The disk is in memory, because Maelstrom
- * never restarts a node. Any node serves reads after it has asked the leader (read-index), and forwards changes to the
- * leader.
- */
+/** Implements `lin-kv` and `txn-list-append`. */
 export function replicatedWorkload(context: WorkloadContext): Workload {
   const store = new ReplicatedStore(context);
   const request = (body: MaelstromBody, reply: Reply): void => store.request(body, reply);
@@ -56,14 +66,16 @@ export function replicatedWorkload(context: WorkloadContext): Workload {
   };
 }
 
+/** One node's Raft replica of the `Store`, and the client requests that are in progress on that node. */
 class ReplicatedStore {
   readonly #context: WorkloadContext;
   readonly #store = new Store();
   readonly #payloads = new PayloadCodec();
   readonly #replica: Replica;
+  /** For each forwarded request, by id, the function that handles the leader's response. */
   readonly #forwarded = new Map<number, (body: MaelstromBody) => void>();
-  #number = 0;
-  #requests = 0;
+  #lastForwardId = 0;
+  #waitingCount = 0;
   #isStopped = false;
 
   constructor(context: WorkloadContext) {
@@ -85,9 +97,9 @@ class ReplicatedStore {
   }
 
   request(body: MaelstromBody, reply: Reply): void {
-    const request = commandOf(body);
+    const request = parseRequest(body);
     if (typeof request === 'string') reply.error(maelstromErrors.malformedRequest, request);
-    else if (this.#requests >= requestsMax) reply.error(maelstromErrors.temporarilyUnavailable, 'too much at once');
+    else if (this.#waitingCount >= requestsMax) reply.error(maelstromErrors.temporarilyUnavailable, 'too much at once');
     else this.#begin(request, reply);
   }
 
@@ -113,11 +125,11 @@ class ReplicatedStore {
     const since = clock.now();
     const cancelEnd = clock.wakeAt(since + outcomeTimeoutMs, () => this.#end(waiting, undefined));
     const waiting: Waiting = { request, reply, since, cancelEnd, cancelForward: () => {}, isOver: false };
-    this.#requests++;
-    this.#try(waiting);
+    this.#waitingCount++;
+    this.#attempt(waiting);
   }
 
-  #try(waiting: Waiting): void {
+  #attempt(waiting: Waiting): void {
     if (waiting.isOver) return;
     const { request } = waiting;
     if (isReadOnly(request)) return this.#read(waiting);
@@ -139,26 +151,27 @@ class ReplicatedStore {
     this.#replica.read(
       'read-index',
       (respond) => respond(read()),
-      (ended) => (ended.type === 'done' ? this.#end(waiting, ended.value as StoreResult) : this.#again(waiting)),
+      (ended) => (ended.type === 'done' ? this.#end(waiting, ended.value as StoreResult) : this.#retryOrFail(waiting)),
     );
   }
 
   #propose(command: Uint8Array, done: (ended: Ended) => void): void {
-    // Without a session, a command with an unknown result is never proposed again.
+    // Session 0 means no session, so Raft does not deduplicate this command.
     this.#replica.propose({ type: 'command', session: 0, sequence: 0, acknowledged: 0, command }, done);
   }
 
   #forward(waiting: Waiting, leader: string, command: Uint8Array): void {
-    const id = ++this.#number;
+    const id = ++this.#lastForwardId;
     waiting.cancelForward = () => this.#forwarded.delete(id);
     this.#forwarded.set(id, ({ state, answer }) => {
       waiting.cancelForward();
-      if (state === 'not-done') this.#again(waiting);
+      if (state === 'not-done') this.#retryOrFail(waiting);
       else if (state === 'done' && typeof answer === 'object') this.#end(waiting, answer as StoreResult);
     });
     this.#context.send(leader, { type: 'forward', id, bytes: toBase64(command) });
   }
 
+  /** Sends nothing if the outcome is unknown, so that the request times out on the node that forwarded it. */
   #respondToForwarded(to: string, id: unknown, ended: Ended): void {
     const { send } = this.#context;
     if (ended.type === 'done') {
@@ -168,25 +181,26 @@ class ReplicatedStore {
 
   #onEnded(waiting: Waiting, ended: Ended): void {
     if (ended.type === 'done') this.#end(waiting, jsonCodec.decode(ended.answer) as StoreResult);
-    else if (ended.type === 'not-done') this.#again(waiting);
+    else if (ended.type === 'not-done') this.#retryOrFail(waiting);
   }
 
-  /** The request was certainly not executed, because there is no leader or another one. */
-  #again(waiting: Waiting): void {
+  /** Handles a request that was not executed, typically because there is no leader or the leader has changed. */
+  #retryOrFail(waiting: Waiting): void {
     const { clock } = this.#context;
     if (clock.now() - waiting.since < retryForMs && !this.#isStopped) {
-      clock.wakeAt(clock.now() + retryMs, () => this.#try(waiting));
+      clock.wakeAt(clock.now() + retryMs, () => this.#attempt(waiting));
     } else {
       this.#end(waiting, { error: maelstromErrors.temporarilyUnavailable, text: 'no majority of the nodes responds' });
     }
   }
 
+  /** Answers the client, unless it has been answered already. An undefined `response` means a timeout. */
   #end(waiting: Waiting, response: StoreResult | undefined): void {
     if (waiting.isOver) return;
     waiting.isOver = true;
     waiting.cancelEnd();
     waiting.cancelForward();
-    this.#requests--;
+    this.#waitingCount--;
     const { reply } = waiting;
     if (response === undefined) {
       reply.error(maelstromErrors.timeout, 'no response in time: done, or not, or done later');
@@ -195,17 +209,16 @@ class ReplicatedStore {
   }
 }
 
-/** A request to the store. */
 type StoreRequest = StoreCommand | { readonly type: 'read'; readonly key: Json };
 
 const stepsMax = 1_024;
 
-/** The request, or what is wrong with it. */
-function commandOf(body: MaelstromBody): StoreRequest | string {
+/** Returns the request, or an error message if it is malformed. */
+function parseRequest(body: MaelstromBody): StoreRequest | string {
   const { type, key, value, from, to, txn } = body as unknown as MaelstromBody & Readonly<Record<string, Json>>;
   if (type === 'txn') {
-    const isWhole = Array.isArray(txn) && txn.length <= stepsMax && txn.every(isStep);
-    return isWhole ? { type, txn } : 'txn is no list of reads and appends';
+    const isValid = Array.isArray(txn) && txn.length <= stepsMax && txn.every(isStep);
+    return isValid ? { type, txn } : 'txn is no list of reads and appends';
   }
   if (key === undefined) return 'there is no key';
   if (type === 'read') return { type, key };
@@ -213,7 +226,7 @@ function commandOf(body: MaelstromBody): StoreRequest | string {
   return from === undefined || to === undefined ? 'from or to is missing' : { type: 'cas', key, from, to };
 }
 
-/** Whether a command changes nothing. It then needs no log entry. */
+/** Whether a request changes nothing, and so needs no log entry. */
 function isReadOnly(
   request: StoreRequest,
 ): request is Extract<StoreRequest, { type: 'read' }> | Extract<StoreRequest, { type: 'txn' }> {
@@ -225,10 +238,13 @@ function isStep(step: unknown): step is TransactionStep {
   return Array.isArray(step) && step.length === 3 && (step[0] === 'r' || step[0] === 'append');
 }
 
-/** A read or an append of a transaction: function, key, and element or nothing. */
+/**
+ * One step of a transaction: `['append', key, element]` or `['r', key, null]`. In the response, the list that was read
+ * replaces the null.
+ */
 type TransactionStep = readonly ['r' | 'append', Json, Json];
 
-/** The commands of the log. */
+/** A request that goes through the Raft log. `cas` is compare-and-set. */
 type StoreCommand =
   | { readonly type: 'write'; readonly key: Json; readonly value: Json }
   | { readonly type: 'cas'; readonly key: Json; readonly from: Json; readonly to: Json }
@@ -239,7 +255,7 @@ type StoreResult =
   | { readonly ok: Readonly<Record<string, Json | readonly TransactionStep[]>> }
   | { readonly error: number; readonly text: string };
 
-/** The state under `lin-kv` and `txn-list-append`: values and lists by key, both of any JSON. */
+/** The replicated state machine: a map whose keys and values can be any JSON. */
 class Store implements StateMachine {
   #values = new Map<string, Json>();
 
@@ -287,7 +303,6 @@ class Store implements StateMachine {
   }
 }
 
-/** There is nothing under this key. */
 function missing(key: Json): StoreResult {
   return { error: maelstromErrors.keyDoesNotExist, text: `there is no key ${canonicalText(key)}` };
 }

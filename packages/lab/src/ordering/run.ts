@@ -1,3 +1,16 @@
+// Runs the ordered multicast of `@grp/ordering` in the simulator, and checks its guarantees. scenarios.ts decides which
+// faults happen. packages/ordering/PROTOCOL.md describes the protocol.
+//
+// The protocol does not decide who is in the group. It is given a series of views (numbered lists of members), and
+// moves from one view to the next with a "flush", in which the survivors agree on the messages of the old view. A run
+// therefore has these parts:
+// - An `OrderingSubject` is one process of a member. It wraps the real protocol, records what the member sends,
+//   delivers and installs, and can crash at a chosen datagram.
+// - The "authority" (`authorityOf`) stands in for the membership service, and hands out the views.
+// - `OrderingRun` connects the two, generates load, and passes the recorded events to the checkers. At the end, it
+//   stops all faults and requires every member to catch up.
+//
+// Two checkers that are specific to this protocol are at the end of the file.
 import { below, chance, pick, type Cancel, type Logger, type NodeId, type Random, type Transport } from '@grp/core';
 import {
   createOrdering,
@@ -18,22 +31,24 @@ export interface OrderingRunOptions extends RunOptions {
   /** Default `total`. */
   readonly order?: Order;
   /**
-   * Total order with a sequencer. `mixed`: some members cannot work with one, as in a rolling upgrade. Default: none can, so
-   * the members agree on the order (ISIS).
+   * Which members support total order through a sequencer, a single member that orders all messages. With `mixed`, only
+   * some do, as in a rolling upgrade. By default none does, and the members agree on the order by exchanging proposals
+   * (the ISIS algorithm).
    */
   readonly sequencer?: 'all' | 'mixed';
-  /** Default `bare`: the protocol itself has to cope with all faults of the network. */
+  /** The layer below the protocol. The default is `bare`, which exposes the protocol to every network fault. */
   readonly below?: Below;
   readonly config?: Partial<OrderingConfig>;
 }
 
+/** The guarantees to check for each order. A stronger order includes the weaker ones. */
 const ordersOf: Readonly<Record<Order, readonly ('fifo' | 'causal' | 'total')[]>> = {
   fifo: ['fifo'],
   causal: ['fifo', 'causal'],
   total: ['fifo', 'causal', 'total'],
 };
 
-/** Short times, so that every timer fires within a few virtual seconds. */
+/** Short timeouts, so that every timer fires within a few virtual seconds. */
 const shortTimes: Partial<OrderingConfig> = {
   resendMs: 200,
   flushRetryMs: 60,
@@ -50,7 +65,7 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
   readonly #random: Random;
   /** The messages that their senders have reported as possibly lost. */
   readonly #reported = new Set<string>();
-  #isLoaded = true;
+  #isLoadRunning = true;
   /** The latest view that any member has installed. */
   #latestView = 0;
 
@@ -66,7 +81,7 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
     this.world = createWorld<OrderingSubject>({
       seed,
       trace,
-      // Without links below, nothing cuts long messages into datagrams.
+      // Without the link layer, nothing fragments long messages, so the network must carry them whole.
       network: { ...network, ...(under === 'bare' && { mtuBytes: 65_535 }) },
       start: (host) =>
         new OrderingSubject(host, {
@@ -91,7 +106,7 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
     return this.#random;
   }
 
-  /** These members create the group. The others join later, with `join`. */
+  /** Creates the group with these members. Others can be added later with `join`. */
   found(names: readonly string[] = this.world.names): void {
     this.authority.change({ add: names.map((name) => this.world.node(name).member) });
   }
@@ -110,6 +125,7 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
     this.noticeCrash(subject.id);
   }
 
+  /** Has the authority remove a crashed member after 50 to 450 ms, as a failure detector would. */
   noticeCrash(id: string): void {
     this.count('crash');
     this.world.at(this.world.now + 50 + below(this.random, 400), () => this.authority.change({ remove: [id] }));
@@ -121,6 +137,7 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
     this.join(name);
   }
 
+  /** Removes a member from the view, and ends its process 500 ms later. */
   leave(name: string): void {
     const subject = this.world.node(name);
     this.count('leave');
@@ -133,8 +150,9 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
   }
 
   /**
-   * Whether a member remains, without these ones, that has delivered all messages. Otherwise the group would start
-   * anew.
+   * Whether the group would survive the loss of these members. That takes another running member that is not about to
+   * crash, has installed the latest view, and has not been excluded since. Without such a member, the group would lose
+   * its history and start afresh, so scenarios check this before they inject a fault.
    */
   canDoWithout(names: readonly string[]): boolean {
     return this.running().some((name) => {
@@ -144,16 +162,18 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
     });
   }
 
-  /** Lets one member send some messages. */
+  /** Has one member send `count` messages, or fewer if it crashes meanwhile. */
   send(name: string, count = 1): void {
     for (let sent = 0; sent < count && this.world.state(name) !== 'crashed'; sent++) this.world.node(name).send();
   }
 
-  /** From now on members send at random, `everyMs` apart on average, some of them in bursts. */
+  /**
+   * Starts the load: every `everyMs` on average, a random member sends a message or, sometimes, a burst of up to 20.
+   */
   load(everyMs: number): void {
     const next = (): void => {
       this.world.at(this.world.now + below(this.random, 2 * everyMs), () => {
-        if (!this.#isLoaded) return;
+        if (!this.#isLoadRunning) return;
         const name = pick(this.random, this.running());
         const burst = chance(this.random, 0.1) ? 1 + below(this.random, 20) : 1;
         if (name !== undefined) this.send(name, burst);
@@ -163,10 +183,13 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
     next();
   }
 
-  /** Ends all faults and the load, makes all running nodes members, and waits until all queues are empty. */
+  /**
+   * Ends all faults and the load, restarts crashed nodes, and issues a final view that contains every node. Each member
+   * then sends one more message. It is a violation if the queues do not drain within 20 seconds.
+   */
   #settle(): void {
     const { world } = this;
-    this.#isLoaded = false;
+    this.#isLoadRunning = false;
     for (const name of this.leaving) world.crash(name);
     this.leaving.clear();
     for (const name of world.names) if (world.state(name) !== 'crashed') world.node(name).crashAfter(Infinity);
@@ -184,7 +207,7 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
       'calmMs',
       this.wait(() => this.#isQuiet(), 20_000, 50),
     );
-    if (!this.#isQuiet()) this.violate('buffers drain', this.#unrest());
+    if (!this.#isQuiet()) this.violate('buffers drain', this.#describeBacklog());
   }
 
   override finish(): RunReport {
@@ -213,7 +236,7 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
     if (event.type === 'crash') this.world.note('died', { node: event.node });
   }
 
-  // All members are in the last view and have delivered all messages, and their queues are empty.
+  /** Whether every member is active in the latest view, and has nothing left to send, deliver or get acknowledged. */
   #isQuiet(): boolean {
     const { number } = this.authority.view;
     return this.world.names.every((name) => {
@@ -223,7 +246,7 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
     });
   }
 
-  #unrest(): string {
+  #describeBacklog(): string {
     const { number } = this.authority.view;
     const states = this.world.names.map((name) => {
       const { status, view, outbox, holdBack, unstable, waitingFor } = this.world.node(name).group.statistics();
@@ -235,8 +258,9 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
 }
 
 /**
- * Decides the views, as the tracker does. It numbers them and sends them to each member at a different time. It repeats
- * the last view, so members can miss one. The authority is not part of the protocol under test.
+ * Creates the authority, which decides the views as the tracker does in a real cluster. It is not part of the protocol
+ * under test. Each member receives a new view after a different random delay. The authority also resends the latest
+ * view every 400 ms, but not earlier views, so a member that was unreachable can skip some.
  */
 export function authorityOf(world: World<OrderingSubject>, random: Random) {
   let members: readonly OrderingMember[] = [];
@@ -247,7 +271,7 @@ export function authorityOf(world: World<OrderingSubject>, random: Random) {
   let isReachable: (name: string) => boolean = () => true;
   const has = (id: string): boolean => members.some((member) => member.id === id);
 
-  // Uses the member's own clock, so that a stopped process gets nothing.
+  // The timer runs on the member's clock, so that it does not fire while the process is paused or after it has crashed.
   function sendView(name: string, withinMs: number): void {
     if (world.state(name) === 'crashed' || !isReachable(name)) return;
     const { clock } = world.host(name);
@@ -269,17 +293,20 @@ export function authorityOf(world: World<OrderingSubject>, random: Random) {
       return { number, members };
     },
     has,
-    /** Whether it has always been a member since this view. An excluded member has missed messages. */
+    /** Whether `id` has been a member without interruption since this view. If not, it may have missed messages. */
     hasStayed: (id: string, sinceView: number): boolean => has(id) && (since.get(id) ?? 0) <= sinceView,
-    /** From now on, only these members get views. */
+    /** From now on, sends views only to the nodes that `isAllowed` accepts. This simulates a partition. */
     limit: (isAllowed: (name: string) => boolean): void => {
       isReachable = isAllowed;
     },
-    /** This is the last view. */
+    /** Makes the current view final. Later calls of `change` are ignored. */
     freeze: (): void => {
       isFrozen = true;
     },
-    /** Adds members at the end, or removes them. Several changes may share a view. */
+    /**
+     * Issues a new view, and sends it to the old and new members. Added members go at the end of the list, and replace
+     * any earlier process at the same address. A change that would leave the group empty is ignored.
+     */
     change({ add = [], remove = [] }: { add?: readonly OrderingMember[]; remove?: readonly string[] }): void {
       const addresses = new Set(add.map(({ address }) => address));
       const stay = members.filter(({ id, address }) => !remove.includes(id) && !addresses.has(address));
@@ -296,35 +323,42 @@ export function authorityOf(world: World<OrderingSubject>, random: Random) {
 
 const orderingPort = 7_948;
 
-/** The layer below ordering: `link`, or plain datagrams, which can be lost, repeated and reordered. */
+/**
+ * The layer below the protocol. `link` is `@grp/link`, which retransmits and fragments messages. `bare` is plain
+ * datagrams, which can be lost, duplicated and reordered.
+ */
 type Below = 'link' | 'bare';
 
 interface OrderingSubjectOptions {
   readonly order: Order;
   readonly below: Below;
-  /** See `OrderingOptions`. */
+  /** Whether this member supports a sequencer. */
   readonly sequencer?: boolean;
   readonly config?: Partial<OrderingConfig>;
-  /** In the world's time. */
+  /** Returns the simulator's global time, which can differ from the member's clock. */
   readonly now: () => number;
   readonly record: (event: GroupEvent) => void;
-  /** Gets each own message that may be lost. */
+  /** Called with the name of each message that this member has sent and now reports as possibly lost. */
   readonly report?: (message: string) => void;
 }
 
-/** One process of one member in the simulator. It sends numbered messages and records its events. */
+/** One process of a member in the simulator. It sends numbered messages, and records events for the checkers. */
 export class OrderingSubject {
-  /** Its id is `name#run`. */
+  /** The id has the form `name#incarnation`, so a restarted node is a new member. */
   readonly member: OrderingMember & { readonly id: NodeId };
   readonly group: Ordering;
+  /** False once the member has crashed or left. Its events are then no longer recorded. */
   isAlive = true;
-  /** Called with the kind of each message before it is sent, only without links. True: the member crashes instead. */
+  /**
+   * Called with the type of each outgoing protocol message. If it returns true, the member crashes instead of sending
+   * the message. This works only over `bare`, where each datagram is one protocol message.
+   */
   isLast: (kind: string) => boolean = () => false;
-  /** Errors that no checker of the group looks for. */
+  /** Problems that the checkers do not look for, such as an exception. The run reports them as violations. */
   readonly faults: string[] = [];
   readonly #host: Host;
   readonly #options: OrderingSubjectOptions;
-  /** How many datagrams it sends before it crashes. */
+  /** How many more datagrams the member may send. It crashes when it tries to send one beyond that. */
   #datagramsLeft = Infinity;
   #sentMessages = 0;
   #hasView = false;
@@ -335,11 +369,13 @@ export class OrderingSubject {
     this.#options = options;
     const { order, sequencer, below: under, config } = options;
     const { clock, random } = host;
-    const transport = this.#counted(host.transport(orderingPort, under === 'bare' ? { maxPayloadBytes: 60_000 } : {}));
+    const transport = this.#withCrashPoints(
+      host.transport(orderingPort, under === 'bare' ? { maxPayloadBytes: 60_000 } : {}),
+    );
     this.member = { id: `${host.name}#${host.incarnation}` as NodeId, address: transport.self };
-    // Short queues, so that they fill up and refuse messages.
-    const narrow = { transport, clock, random: random.fork('link'), config: { queueBytesMax: 4_096 } };
-    const links = under === 'bare' ? bareLinks(transport) : createLinks(narrow);
+    // Keep the links' queues small, so that they fill up and the protocol meets backpressure.
+    const linkOptions = { transport, clock, random: random.fork('link'), config: { queueBytesMax: 4_096 } };
+    const links = under === 'bare' ? bareLinks(transport) : createLinks(linkOptions);
     const logger = this.#skipLogger();
     this.group = createOrdering({ order, sequencer, self: this.member, links, clock, config, logger });
     this.#record({ type: 'start' });
@@ -350,12 +386,15 @@ export class OrderingSubject {
     return this.member.id;
   }
 
-  /** Whether a crash is planned. */
+  /** Whether a crash has been planned with `crashAfter`. */
   get isDoomed(): boolean {
     return this.#datagramsLeft < Infinity;
   }
 
-  /** Sends the next message; its text is its name. Over links, which split long messages, it has at least `bytes`. */
+  /**
+   * Multicasts the next message. Its payload is its name, `id:number`. Over links, which can fragment long messages,
+   * the payload is padded to `bytes`.
+   */
   send(bytes = 0): void {
     if (!this.isAlive) return;
     const message = `${this.id}:${++this.#sentMessages}`;
@@ -369,15 +408,14 @@ export class OrderingSubject {
     this.#datagramsLeft = datagrams;
   }
 
-  /** The authority sends it a view. */
   receiveView(view: OrderingView): void {
     if (this.isAlive) this.group.setView(view);
   }
 
-  /** It asks to leave. */
+  /** Records that the member leaves. The process keeps running, but its later deliveries are not checked. */
   leave(): void {
     this.#record({ type: 'leave' });
-    this.isAlive = false; // later deliveries are not checked
+    this.isAlive = false;
   }
 
   die(reason: string): void {
@@ -389,6 +427,7 @@ export class OrderingSubject {
   #listen(): void {
     const { group } = this;
     group.on('view', ({ view: { number, members }, isFresh }) => {
+      // A member that had a view and is now treated as new was excluded in between, without being told.
       if (isFresh && this.#hasView) this.#record({ type: 'exclude' });
       this.#hasView = true;
       this.#record({ type: 'install', view: { id: number, members: members.map(({ id }) => id) } });
@@ -412,7 +451,11 @@ export class OrderingSubject {
     group.on('failed', ({ cause }) => this.faults.push(cause instanceof Error ? (cause.stack ?? cause.message) : '?'));
   }
 
-  /** A member may skip only a message that it has delivered before. The checkers still judge its place in the order. */
+  /**
+   * Returns a logger that watches for skipped messages. When a member returns to the group, the protocol skips the
+   * messages that it has already delivered, and reports this only in the log. Skipping any other message is a fault. A
+   * skip is recorded as a delivery, so that the checkers still verify its position in the order.
+   */
   #skipLogger(): Logger {
     return {
       log: (_, event, { view, sender, sequence, position } = {}) => {
@@ -429,7 +472,8 @@ export class OrderingSubject {
     if (this.isAlive) this.#options.record({ ...event, at: this.#options.now(), node: this.id });
   }
 
-  #counted(transport: Transport): Transport {
+  /** Wraps the transport, so that the member crashes at the datagram that `crashAfter` or `isLast` selects. */
+  #withCrashPoints(transport: Transport): Transport {
     return {
       ...transport,
       send: (to, payload) => {
@@ -449,7 +493,7 @@ function nameOf(payload: Uint8Array): string {
 
 type Untimed<Event> = Event extends { readonly node: string } ? Omit<Event, 'at' | 'node'> : never;
 
-/** Makes plain datagrams look like links: messages can be lost, repeated and reordered without notice. */
+/** Adapts plain datagrams to the `Links` interface. Messages can be silently lost, duplicated and reordered. */
 function bareLinks(transport: Transport): Links {
   const never = (): Cancel => () => {};
   return {
@@ -465,18 +509,23 @@ function bareLinks(transport: Transport): Links {
 }
 
 /**
- * Delivered or reported: a sender that neither crashes nor leaves reports each message, or delivers it in some view. Then
- * each member of that view delivers it, too, unless this member crashes, leaves or learns of its exclusion in that view.
+ * Checks that no message is lost silently. Unless its sender crashes or leaves, the sender must either report the
+ * message as possibly lost, or deliver it. In the second case, every member that installed the view of that delivery
+ * must deliver it too, unless the member crashes, leaves or learns of its exclusion during that view.
  */
 export function deliveredOrReported(reported: ReadonlySet<string>): Checker<GroupEvent> {
   const findings = new Findings('delivered or reported');
+  /**
+   * For each message: its sender (`node`), the members that have delivered it (`readers`), and the members that must
+   * deliver it (`owed`). `owed` is a set from `stayers` and not a copy, so it follows later changes of that set.
+   */
   const sent = new Map<
     string,
     { readonly node: string; readonly readers: Set<string>; owed?: Set<string> | undefined }
   >();
-  /** By view, the members that have installed it and have not ended in it. */
+  /** For each view, the members that installed it and did not crash, leave or get excluded during it. */
   const stayers = new Map<number, Set<string>>();
-  /** By member, the entry of its view. */
+  /** For each member, the set in `stayers` that belongs to its current view. */
   const current = new Map<string, Set<string>>();
   const gone = new Set<string>();
 
@@ -507,8 +556,8 @@ export function deliveredOrReported(reported: ReadonlySet<string>): Checker<Grou
 }
 
 /**
- * Uniform views: if any member installs a view, even one that crashes right after, then all members of this view that
- * continue install it before any later view.
+ * Checks that no member skips a view that another member has installed, even if that other member crashed right
+ * afterwards. The rule applies to the members of that view, except those that are new or were excluded in between.
  */
 export function uniformViews(): Checker<GroupEvent> {
   const findings = new Findings('uniform views');

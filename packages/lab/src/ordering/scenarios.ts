@@ -1,13 +1,20 @@
+// The scenarios of `grp sim run ordering`. Each one builds an `OrderingRun` (run.ts), injects faults while the members
+// multicast, and returns what the checkers found. `orderingChaosRun` mixes faults at random. `crashPointRun` and
+// `stepRun` derive a crash point from the seed, so that consecutive seeds sweep through the protocol.
+//
+// The "authority" is the run's stand-in for a membership service, and decides the views. A "flush" is the exchange by
+// which the members move from one view to the next. The first member of the new view leads it.
 import { below, chance, pick, sample } from '@grp/core';
 import { chaos, cut, kindsOf, slowLine, type Faults } from '../engine/chaos.ts';
 import type { RunReport } from '../engine/run.ts';
 import { OrderingRun, type OrderingRunOptions } from './run.ts';
 
 interface OrderingScenarioOptions extends OrderingRunOptions {
-  /** Virtual ms of faults. */
+  /** How long the scenario injects faults, in virtual ms. */
   readonly durationMs: number;
 }
 
+/** The faults of a chaos run. `crash`, `pause` and `leave` bring the chosen node back if it is already down. */
 const faults = {
   crash(run, name) {
     if (run.world.state(name) === 'crashed') run.restart(name);
@@ -34,13 +41,14 @@ const faults = {
   exclude,
   line(run, name) {
     slowLine(0.3, [12_500, 125_000])(run, name);
+    // A large message keeps a slow link busy for a long time.
     if (run.running().includes(name)) run.world.node(name).send(below(run.random, 30_000));
   },
 } satisfies Faults<OrderingRun, string>;
 
 /**
- * Random crashes, restarts, leaves, pauses, partitions, slow lines and false exclusions under load and loss. In the end,
- * the faults stop.
+ * Injects random crashes, restarts, leaves, pauses, partitions, slow links, message loss and false exclusions under
+ * load. Each seed uses a random subset of these faults. Some members found the group, and the others join later.
  */
 export function orderingChaosRun(options: OrderingScenarioOptions): RunReport {
   const run = new OrderingRun(options);
@@ -59,7 +67,7 @@ export function orderingChaosRun(options: OrderingScenarioOptions): RunReport {
   return run.finish();
 }
 
-// Half of all crashes happen after a number of datagrams, and so often in the middle of a step.
+/** Crashes a member either immediately or after a few more datagrams, which often interrupts a multicast. */
 function crash(run: OrderingRun, name: string): void {
   const subject = run.world.node(name);
   if (chance(run.random, 0.5)) {
@@ -67,11 +75,11 @@ function crash(run: OrderingRun, name: string): void {
     return;
   }
   subject.crashAfter(below(run.random, 12));
-  awaitDeath(run, name);
+  watchForCrash(run, name);
 }
 
-/** Waits for a planned crash, so that the authority notices it. */
-function awaitDeath(run: OrderingRun, name: string): void {
+/** Polls in the background until a planned crash has happened, and then tells the authority. */
+function watchForCrash(run: OrderingRun, name: string): void {
   const { world } = run;
   const subject = world.node(name);
   const check = (): void => {
@@ -81,7 +89,10 @@ function awaitDeath(run: OrderingRun, name: string): void {
   check();
 }
 
-// The side without the authority receives no views; the other side continues without it.
+/**
+ * Partitions the network or, half of the time, heals it. The nodes that are cut off from the authority receive no
+ * views, and the authority removes them from the group after 300 ms.
+ */
 function splitFromAuthority(run: OrderingRun): void {
   const { world, random, authority } = run;
   if (chance(random, 0.5)) {
@@ -102,7 +113,10 @@ function splitFromAuthority(run: OrderingRun): void {
   });
 }
 
-/** Excludes a healthy member, as a wrong tracker would, and adds the same process again. */
+/**
+ * Removes a healthy member from the view, as a mistaken failure detector would. The process keeps running, and a later
+ * call of `readmit` adds it again.
+ */
 function exclude(run: OrderingRun, name: string): void {
   const { world, authority } = run;
   readmit(run);
@@ -111,6 +125,7 @@ function exclude(run: OrderingRun, name: string): void {
   authority.change({ remove: [world.node(name).id] });
 }
 
+/** Adds every running node that is not in the current view. */
 function readmit(run: OrderingRun): void {
   const { authority } = run;
   const missing = run.running().filter((name) => !authority.has(run.world.node(name).id));
@@ -118,9 +133,9 @@ function readmit(run: OrderingRun): void {
 }
 
 /**
- * One member crashes after a given number of datagrams, while all members send. The seed selects the member and the
- * number, so that members crash at every step of the protocol. Often a second member and the leader of the next flush
- * crash, too.
+ * Crashes one member after a certain number of datagrams, while all members are sending. The seed selects the member
+ * and the number: with 3 nodes, seed 7 crashes the second node after 2 datagrams. Some runs also crash a second member,
+ * or the leader of the next flush.
  */
 export function crashPointRun(options: OrderingScenarioOptions): RunReport {
   const run = new OrderingRun(options);
@@ -130,26 +145,26 @@ export function crashPointRun(options: OrderingScenarioOptions): RunReport {
   world.runFor(1_000);
   const victim = world.names[point % world.names.length] as string;
   world.node(victim).crashAfter(Math.floor(point / world.names.length) % 60);
-  awaitDeath(run, victim);
+  watchForCrash(run, victim);
   const second = pick(random, world.names) as string;
   if (chance(random, 0.4) && second !== victim && run.canDoWithout([victim, second])) {
     world.node(second).crashAfter(below(random, 60));
-    awaitDeath(run, second);
+    watchForCrash(run, second);
   }
   run.load(3);
   for (const name of world.names) run.send(name, 3);
   world.runFor(200 + below(random, 100));
-  // In every second run, the leader of the next flush crashes during it.
+  // In half of the runs, also crash the member that leads the next flush.
   const next = world.names.find((name) => world.state(name) === 'running' && !world.node(name).isDoomed);
   if (chance(random, 0.5) && next !== undefined && run.canDoWithout([next])) {
     world.node(next).crashAfter(below(random, 20));
-    awaitDeath(run, next);
+    watchForCrash(run, next);
   }
   world.runFor(options.durationMs);
   return run.finish();
 }
 
-/** Members join, alone or several at a time, while all send. */
+/** Starts with one member. The others join, alone or in groups, while all members are sending. */
 export function joinRun(options: OrderingScenarioOptions): RunReport {
   const run = new OrderingRun(options);
   const { world, random } = run;
@@ -167,8 +182,9 @@ export function joinRun(options: OrderingScenarioOptions): RunReport {
 }
 
 /**
- * The path between two members breaks, in one direction or both, while all others reach both. The authority removes one
- * of the two, and the rest must continue although the path stays broken. Every second seed has a sequencer.
+ * Cuts the path between two members, in one or both directions, while everyone else can still reach both. The authority
+ * then removes one of the two, and the remaining members must make progress although the path stays broken. Even seeds
+ * use a sequencer.
  */
 export function brokenPathRun(options: OrderingScenarioOptions): RunReport {
   const run = new OrderingRun({ ...options, ...(Number(options.seed) % 2 === 0 && { sequencer: 'all' }) });
@@ -182,7 +198,7 @@ export function brokenPathRun(options: OrderingScenarioOptions): RunReport {
   run.count('path.broken');
   world.network.cut({ from: one, to: other });
   if (chance(random, 0.7)) world.network.cut({ from: other, to: one });
-  // A change of the view that may need this path.
+  // Issue a view with the same members. Its flush may get stuck on the broken path.
   if (chance(random, 0.5)) authority.change({});
   world.runFor(below(random, options.durationMs));
   const removed = chance(random, 0.5) ? one : other;
@@ -203,7 +219,7 @@ export function brokenPathRun(options: OrderingScenarioOptions): RunReport {
   return run.finish();
 }
 
-/** Only faults of the network. */
+/** Runs a fixed group under load. The only faults are those of the `network` option, such as loss. */
 export function steadyOrderingRun(options: OrderingScenarioOptions): RunReport {
   const run = new OrderingRun(options);
   run.found();
@@ -212,7 +228,10 @@ export function steadyOrderingRun(options: OrderingScenarioOptions): RunReport {
   return run.finish();
 }
 
-/** All messages of the protocol: first those that order messages, then those that change a view. */
+/**
+ * The types of message at which `stepRun` crashes a member. The types before `state` order messages within a view, and
+ * the rest belong to a flush. `flushSteps` depends on this order.
+ */
 export const orderingSteps = [
   'data',
   'propose',
@@ -228,7 +247,7 @@ export const orderingSteps = [
   'install',
 ] as const;
 
-/** The same for a group with a sequencer. */
+/** Like `orderingSteps`, but for a group with a sequencer. The types of a flush begin at `able`. */
 export const sequencerSteps = [
   'data',
   'submit',
@@ -244,12 +263,13 @@ export const sequencerSteps = [
   'install',
 ] as const;
 
-/** Messages that are only sent during a change of the view. */
+/** The types of message that are sent only during a flush. */
 const flushSteps: ReadonlySet<string> = new Set([...orderingSteps.slice(5), ...sequencerSteps.slice(4)]);
 
 /**
- * The first member that takes a given step of the protocol crashes in it, after it has sent none, one, two … of the
- * messages of this step. The seed selects the step and the number. `step.NAME` counts these crashes.
+ * Crashes a member in the middle of a "step", that is, while it sends one type of protocol message. The seed selects
+ * the step, and how many messages of that type the member sends before it crashes. The report counts these crashes as
+ * `step.NAME`, so a test can verify that every step was hit.
  */
 export function stepRun(options: OrderingScenarioOptions): RunReport {
   const run = new OrderingRun(options);
@@ -257,39 +277,43 @@ export function stepRun(options: OrderingScenarioOptions): RunReport {
   const point = Number(options.seed);
   const steps = options.sequencer === undefined ? orderingSteps : sequencerSteps;
   const step = steps[point % steps.length] as string;
-  const copies = Math.floor(point / steps.length) % (2 * world.names.length);
+  const sentBeforeCrash = Math.floor(point / steps.length) % (2 * world.names.length);
   // The last member joins late, so that its view needs a flush.
   const late = world.names.at(-1) as string;
   run.found(world.names.slice(0, -1));
   world.runFor(1_000);
   run.load(3);
   world.runFor(below(random, 100));
-  // Loss, so that members miss messages which the flush must fetch and refill.
+  // Lose some messages, so that the flush has to recover them with `fetch` and `refill`.
   if (flushSteps.has(step)) world.network.set({ loss: 0.05 + below(random, 25) / 100 });
-  const spare = aim(run, step, copies);
+  const cancelCrash = planCrashAtStep(run, step, sentBeforeCrash);
   for (const name of world.names.slice(0, -1)) run.send(name, 3);
   if (flushSteps.has(step)) {
     world.runFor(below(random, 30));
     const first = world.names[below(random, world.names.length - 1)] as string;
-    // A flush starts when a member crashes, and when one joins.
+    // The join below starts a flush. In half of the runs, add a crash, which starts another.
     if (chance(random, 0.5) && run.canDoWithout([first])) {
       world.node(first).crashAfter(below(random, 8));
-      awaitDeath(run, first);
+      watchForCrash(run, first);
     }
     run.join(late);
   }
   world.runFor(options.durationMs);
   if (world.state(late) === 'running' && !run.authority.has(world.node(late).id)) run.join(late);
   world.runFor(options.durationMs / 2);
-  spare();
+  cancelCrash();
   return run.finish();
 }
 
-/** Crashes the first member at this step that the others do not need. The returned function cancels this. */
-function aim(run: OrderingRun, step: string, copies: number): () => void {
+/**
+ * Plans a crash of the first member that sends a message of type `step` and that the group can do without. The member
+ * sends `sentBeforeCrash` such messages, and crashes instead of sending the next. Returns a function that cancels the
+ * plan.
+ */
+function planCrashAtStep(run: OrderingRun, step: string, sentBeforeCrash: number): () => void {
   const { world } = run;
   let victim: string | undefined;
-  let left = copies;
+  let left = sentBeforeCrash;
   let isOver = false;
   for (const name of world.names) {
     world.node(name).isLast = (kind) => {
@@ -297,7 +321,7 @@ function aim(run: OrderingRun, step: string, copies: number): () => void {
       if (victim === undefined) {
         if (!run.canDoWithout([name])) return false;
         victim = name;
-        awaitDeath(run, name);
+        watchForCrash(run, name);
       }
       if (left-- > 0) return false;
       if (!run.canDoWithout([name])) return false;

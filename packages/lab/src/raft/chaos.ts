@@ -1,3 +1,8 @@
+// The chaos scenario of `grp sim run raft`. It injects random faults into a simulated Raft group (run.ts) while clients
+// read and write, then ends all faults and requires the group to recover.
+//
+// The seed selects not only the sequence of faults but also the character of the run: which kinds of faults occur,
+// whether the network is slow enough to cause constant elections, and whether client sessions get evicted.
 import { below, chance, pick, sample, type Millis } from '@grp/core';
 import type { MembershipStep, RaftConfig } from '@grp/raft';
 import { sessionRules } from '@grp/raft/protocol';
@@ -18,29 +23,34 @@ const faults = {
   membership: changeMembership,
   transfer: (run, name) => run.handOver(chance(run.random, 0.5) ? name : undefined),
   rot,
-  // Crashes cause elections, so that there are votes during which a server can crash.
+  // The kind `aimed` crashes servers at critical moments, such as just after a vote. `raftChaosRun` sets that up. This
+  // entry only adds ordinary crashes, which cause the elections in which those votes are cast.
   aimed: (run) => chance(run.random, 0.3) && run.crash(victim(run), 'host'),
-  // The messages of a run are about a thousandth of the largest real ones.
+  // The bandwidths are low because the messages of a run are about a thousandth the size of the largest real ones.
   line: slowLine(0.3, [2_000, 12_500, 125_000]),
 } satisfies Faults<RaftRun, string>;
 
-/** A kind of fault in a chaos run of raft. */
+/** A kind of fault that `raftChaosRun` can inject. */
 export type RaftChaosKind = keyof typeof faults;
-/** The faults of a chaos run; each seed takes some of them. */
+/** All kinds of faults that `raftChaosRun` can inject. Each seed uses a subset. */
 export const raftChaosKinds = kindsOf<RaftChaosKind>(faults);
 
-/** A run of raft under random faults. */
+/** Options of `raftChaosRun`. */
 export interface RaftChaosOptions extends RaftRunOptions {
+  /** How long faults are injected, in virtual ms. */
   readonly durationMs: number;
-  /** The faults that may happen (default: all). */
+  /** The kinds of faults from which the seed chooses (default: all). */
   readonly kinds?: readonly RaftChaosKind[];
 }
 
-/** Random faults; then all faults end, and the group must serve all clients again. */
+/**
+ * Runs a simulated Raft group under random faults, and returns what the checkers found. When the faults end, the group
+ * must serve every client again within 20 virtual seconds.
+ */
 export function raftChaosRun(options: RaftChaosOptions): RaftRunReport {
   const { nodeCount } = options;
   const kinds = chooseKinds(options);
-  // Two more servers, so that there are some to add.
+  // Membership changes need servers to add, so start two extra servers outside the group.
   const spare = kinds.includes('membership') ? 2 : 0;
   const timing = timingOf(options.seed);
   const config = { ...smallLimits, takeoverStableMs: 1_000, ...timing.config, ...options.config };
@@ -55,6 +65,7 @@ export function raftChaosRun(options: RaftChaosOptions): RaftRunReport {
   if (kinds.includes('aimed')) {
     for (const moment of ['vote-sent', 'synced', 'leader-appended'] as const) {
       if (chance(random, 0.7)) {
+        // Votes are much rarer than syncs and appends, so they get a much higher probability.
         run.moments.set(moment, moment === 'vote-sent' ? 0.3 : 0.003 + below(random, 10) / 1_000);
       }
     }
@@ -79,17 +90,19 @@ export function raftChaosRun(options: RaftChaosOptions): RaftRunReport {
   return run.finish();
 }
 
-/** Each seed has only some kinds of faults, because faults can hide each other's effects. */
+/** Chooses up to six kinds of faults for this seed (swarm testing), because faults can mask each other's effects. */
 function chooseKinds({ seed, kinds: possible = raftChaosKinds }: RaftChaosOptions): readonly RaftChaosKind[] {
   const random = seededRandom(seed).fork('kinds');
   const kinds = sample(random, possible, 1 + below(random, Math.min(possible.length, 6)));
-  // A removed server may have the only good replica of entries that are corrupt on the other disks.
+  // Do not combine disk corruption with membership changes. A change could remove the only server that still has an
+  // intact copy of an entry, and Raft cannot survive that.
   return kinds.includes('rot') && kinds.length > 1 ? kinds.filter((kind) => kind !== 'membership') : kinds;
 }
 
 /**
- * In a third of the seeds, messages take as long as election timeouts, so that there are many elections. Logs then differ
- * more after seconds than otherwise after hours. The network is fast again when the faults end.
+ * For about a third of the seeds, slows the network and shortens the election timeouts until the two are comparable.
+ * The resulting elections make logs diverge more in seconds than they otherwise would in hours. The network becomes
+ * fast again when the faults end.
  */
 function timingOf(seed: number | string): { readonly delayMs: Millis; readonly config: Partial<RaftConfig> } {
   const random = seededRandom(seed).fork('temper');
@@ -106,12 +119,13 @@ function timingOf(seed: number | string): { readonly delayMs: Millis; readonly c
   return { delayMs: 2 + below(random, 25), config };
 }
 
-/** The leader in 40 % of the cases, otherwise any server. */
+/** Chooses the leader 40% of the time, and otherwise a random server. */
 function victim(run: RaftRun): string {
   const leader = run.leader();
   return leader !== undefined && chance(run.random, 0.4) ? leader : (pick(run.random, run.world.names) as string);
 }
 
+/** Makes a server's disk slow, hang or fail. The empty choices make it healthy again. */
 function harmDisk(run: RaftRun, name: string): void {
   const { random, world } = run;
   if (world.state(name) !== 'running') return;
@@ -120,6 +134,7 @@ function harmDisk(run: RaftRun, name: string): void {
   for (const kind of Object.keys(fault)) run.count(`disk-${kind}`);
 }
 
+/** Tells a server either that its disk is nearly full, or that it has space again. */
 function fillDisk(run: RaftRun, name: string): void {
   const { random, world } = run;
   if (world.state(name) !== 'running') return;
@@ -128,6 +143,7 @@ function fillDisk(run: RaftRun, name: string): void {
   world.node(name).replica.setLowOnSpace(isLow);
 }
 
+/** Asks the leader for one membership change that consists of a few random steps. */
 function changeMembership(run: RaftRun): void {
   const { random, world } = run;
   const leader = run.leader();
@@ -149,13 +165,16 @@ function changeMembership(run: RaftRun): void {
       steps.push({ type: 'promote', id: learner }, { type: 'remove', id: voter });
     }
   }
-  // Two steps for one server would undo each other.
+  // Keep only the first step for each server, because two steps could undo each other.
   const distinct = steps.filter(({ id }, index) => steps.findIndex((other) => other.id === id) === index);
   if (distinct.length === 0) return;
   replica.change(distinct, ({ type }) => run.count(type === 'done' ? 'changed' : 'not-changed'));
 }
 
-/** Corrupts only a minority of the disks at a time, so that a good replica of every acknowledged entry remains. */
+/**
+ * Crashes a server and corrupts its disk (bit rot). Only a minority of the disks may be corrupt at a time, so that an
+ * intact copy of every acknowledged entry remains.
+ */
 function rot(run: RaftRun): void {
   const { world, random, rotten } = run;
   const minority = Math.floor((world.names.length - 1) / 2);
@@ -165,7 +184,10 @@ function rot(run: RaftRun): void {
   run.rot(name);
 }
 
-/** In every third seed, each new session closes the last one, so a pause or a delayed request outlasts its session. */
+/**
+ * For every third seed, limits the session table to one session, so that each new session evicts the previous one. This
+ * tests requests that arrive after their session has expired.
+ */
 function sessionsOf(seed: number | string): Pick<RaftChaosOptions, 'sessionRules'> {
   return Number(seed) % 3 === 0
     ? { sessionRules: { ...sessionRules, limits: { sessionsMax: 1, resultBytesMax: 1_024 } } }

@@ -1,3 +1,15 @@
+// A client of the simulated Raft group in run.ts. It performs random reads, writes and compare-and-sets, one at a time,
+// and records them in the history that is checked for linearizability. It calls a server's replica directly, so network
+// faults do not affect its requests.
+//
+// An operation can take several attempts. If a server refuses it for not being the leader, the client tries another
+// server. If the outcome of an attempt is unknown, for example after a timeout, the next step depends on the operation:
+// - A read is retried.
+// - A write in a session is retried with the same sequence number, and Raft must apply it at most once.
+// - A write without a session is abandoned, because a retry could be applied a second time.
+//
+// The history uses Jepsen's terms: an operation ends as `ok`, as `fail` (certainly not executed) or as `info`
+// (unknown).
 import { below, chance, pick, type Millis, type Random } from '@grp/core';
 import { decodeMapAnswer, encodeMapCommand, type MapCommand } from '@grp/raft/portable';
 import type { ClientPayload, Ended } from '@grp/raft/protocol';
@@ -11,15 +23,16 @@ export interface RaftClientOptions {
   readonly random: Random;
   readonly history: OperationHistory;
   readonly observe: (event: CommandEvent) => void;
+  /** The number of different keys that the client uses. */
   readonly keys: number;
-  /** Whether it opens a session. Then requests with an unknown result are repeated with the same sequence. */
+  /** Whether the client opens a session, which lets it retry writes whose outcome is unknown. */
   readonly hasSession: boolean;
   readonly reads: 'read-index' | 'lease';
   /** Mean pause between two operations. */
   readonly pauseMs: Millis;
 }
 
-/** A write without a session, as it is proposed to a leader. */
+/** Returns the payload that proposes a write without a session. */
 export function writeOf(key: string, value: string): ClientPayload {
   const command = encodeMapCommand({ type: 'put', key, value });
   return { type: 'command', session: 0, sequence: 0, acknowledged: 0, command };
@@ -27,29 +40,33 @@ export function writeOf(key: string, value: string): ClientPayload {
 
 type Action = { readonly f: 'read' } | { readonly f: 'write' | 'cas'; readonly command: MapCommand };
 
+/** The operation in progress. */
 interface Current {
   readonly action: Action;
   readonly key: string;
   readonly operation: OngoingOperation<unknown>;
   sequence: number;
   attempts: number;
-  /** An earlier attempt may still be executed. */
+  /** Whether some attempt had an unknown outcome, so that it may have been executed or may be executed later. */
   isUnsure: boolean;
 }
 
-const attemptMs = 600;
+const attemptTimeoutMs = 600;
 const attemptsMax = 40;
 
-/** One client of the cluster, with one operation at a time. It writes values that nobody else writes. */
+/** One simulated client. Every value that it writes is unique, so the checkers can identify a command by its value. */
 export class SimulatedClient {
   readonly #options: RaftClientOptions;
   #session: number | undefined;
   #sequence = 0;
-  #number = 0;
+  #valueCount = 0;
+  /** The server to ask next. If this is undefined, the client picks a random running server. */
   #target: string | undefined;
   #current: Current | undefined;
+  /** Identifies the current attempt. Timers and callbacks compare against it to detect that they are stale. */
   #attempt = 0;
   #isStopped = false;
+  /** How many operations have completed with a result. */
   doneCount = 0;
   /** The last known values by key, so that some compare-and-set operations succeed. */
   readonly #seen = new Map<string, string | undefined>();
@@ -59,7 +76,7 @@ export class SimulatedClient {
   }
 
   start(): void {
-    this.#pause();
+    this.#scheduleNext();
   }
 
   /** Starts no further operation. */
@@ -71,7 +88,7 @@ export class SimulatedClient {
     return this.#current === undefined;
   }
 
-  #pause(): void {
+  #scheduleNext(): void {
     const { world, random, pauseMs } = this.#options;
     world.at(world.now + 0.1 + below(random, Math.ceil(2 * pauseMs)), () => {
       if (this.#isStopped) return;
@@ -80,6 +97,7 @@ export class SimulatedClient {
     });
   }
 
+  /** Opens a session. Its id is the log index of the `register` entry. */
   #register(): void {
     const attempt = ++this.#attempt;
     this.#propose({ type: 'register' }, (ended) => {
@@ -88,48 +106,50 @@ export class SimulatedClient {
       if (ended.type === 'done') this.#session = ended.index;
       else this.#target = ended.type === 'not-done' ? ended.leader : undefined;
       this.#sequence = 0;
-      this.#pause();
+      this.#scheduleNext();
     });
-    this.#after(attemptMs, attempt, () => {
+    this.#afterUnlessStale(attemptTimeoutMs, attempt, () => {
       this.#attempt++;
       this.#target = undefined;
-      this.#pause();
+      this.#scheduleNext();
     });
   }
 
   #begin(): void {
     const { random, history, name, keys, reads } = this.#options;
-    // Some clients find a new leader while others still ask the old one, whose lease must have ended by then.
+    // Switch servers often, so that some clients reach a new leader while others still read from the old leader. That
+    // is when a lease that lasts too long shows up as a stale read.
     if (reads === 'lease' && chance(random, 0.3)) this.#target = undefined;
     const key = `k${below(random, keys)}`;
-    const action = this.#draw(key);
+    const action = this.#chooseAction(key);
     const value = action.f === 'read' ? undefined : valueOf(action.command);
     const operation = history.begin({ process: name, f: action.f, key, value });
     const sequence = action.f === 'read' ? 0 : ++this.#sequence;
     this.#current = { action, key, operation, sequence, attempts: 0, isUnsure: false };
-    this.#try();
+    this.#startAttempt();
   }
 
-  #draw(key: string): Action {
+  #chooseAction(key: string): Action {
     const { random, name } = this.#options;
     if (chance(random, 0.45)) return { f: 'read' };
-    const value = `${name}.${++this.#number}`;
+    const value = `${name}.${++this.#valueCount}`;
     if (chance(random, 0.3)) {
       return { f: 'cas', command: { type: 'compare-and-set', key, expected: this.#seen.get(key), value } };
     }
     return { f: 'write', command: { type: 'put', key, value } };
   }
 
-  #try(): void {
+  #startAttempt(): void {
     const current = this.#current;
     if (current === undefined) return;
     const attempt = ++this.#attempt;
     if (++current.attempts > attemptsMax) return this.#giveUp(current);
-    this.#after(attemptMs, attempt, () => this.#onSilence(current));
+    this.#afterUnlessStale(attemptTimeoutMs, attempt, () => this.#onUnknownOutcome(current));
     const { action, key } = current;
     if (action.f === 'read') return this.#read(current, key, attempt);
     return this.#propose(this.#payload(action.command, current.sequence), (ended) => {
-      // With a session, the response to any attempt counts. Without one, each attempt is another command.
+      // In a session, all attempts are the same command, so a late response to an earlier attempt is valid too. Without
+      // a session, each attempt is a separate command.
       if (this.#current === current && (attempt === this.#attempt || this.#session !== undefined)) {
         this.#onWritten(current, ended, attempt);
       }
@@ -147,6 +167,7 @@ export class SimulatedClient {
     const server = this.#server();
     if (server === undefined) return this.#retrySoon(current, attempt);
     const { random, reads } = this.#options;
+    // There are two ways to read under a lease: directly after `isLeased`, or through `read`. Test both.
     if (reads === 'lease' && chance(random, 0.5) && server.replica.isLeased()) {
       return this.#finish(current, server.state.get(key) ?? null);
     }
@@ -171,29 +192,31 @@ export class SimulatedClient {
       const { holds } = decodeMapAnswer(ended.answer);
       this.#finish(current, current.action.f === 'cas' ? holds : null);
     } else if (ended.type === 'refused') {
+      // The session table rejected the command, typically because the session has expired. Open a new session.
       this.#session = undefined;
       this.#giveUp(current);
     } else if (ended.type === 'unknown') {
       current.isUnsure = true;
-      if (attempt === this.#attempt) this.#onSilence(current);
+      if (attempt === this.#attempt) this.#onUnknownOutcome(current);
     } else if (attempt === this.#attempt) this.#retryAt(ended.leader, current, attempt);
   }
 
-  #onSilence(current: Current): void {
+  #onUnknownOutcome(current: Current): void {
     this.#target = undefined;
     current.isUnsure = true;
-    if (current.action.f === 'read' || this.#session !== undefined) this.#try();
+    if (current.action.f === 'read' || this.#session !== undefined) this.#startAttempt();
     else this.#giveUp(current);
   }
 
+  /** Retries at the leader that a server has named, or at a random server if it named none or itself. */
   #retryAt(leader: string | undefined, current: Current, attempt: number): void {
     this.#target = leader === this.#target ? undefined : leader;
     this.#retrySoon(current, attempt);
   }
 
   #retrySoon(current: Current, attempt: number): void {
-    this.#after(10 + below(this.#options.random, 40), attempt, () => {
-      if (this.#current === current) this.#try();
+    this.#afterUnlessStale(10 + below(this.#options.random, 40), attempt, () => {
+      if (this.#current === current) this.#startAttempt();
     });
   }
 
@@ -210,6 +233,7 @@ export class SimulatedClient {
     this.#end();
   }
 
+  /** Abandons the operation. A write is recorded as failed only if none of its attempts can have been executed. */
   #giveUp(current: Current): void {
     const { world, observe } = this.#options;
     if (current.isUnsure || current.action.f === 'read') current.operation.info();
@@ -217,14 +241,13 @@ export class SimulatedClient {
       current.operation.fail();
       observe({ type: 'denied', at: world.now, command: nameOf(current.action.command) });
     }
-    // This response belongs to a dropped request, whose sequence is not used again.
     this.#end();
   }
 
   #end(): void {
     this.#current = undefined;
     this.#attempt++;
-    this.#pause();
+    this.#scheduleNext();
   }
 
   #propose(payload: ClientPayload, done: (ended: Ended) => void): void {
@@ -240,7 +263,8 @@ export class SimulatedClient {
     return this.#target === undefined ? undefined : world.node(this.#target);
   }
 
-  #after(ms: Millis, attempt: number, action: () => void): void {
+  /** Calls `action` after `ms`, unless `attempt` is no longer the current attempt by then. */
+  #afterUnlessStale(ms: Millis, attempt: number, action: () => void): void {
     const { world } = this.#options;
     world.at(world.now + ms, () => {
       if (attempt === this.#attempt) action();
@@ -248,10 +272,12 @@ export class SimulatedClient {
   }
 }
 
+/** Returns the name by which the checkers know a command, which is the unique value that it writes. */
 function nameOf(command: MapCommand): string {
   return 'value' in command ? command.value : '';
 }
 
+/** Returns the argument to record in the history: the written value, or `[expected, new]` for a compare-and-set. */
 function valueOf(command: MapCommand): unknown {
   if (command.type === 'compare-and-set') return [command.expected ?? null, command.value];
   return 'value' in command ? command.value : null;

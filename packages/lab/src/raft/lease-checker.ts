@@ -1,8 +1,10 @@
+// Checks Raft's leader lease, which lets a leader serve reads without asking the other servers. The checker finds any
+// moment at which such a read could be stale, whether or not a client happens to read then.
 import type { Millis } from '@grp/core';
 import { Findings, type Checker } from '@grp/sim';
 import type { RaftEvent } from '@grp/sim/checkers';
 
-/** A server would serve reads alone at this moment, because it believes in its lease. */
+/** A server considers its lease valid at this moment, so it would serve a read from its local state. */
 export interface LeaseEvent {
   readonly at: Millis;
   readonly node: string;
@@ -12,11 +14,13 @@ export interface LeaseEvent {
 }
 
 /**
- * Ongaro 2014, §6.4.1: while a server believes in its lease, no server leads in a later term, and its replica has every
- * entry that any server has applied. This holds only if the clocks differ by less than the configured bound.
+ * Checks that while a server considers its lease valid, no leader of a later term has been elected, and the server has
+ * applied every entry that any other server has (Ongaro 2014, §6.4.1). Raft guarantees this only if the speeds of the
+ * clocks differ by no more than `clockDriftMax`.
  */
 export function leaseExcludesOthers(): Checker<RaftEvent | LeaseEvent> {
   const findings = new Findings('lease excludes others');
+  /** The pairs of server and term that have been reported, so that each is reported only once. */
   const found = new Set<string>();
   let newest = { node: '', term: 0 };
   let applied = 0;

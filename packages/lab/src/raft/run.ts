@@ -1,3 +1,10 @@
+// `RaftRun` is one simulated test of Raft: a group of servers that replicate a key-value map (server.ts), clients that
+// read and write it (client.ts), and the checkers.
+//
+// The servers and clients report events as they go. The checkers use these to verify the five safety properties of the
+// Raft paper, exactly-once execution of commands, and the leader lease. A scenario (scenarios.ts, chaos.ts) creates a
+// run and injects faults. It then calls `settle`, which ends the faults and checks that the group recovers, and
+// `finish`, which also checks the clients' history for linearizability and returns the report.
 import { below, chance, GrpError, type Millis, causeText } from '@grp/core';
 import {
   decodeMapCommand,
@@ -24,36 +31,46 @@ import { SimulatedClient } from './client.ts';
 import { leaseExcludesOthers, type LeaseEvent } from './lease-checker.ts';
 import { RaftGroup, type Moment, type RaftMessages, type RaftServer } from './server.ts';
 
-/** A simulated raft group and its clients. */
+/** Options of a `RaftRun`. */
 export interface RaftRunOptions extends RunOptions {
-  /** Servers that begin as voters (default: all). */
+  /** How many servers begin as voters (default: all). The rest are outside the group until they are added. */
   readonly voterCount?: number;
+  /** The set of timeouts to start from (default `lan`). `config` overrides single settings. */
   readonly preset?: RaftPreset;
   readonly config?: Partial<RaftConfig>;
+  /** The number of clients (default 4). */
   readonly clientCount?: number;
+  /** The number of different keys that the clients use (default 4). */
   readonly keys?: number;
+  /** The mean pause between two operations of a client (default 30 ms). */
   readonly pauseMs?: Millis;
+  /** How the clients read (default `read-index`). */
   readonly reads?: 'read-index' | 'lease';
-  /** How likely a client opens a session (default 0.5). */
+  /** The probability that a client uses a session (default 0.5). */
   readonly sessions?: number;
+  /** The election priority of each server, by name (default 0). */
   readonly priorities?: Readonly<Record<string, number>>;
-  /** Wraps the messages of a server, for example to record them. */
+  /** Wraps a server's transport, for example to record its messages. */
   readonly wire?: (name: string, messages: RaftMessages) => RaftMessages;
-  /** Called when a server takes another role or term. */
+  /** Called when a server's role, term or known leader changes. */
   readonly onRole?: (name: string, role: string, term: number) => void;
   /** Called for every command that a server applies, with the value that it writes. */
   readonly onExecuted?: (name: string, value: string) => void;
-  /** Rules that a deliberately broken server follows instead of those of the paper. */
+  /** Replaces rules of Raft with deliberately wrong ones, to test that the checkers notice. */
   readonly rules?: Partial<Rules> | undefined;
+  /** Replaces the rules or the limits of client sessions. */
   readonly sessionRules?: SessionRules;
   /** Changes what a restarted server reads from its disk. */
   readonly retell?: (restored: Restored | undefined) => Restored | undefined;
 }
 
-/** The result of a run of raft. */
+/** The result of a `RaftRun`. */
 export type RaftRunReport = RunReport;
 
-/** Small limits, so that snapshots, chunks, reads from disk and full windows happen often. */
+/**
+ * Raft settings with tiny limits, so that even a short run often takes snapshots, sends them in several chunks, reads
+ * its log from disk, and fills the window of messages in flight.
+ */
 export const smallLimits: Partial<RaftConfig> = {
   appendBytesMax: 400,
   inflightMax: 4,
@@ -84,9 +101,9 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     exactlyOnce(),
     leaseExcludesOthers(),
   ];
-  /** The probability that a server crashes at each moment. */
+  /** For each critical moment, such as just after a vote, the probability that a server crashes then (default 0). */
   readonly moments = new Map<Moment, number>();
-  /** Crashed servers whose disks have lost acknowledged entries. */
+  /** The servers whose disks `rot` has corrupted, and which have not recovered yet. */
   readonly rotten = new Set<string>();
 
   constructor(options: RaftRunOptions) {
@@ -114,8 +131,10 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
   }
 
   /**
-   * Crashes a server. After `host`, a power failure, writes that were not durable may be lost. After `clean`, all of
-   * them are lost.
+   * Crashes a server, unless it has already crashed. `kind` decides what happens to its unsynced writes:
+   * - `process` kills the process. The writes usually survive.
+   * - `host` is a power failure. A random part of the writes survives, and one write may be torn.
+   * - `clean` is a power failure that loses all of the writes, and tears none.
    */
   crash(name: string, kind: 'process' | 'host' | 'clean' = 'process'): void {
     if (this.world.state(name) === 'crashed') return;
@@ -127,7 +146,7 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     return this.world.names;
   }
 
-  /** Asks the leader to hand over to this server, or to any. */
+  /** Asks the leader to transfer the leadership to `to`, or by default to a server of its choice. */
   handOver(to?: string): void {
     this.#group.handOver(to);
   }
@@ -143,7 +162,9 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     this.count('rot');
   }
 
-  /** The same, in a way that the server does not notice. */
+  /**
+   * Drops the last `entries` log entries of a crashed server. Unlike with `rot`, the server is not told of the damage.
+   */
   rotUnnoticed(name: string, entries: number): void {
     this.#group.disk(name).rotUnnoticed(entries);
   }
@@ -152,12 +173,16 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     return this.world.node(name).storage;
   }
 
-  /** The server that believes to lead, the one of the latest term if there are several. */
+  /** Returns the running server that considers itself leader. If several do, the highest term wins. */
   leader(): string | undefined {
     return this.#group.leader();
   }
 
-  /** Ends all faults. Then all clients must be served, and all logs must become equal. */
+  /**
+   * Ends all faults and checks that the group recovers: every client must complete two more operations, and after the
+   * clients have stopped, every member must apply the whole log. A stage that takes longer than `withinMs` is a
+   * violation. Returns how long it took to serve every client.
+   */
   settle(withinMs: Millis): Millis {
     const { world } = this;
     this.moments.clear();
@@ -174,7 +199,7 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     world.runFor(1_000);
     for (const client of this.clients) client.stop();
     this.until(() => this.clients.every(({ isIdle }) => isIdle), withinMs, 'the last operations');
-    this.until(() => this.#isEven(), withinMs, 'making all logs equal');
+    this.until(() => this.#haveAllCaughtUp(), withinMs, 'making all logs equal');
     return tookMs;
   }
 
@@ -184,8 +209,8 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     return isRecorded ? { ...super.finish(), operations } : super.finish();
   }
 
-  /** All members of the leader's configuration have applied its whole log. */
-  #isEven(): boolean {
+  /** Whether there is a leader, and every voter and learner has applied that leader's whole log. */
+  #haveAllCaughtUp(): boolean {
     const leader = this.leader();
     if (leader === undefined) return false;
     const { commitIndex, lastIndex, configuration } = this.world.node(leader).replica.status();
@@ -239,14 +264,15 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     else if (event.type === 'restore' && event.index > 0) this.count('snapshot-restored');
   }
 
+  /** Decides whether a server crashes at this critical moment. If so, schedules the crash and returns true. */
   #onMoment(name: string, moment: Moment): boolean {
     if (!chance(this.random, this.moments.get(moment) ?? 0)) return false;
     this.count(`died-${moment}`);
-    // The server still finishes the current step: the message is sent, the sync is done. Writes that were not durable are
-    // then lost in most cases.
+    // The crash is a separate event, so the server first finishes its current step, such as sending the vote. Most of
+    // these crashes are power failures, which can lose unsynced writes.
     const kind = moment === 'leader-appended' || chance(this.random, 0.7) ? 'host' : 'process';
     this.world.at(this.world.now, () => this.crash(name, kind));
-    // A voter that restarts at once may be asked again in the same term.
+    // Restart a voter quickly, so that another candidate may ask it in the same term. It must remember its vote.
     if (moment === 'vote-sent' && chance(this.random, 0.7)) {
       this.world.at(this.world.now + below(this.random, 10), () => this.restart(name));
     }
@@ -265,7 +291,7 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
   }
 }
 
-/** Reports each command that is applied, by the value that it writes. All values are different. */
+/** A replicated map that reports each command that it applies. The written value is unique, and names the command. */
 class ObservedMap extends MapStateMachine {
   readonly #executed: (command: string, index: number) => void;
 

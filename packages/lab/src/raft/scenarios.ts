@@ -1,3 +1,8 @@
+// The scenarios of `grp sim run raft` that each test one situation, such as a leader crash or a slow link. The scenario
+// that mixes faults at random is in chaos.ts.
+//
+// Each scenario builds a `RaftRun` (run.ts), whose clients and safety checkers are active throughout. It injects its
+// fault, ends the fault, requires the group to recover, and returns the report.
 import { below, chance, pick, sample, type Millis } from '@grp/core';
 import { seededRandom } from '@grp/sim';
 import { median } from '../engine/run.ts';
@@ -6,22 +11,25 @@ import { writeOf } from './client.ts';
 import { strainLeases } from './lease-faults.ts';
 import { RaftRun, smallLimits, type RaftRunOptions, type RaftRunReport } from './run.ts';
 
-/** A group with a leader. */
-function withLeader(options: RaftRunOptions): RaftRun {
+/** Starts a group and waits for its first election. */
+function startWithLeader(options: RaftRunOptions): RaftRun {
   const run = new RaftRun(options);
   run.until(() => run.leader() !== undefined, 5_000, 'the first election');
   return run;
 }
 
-/** Ends all faults. Then all clients must be served. */
-function settled(run: RaftRun, withinMs = 10_000): RaftRunReport {
+/** Ends all faults, checks that the group recovers, and returns the report. */
+function settleAndFinish(run: RaftRun, withinMs = 10_000): RaftRunReport {
   run.settle(withinMs);
   return run.finish();
 }
 
-/** Kills the leader again and again, and measures how long no write succeeds. */
+/**
+ * Crashes the leader up to `kills` times, and measures each time how long it takes until a write succeeds again. The
+ * report has the results in the figures `gapMedianMs` and `gapMaxMs`.
+ */
 export function leaderKillRun(options: RaftRunOptions & { readonly kills: number }): RaftRunReport {
-  const run = withLeader(options);
+  const run = startWithLeader(options);
   const { world, random } = run;
   const gaps: Millis[] = [];
   for (let kill = 0; kill < options.kills && !run.hasViolations; kill++) {
@@ -29,44 +37,51 @@ export function leaderKillRun(options: RaftRunOptions & { readonly kills: number
     const victim = run.leader();
     if (victim === undefined) continue;
     run.crash(victim, chance(random, 0.5) ? 'host' : 'process');
-    gaps.push(gap(run, 5_000));
+    gaps.push(measureGap(run, 5_000));
     world.runFor(below(random, 1_000));
     run.restart(victim);
   }
-  gapFigures(run, gaps);
-  return settled(run);
+  reportGaps(run, gaps);
+  return settleAndFinish(run);
 }
 
-/** Transfers the leadership again and again, as a server does before it stops. */
+/**
+ * Transfers the leadership up to `transfers` times, as a leader does before it shuts down. Reports the same figures as
+ * `leaderKillRun`.
+ */
 export function transferRun(options: RaftRunOptions & { readonly transfers: number }): RaftRunReport {
-  const run = withLeader(options);
+  const run = startWithLeader(options);
   const { world, random } = run;
   const gaps: Millis[] = [];
   for (let transfer = 0; transfer < options.transfers && !run.hasViolations; transfer++) {
     world.runFor(500 + below(random, 500));
     if (run.leader() === undefined) continue;
     run.handOver();
-    gaps.push(gap(run, 5_000));
+    gaps.push(measureGap(run, 5_000));
   }
-  gapFigures(run, gaps);
-  return settled(run);
+  reportGaps(run, gaps);
+  return settleAndFinish(run);
 }
 
 /**
- * Clients read under leases, while other servers try to lead. Half of the groups elect without pre-votes. In half of
- * them, clients write rarely, because a server that lacks entries would get no votes.
+ * Has clients read under the leader's lease while other servers try to take over. Half of the seeds disable pre-votes.
+ * Independently, half of the seeds make the clients pause for seconds. With frequent writes, a server that is cut off
+ * soon lacks entries, and would be refused votes regardless of the lease.
  */
 export function leaseRun(options: RaftRunOptions & { readonly durationMs: Millis }): RaftRunReport {
   const random = seededRandom(options.seed).fork('lease');
   const config = { ...smallLimits, preVote: chance(random, 0.5), ...options.config };
   const run = new RaftRun({ reads: 'lease', pauseMs: chance(random, 0.5) ? 30 : 2_000, ...options, config });
   for (const ms of strainLeases(run, options.durationMs)) run.world.runFor(ms);
-  return settled(run, 30_000);
+  return settleAndFinish(run, 30_000);
 }
 
-/** No faults but slow CPUs: there must be exactly one election. */
+/**
+ * Checks that leadership is stable. The scenario only slows down CPUs a little, so the term must not change once the
+ * first leader is established.
+ */
 export function steadyRaftRun(options: RaftRunOptions & { readonly durationMs: Millis }): RaftRunReport {
-  const run = withLeader(options);
+  const run = startWithLeader(options);
   const { world, random } = run;
   world.runFor(500);
   // Under heavy loss, the group may have no leader whose stability could be checked.
@@ -81,12 +96,12 @@ export function steadyRaftRun(options: RaftRunOptions & { readonly durationMs: M
     world.runFor(500);
   }
   const leader = run.leader();
-  const now = leader === undefined ? -1 : world.node(leader).replica.status().term;
-  if (now !== term) run.violate('stable leadership', `term ${term} became ${now} without a fault.`);
-  return settled(run);
+  const finalTerm = leader === undefined ? -1 : world.node(leader).replica.status().term;
+  if (finalTerm !== term) run.violate('stable leadership', `term ${term} became ${finalTerm} without a fault.`);
+  return settleAndFinish(run);
 }
 
-/** Splits the network again and again; the side without a majority must not write. */
+/** Repeatedly partitions the network, often by isolating the leader. A minority must not commit any write. */
 export function partitionRaftRun(options: RaftRunOptions & { readonly durationMs: Millis }): RaftRunReport {
   const run = new RaftRun({ ...options, config: { ...smallLimits, ...options.config } });
   const { world, random } = run;
@@ -98,10 +113,10 @@ export function partitionRaftRun(options: RaftRunOptions & { readonly durationMs
     if (chance(random, 0.7)) world.network.heal();
     world.runFor(below(random, 1_500));
   }
-  return settled(run);
+  return settleAndFinish(run);
 }
 
-/** Cuts the power of all servers at once, again and again, in the middle of their writes. */
+/** Repeatedly cuts the power of all servers at the same moment, under load, and restarts them one by one. */
 export function powerCutRun(options: RaftRunOptions & { readonly durationMs: Millis }): RaftRunReport {
   const run = new RaftRun({ ...options, config: { ...smallLimits, ...options.config } });
   const { world, random } = run;
@@ -115,19 +130,19 @@ export function powerCutRun(options: RaftRunOptions & { readonly durationMs: Mil
     }
     run.until(() => run.leader() !== undefined, 10_000, 'an election after a power cut');
   }
-  return settled(run);
+  return settleAndFinish(run);
 }
 
 /**
- * One server, usually the leader, has lines that are too slow for the load. The others must serve as if it were dead.
- * Lines and writes have a tenth of their real size.
+ * Gives one server, usually the leader, links that are too slow for the load. The others must serve writes as well as
+ * if that server were dead. The bandwidth and the writes are scaled down to a tenth of a realistic size.
  */
 export function slowServerRun(options: RaftRunOptions & { readonly durationMs: Millis }): RaftRunReport {
-  const run = withLeader({ pauseMs: 300, ...options, nodeCount: Math.max(3, options.nodeCount) });
+  const run = startWithLeader({ pauseMs: 300, ...options, nodeCount: Math.max(3, options.nodeCount) });
   const { world, random } = run;
   world.runFor(below(random, 1_000));
   const slow = (chance(random, 0.7) ? run.leader() : undefined) ?? (pick(random, world.names) as string);
-  // As on a stream, messages wait instead of being dropped.
+  // The huge queue makes messages wait instead of being dropped, as on a TCP connection.
   slowNode(run, slow, { bandwidth: 12_500, queueBytesMax: 1e9 });
 
   const call = (succeed: () => void): void => {
@@ -138,12 +153,13 @@ export function slowServerRun(options: RaftRunOptions & { readonly durationMs: M
     });
   };
   checkProgress(run, { call, everyMs: 100, durationMs: options.durationMs });
-  return settled(run);
+  return settleAndFinish(run);
 }
 
 /**
- * An import fills equal links of 10 to 100 Mbit/s, with either preset. Each writer waits for its response, so a write takes
- * about 3 s at most. No write may fail, and the leader must stay. Links and writes have a tenth of their real size.
+ * Simulates a bulk import that saturates the links, which all have the same bandwidth of 10 to 100 Mbit/s. No write may
+ * fail, and the leader must not change. Each writer waits for its response before it writes again, which limits the
+ * backlog to about 3 seconds. The bandwidth and the writes are scaled down to a tenth of their real size.
  */
 export function importRun(options: RaftRunOptions & { readonly durationMs: Millis }): RaftRunReport {
   const random = seededRandom(options.seed).fork('import');
@@ -155,13 +171,14 @@ export function importRun(options: RaftRunOptions & { readonly durationMs: Milli
   const run = new RaftRun({ preset, pauseMs: 300, ...options });
   const { world } = run;
   const termOf = (name: string): number => world.node(name).replica.status().term;
-  // A takeover by the highest id is over by then.
+  // The first leader may hand over to the server with the highest id. Wait until that is over, so that it is not
+  // mistaken for an effect of the import.
   world.runFor(run.config.takeoverStableMs + 5_000);
   run.until(() => run.leader() !== undefined, 5_000, 'the first election');
   const leader = run.leader();
   if (leader === undefined) return run.finish(); // `until` has recorded the violation
   const term = termOf(leader);
-  // As on streams, messages wait instead of being dropped, and none is lost during the import.
+  // As on a TCP connection, messages wait in a queue and are never lost.
   world.network.set({ bandwidth, queueBytesMax: 1e9, loss: 0, delay: preset === 'wan' ? 15 : 1 });
 
   const endsAt = world.now + options.durationMs;
@@ -186,11 +203,14 @@ export function importRun(options: RaftRunOptions & { readonly durationMs: Milli
   if (run.leader() !== leader || termOf(leader) !== term) {
     run.violate('stable leadership', `${leader} lost the leadership during an import at ${megabits} Mbit/s.`);
   }
-  return settled(run);
+  return settleAndFinish(run);
 }
 
-/** Waits until a write is done by whatever server leads by then, and returns how long that took. */
-function gap(run: RaftRun, withinMs: Millis): Millis {
+/**
+ * Measures the gap in availability: proposes a write to each new leader until one succeeds, and returns how long that
+ * took.
+ */
+function measureGap(run: RaftRun, withinMs: Millis): Millis {
   const { world } = run;
   let isDone = false;
   let askedOf: string | undefined;
@@ -212,7 +232,7 @@ function gap(run: RaftRun, withinMs: Millis): Millis {
   );
 }
 
-function gapFigures(run: RaftRun, gaps: readonly Millis[]): void {
+function reportGaps(run: RaftRun, gaps: readonly Millis[]): void {
   run.figure('gapMedianMs', median(gaps));
   run.figure('gapMaxMs', Math.max(0, ...gaps));
   run.figure('gapCount', gaps.length);

@@ -1,3 +1,13 @@
+// Runs the real Raft code inside the simulator. `RaftRun` (run.ts) and the simulated file store both build on this
+// file.
+//
+// - A `RaftServer` is one process. It connects a `RaftMachine` (the protocol) and a `Replica` (which carries out the
+//   machine's effects) to the simulated network, clock and disk, and translates what they do into events for the
+//   checkers. A restart creates a new `RaftServer`.
+// - The `RaftGroup` holds what outlives a process, above all the disks (sim-disk.ts). Scenarios use it to crash servers
+//   and to find the leader.
+//
+// Messages cross the simulated network as objects. They are encoded only to find out how much bandwidth they take.
 import { defined, type Clock, type Millis, type Random } from '@grp/core';
 import type { MapStateMachine, RaftConfig, StateMachine } from '@grp/raft';
 import {
@@ -23,23 +33,28 @@ export type RaftMessages = TypedTransport<{ readonly from: string; readonly mess
 
 export interface RaftGroupOptions {
   readonly world: World<unknown>;
-  /** Those that have a vote from the start. */
+  /** The servers that are voters from the start. */
   readonly servers: readonly string[];
   readonly config: RaftConfig;
-  /** The raft server on a node that has not crashed. */
+  /** Returns the Raft server of a node. It must be called only for a node that has not crashed. */
   readonly serverOf: (name: string) => RaftServer<StateMachine> | undefined;
   readonly observe: (event: RaftEvent | LeaseEvent) => void;
   readonly count: (what: string) => void;
   readonly onFatal: (name: string, cause: unknown) => void;
+  /** Called when a server stops itself, for example because its disk has failed. */
   readonly onStopped: (name: string) => void;
-  /** Wraps the messages of a server, for example to record them. */
+  /** Wraps a server's transport, for example to record its messages. */
   readonly wire?: ((name: string, messages: RaftMessages) => RaftMessages) | undefined;
 }
 
-/** The raft group under a simulated service, with its disks. */
+/** The servers of a simulated Raft group, and their disks. */
 export class RaftGroup {
   readonly options: RaftGroupOptions;
-  /** The streams on which each message was sent. A reset loses the messages that are under way. */
+  /**
+   * For each message, a token that stands for its sender's connections at the time it was sent. A slow leader that
+   * steps down resets its connections to discard its backlog (`dropQueues`). The simulation marks the token as reset,
+   * and receivers then ignore the messages that were still in flight.
+   */
   readonly streamsOf = new WeakMap<Message, { readonly isReset: boolean }>();
   readonly #disks = new Map<string, SimDisk>();
   readonly #payloads = new PayloadCodec();
@@ -56,7 +71,7 @@ export class RaftGroup {
     return new RaftServer(this, host, state, this.options.wire?.(host.name, messages) ?? messages, own);
   }
 
-  /** The server that believes to lead, the one of the latest term if there are several. */
+  /** Returns the running server that considers itself leader. If several do, the highest term wins. */
   leader(): string | undefined {
     const led = this.#servers().filter(
       ([name, server]) => this.options.world.state(name) === 'running' && server.isLeader,
@@ -65,7 +80,7 @@ export class RaftGroup {
     return led.toSorted(([, a], [, b]) => term(b) - term(a))[0]?.[0];
   }
 
-  /** Asks the leader to hand over to this server, or to any. */
+  /** Asks the leader to transfer the leadership to `to`, or by default to a server of its choice. */
   handOver(to?: string): void {
     const { serverOf, count } = this.options;
     const leader = this.leader();
@@ -74,8 +89,8 @@ export class RaftGroup {
   }
 
   /**
-   * Crashes a node. After `host`, a power failure, writes that were not durable may be lost. After `clean`, all of them
-   * are lost.
+   * Crashes a node. `process` kills the process, and its unsynced writes usually survive. `host` is a power failure,
+   * which a random part of those writes survives. `clean` is a power failure that loses all of them.
    */
   crash(name: string, kind: 'process' | 'host' | 'clean', random: Random): void {
     const { world, serverOf } = this.options;
@@ -92,10 +107,12 @@ export class RaftGroup {
 
   observe(event: RaftEvent | LeaseEvent): void {
     this.options.observe(event);
+    // When a server becomes leader, check every server's lease. An old leader may be paused or idle, and then takes no
+    // step in which it would report its lease.
     if (event.type === 'role' && event.role === 'leader') for (const [, server] of this.#servers()) server.tellLease();
   }
 
-  /** Those that have not crashed. */
+  /** Returns the servers that have not crashed, including paused ones. */
   #servers(): (readonly [name: string, server: RaftServer<StateMachine>])[] {
     const { world, serverOf } = this.options;
     return world.names.flatMap((name) => {
@@ -105,7 +122,12 @@ export class RaftGroup {
   }
 }
 
-/** Moments at which a crash is most dangerous. */
+/**
+ * The moments at which a crash is most likely to expose a bug:
+ * - `vote-sent`: a server grants a vote.
+ * - `synced`: the disk has finished a sync, but the server has not been told yet.
+ * - `leader-appended`: the leader appends entries, which are not yet durable on its own disk.
+ */
 export type Moment = 'vote-sent' | 'synced' | 'leader-appended';
 
 interface RaftServerOptions {
@@ -115,12 +137,13 @@ interface RaftServerOptions {
   /** Changes what the server reads from its disk, for tests. */
   readonly retell?: ((restored: Restored | undefined) => Restored | undefined) | undefined;
   readonly onEffect?: (effect: Effect) => void;
-  /** True: the server crashes. */
+  /** Called at each `Moment`. Returns true if it has scheduled a crash of the server. */
   readonly onMoment?: (name: string, moment: Moment) => boolean;
+  /** Called when the server has recovered from damage to its disk. */
   readonly onRecovered?: (name: string) => void;
 }
 
-/** One process of a server in the simulator: the real machine and replica, on a simulated disk. */
+/** One process of a server in the simulator. */
 export class RaftServer<State extends StateMachine = MapStateMachine> {
   readonly replica: Replica;
   readonly storage: SimStorage;
@@ -179,6 +202,7 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
       onRestored: (index) => this.#observe({ type: 'restore', index }),
       onFatal: (cause) => onFatal(name, cause),
     });
+    // The second listener is called when part of a long message has arrived.
     messages.onReceive(
       (_, { from, message }) => {
         if (!isLost(message)) this.replica.receive(from, message);
@@ -199,7 +223,7 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
     return this.#host.clock;
   }
 
-  /** Ms until its next timer fires. */
+  /** The time until the machine's next timer fires, or undefined if it has none. */
   get timerMs(): Millis | undefined {
     const at = this.#machine.nextDeadline();
     return at === undefined ? undefined : at - this.clock.now();
@@ -209,13 +233,14 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
     return this.#role === 'leader';
   }
 
-  /** Reports that this server would serve reads alone now, if that is so. */
+  /** Emits a `leased` event for the lease checker if this server considers its lease valid right now. */
   tellLease(): void {
     if (!this.#machine.isLeased(this.clock.now())) return;
     const { term, appliedIndex } = this.#machine.status();
     this.#observe({ type: 'leased', term, appliedIndex });
   }
 
+  /** Translates an effect of the machine into events for the checkers, and detects two of the `Moment`s. */
   #onEffect(effect: Effect): void {
     const { onEffect, onMoment, onRecovered } = this.#options;
     const { name } = this.#host;
@@ -252,7 +277,7 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
 
 type WithoutTimeAndNode<Event> = Event extends unknown ? Omit<Event, 'at' | 'node'> : never;
 
-/** Calls the listener after each step. */
+/** A `RaftMachine` that calls `stepped` after each step, so that its lease is checked whenever its state changes. */
 class WatchedMachine extends RaftMachine {
   readonly #stepped: () => void;
 

@@ -1,3 +1,12 @@
+// The storage of a simulated Raft server (server.ts). It models log entries and snapshots instead of files and bytes,
+// and reproduces what can go wrong with them: slow or failed syncs, lost or torn writes, and corruption.
+//
+// - A `DiskImage` is the stored data: term and vote, log, and snapshot.
+// - A `SimDisk` holds the durable image, and outlives the server's processes.
+// - A `SimStorage` is the `RaftStorage` of one process. It has a second image, which plays the role of the page cache.
+//
+// A write changes the process's image immediately, and reaches the durable image with the next sync. If the server
+// crashes before that, `SimDisk.crash` decides how much of the write survives.
 import { below, chance, fraction, type Clock, type Millis, type Random } from '@grp/core';
 import { joined } from '@grp/core/wire';
 import type { SnapshotPieces } from '@grp/raft';
@@ -11,13 +20,14 @@ import type {
   SnapshotInfo,
 } from '@grp/raft/protocol';
 
-/** An operation of a disk. */
+/** One change to a `DiskImage`. */
 export type DiskOperation =
   | { readonly type: 'persist'; readonly write: PersistWrite }
   | {
       readonly type: 'snapshot';
       readonly snapshot: SnapshotInfo;
       readonly bytes: Uint8Array;
+      /** Whether the snapshot replaces the whole log, as a snapshot received from the leader does. */
       readonly empties: boolean;
     }
   | { readonly type: 'compact'; readonly through: number }
@@ -26,11 +36,12 @@ export type DiskOperation =
 /** The contents of a server's directory. */
 export class DiskImage {
   hardState: HardState = { term: 0, vote: undefined };
+  /** The position just before the first of `entries`. */
   base: LogPosition = { index: 0, term: 0 };
   entries: Entry[] = [];
   snapshot: { readonly info: SnapshotInfo; readonly bytes: Uint8Array } | undefined;
   commit = 0;
-  /** Reported at each start until the server has recovered. */
+  /** Which parts may have lost data. The server is told at each start, until it reports that it has recovered. */
   damage = { log: false, hardState: false };
 
   get last(): number {
@@ -59,6 +70,7 @@ export class DiskImage {
     }
   }
 
+  /** Removes the entry at `index` and all later entries. */
   cutFrom(index: number): void {
     this.entries.length = Math.max(0, Math.min(this.entries.length, index - this.base.index - 1));
   }
@@ -70,7 +82,7 @@ export class DiskImage {
       this.entries = [];
     }
     if (truncateFrom !== undefined) this.cutFrom(truncateFrom);
-    // Entries after a lost write do not fit, and the log ends before them when it is read.
+    // If an earlier write was lost, these entries would leave a gap. Drop them, because a real log ends at a gap.
     for (const entry of entries) if (entry.index === this.last + 1) this.entries.push(entry);
     this.commit = commit;
   }
@@ -79,7 +91,7 @@ export class DiskImage {
     const count = through - this.base.index;
     if (count <= 0) return;
     const last = this.entries[count - 1];
-    if (last === undefined) return; // after a lost write
+    if (last === undefined) return; // a lost write has left the log too short
     this.base = { index: last.index, term: last.term };
     this.entries.splice(0, count);
   }
@@ -91,11 +103,11 @@ export class SimDisk {
   #hasRun = false;
 
   /**
-   * Decides which writes survive a crash that were not durable: some of the first ones, and perhaps a part of the
-   * next.
+   * Decides what a crash leaves of the unsynced writes in `open`. A random prefix of them survives, and the write after
+   * that prefix may be torn, which means stored only in part.
    */
   crash(open: readonly DiskOperation[], kind: 'process' | 'host', random: Random): void {
-    // The kernel still writes the data of a killed process.
+    // A killed process usually loses nothing, because the kernel still writes out the data that it was handed.
     const keepsAll = kind === 'process' && chance(random, 0.7);
     const kept = keepsAll ? open.length : below(random, open.length + 1);
     for (const operation of open.slice(0, kept)) this.image.do(operation);
@@ -103,7 +115,11 @@ export class SimDisk {
     if (torn?.type === 'persist' && chance(random, 0.6)) this.#tear(torn.write, random);
   }
 
-  /** Corrupts acknowledged entries at the end while the server is down. Sometimes, everything is unreadable. */
+  /**
+   * Simulates bit rot while the server is down. It destroys up to 20 entries at the end of the log, even acknowledged
+   * ones, or sometimes the whole log and the snapshot. It may also roll back the term and erase the vote. The server is
+   * told about the damage when it starts.
+   */
   rot(random: Random): void {
     const { image } = this;
     image.damage = { ...image.damage, log: true };
@@ -119,12 +135,17 @@ export class SimDisk {
     }
   }
 
-  /** Corruption that is not noticed, as in a log that mistakes corrupt entries for an incomplete last write. */
+  /**
+   * Drops the last `count` entries without telling the server, like a log that mistakes corruption for a torn write.
+   */
   rotUnnoticed(count: number): void {
     this.image.cutFrom(this.image.last + 1 - count);
   }
 
-  /** The data that the server reads when it starts. A random number of the last entries is in memory. */
+  /**
+   * Returns what the server finds on its disk when it starts, or undefined at its first start. Only a random suffix of
+   * the log (`tail`) is loaded into memory, so the server has to fetch older entries with `readLog`.
+   */
   restore(random: Random): Restored | undefined {
     const { image } = this;
     if (!this.#hasRun) {
@@ -132,6 +153,7 @@ export class SimDisk {
       return undefined;
     }
     const { base, entries, hardState, commit, last, damage } = image;
+    /** The first index of each stretch of entries that have the same term. */
     const runs: { from: number; term: number }[] = [];
     for (const { index, term } of entries) if (runs.at(-1)?.term !== term) runs.push({ from: index, term });
     const tail = chance(random, 0.5) ? entries.slice() : entries.slice(below(random, entries.length + 1));
@@ -152,22 +174,23 @@ export class SimDisk {
     const { hardState, ...rest } = write;
     const isHardStateThere = hardState !== undefined && chance(random, 0.5);
     this.image.do({ type: 'persist', write: { ...rest, entries, ...(isHardStateThere && { hardState }) } });
-    // An incomplete frame looks like a corrupt one that was acknowledged. A missing frame does not.
+    // A half-written record cannot be told apart from an acknowledged record that was corrupted later, so it is
+    // reported as damage. If the write happens to end between two records, the log looks intact.
     if (chance(random, 0.7)) this.image.damage = { ...this.image.damage, log: true };
   }
 }
 
-/** Faults of a disk. */
+/** The faults that `SimStorage.setTrouble` can inject. */
 export interface DiskFaults {
   /** Each sync takes up to this much longer. */
   readonly slowMs?: Millis;
-  /** Syncs never end. */
+  /** No sync completes until this fault is lifted. */
   readonly hangs?: boolean;
-  /** The next sync fails and loses its writes. */
+  /** The next sync fails, and may lose any of its writes. */
   readonly fails?: boolean;
 }
 
-interface Open {
+interface UnsyncedWrite {
   readonly operation: DiskOperation;
   readonly done: (failure?: string) => void;
 }
@@ -177,19 +200,23 @@ export interface SimStorageOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly name: string;
-  /** Called after each sync, before the server knows of it. True: the server crashes now. */
+  /** Called after each sync. If it returns true, the server is about to crash, and is never told of the sync. */
   readonly diesAfterSync?: () => boolean;
 }
 
-/** The disk of one process of a server. Syncs run one at a time, and each one stores all waiting writes. */
+/**
+ * The storage of one process of a server. Syncs run one at a time, and each covers all writes that were waiting when it
+ * began (group commit).
+ */
 export class SimStorage implements RaftStorage {
   readonly #options: SimStorageOptions;
   /** The data that this process reads, durable or not. */
   readonly #view = new DiskImage();
-  #open: Open[] = [];
+  #unsynced: UnsyncedWrite[] = [];
   #isSyncing = false;
   #faults: DiskFaults = {};
   #snapshotNumber = 0;
+  /** The snapshot that is being received from the leader. `size` is the number of bytes received so far. */
   #staging: { readonly id: string; readonly bytes: Uint8Array; size: number } | undefined;
 
   constructor(options: SimStorageOptions) {
@@ -202,18 +229,19 @@ export class SimStorage implements RaftStorage {
     return this.#view.entries;
   }
 
-  /** Writes that may be lost in a crash. */
+  /** The writes that have not been synced yet, and so may be lost in a crash. */
   get open(): readonly DiskOperation[] {
-    return this.#open.map(({ operation }) => operation);
+    return this.#unsynced.map(({ operation }) => operation);
   }
 
+  /** Replaces the current faults. Pass `{}` to make the disk healthy, which also resumes a hanging sync. */
   setTrouble(faults: DiskFaults): void {
     this.#faults = faults;
     this.#sync();
   }
 
   persist(write: PersistWrite, done: (failure?: string) => void): void {
-    this.#do({ type: 'persist', write }, done);
+    this.#write({ type: 'persist', write }, done);
   }
 
   readLog(
@@ -225,17 +253,17 @@ export class SimStorage implements RaftStorage {
       const start = from - base.index - 1;
       const end = to - base.index;
       if (start < 0 || end > entries.length) return done(undefined);
-      // About forty bytes for each entry. The number must be limited, but need not be exact.
+      // Approximate `bytesMax` by assuming 64 bytes per entry.
       return done(entries.slice(start, Math.min(end, start + Math.max(1, Math.floor(bytesMax / 64)))));
     });
   }
 
   compact(through: number): void {
-    this.#do({ type: 'compact', through }, () => {});
+    this.#write({ type: 'compact', through }, () => {});
   }
 
   recovered(): void {
-    this.#do({ type: 'recovered' }, () => {});
+    this.#write({ type: 'recovered' }, () => {});
   }
 
   saveSnapshot(
@@ -245,16 +273,16 @@ export class SimStorage implements RaftStorage {
   ): void {
     const { index, term, configuration } = position;
     const id = `${this.#options.name}-${index}-${term}-${this.#snapshotNumber++}-${below(this.#options.random, 65_536)}`;
-    const drawing = (pieces as Iterable<Uint8Array>)[Symbol.iterator]();
-    const drawn: Uint8Array[] = [(drawing.next() as IteratorYieldResult<Uint8Array>).value];
-    // The other pieces are read later, when more commands have been applied. If a newer snapshot was installed
-    // meanwhile, this one must not replace it.
+    const remaining = (pieces as Iterable<Uint8Array>)[Symbol.iterator]();
+    const collected: Uint8Array[] = [(remaining.next() as IteratorYieldResult<Uint8Array>).value];
+    // As `RaftStorage` specifies, only the first piece is read during this call. The rest are read later, when more
+    // commands may have been applied. If a newer snapshot has been installed by then, this one must not replace it.
     this.#later(5, () => {
-      for (let next = drawing.next(); next.done !== true; next = drawing.next()) drawn.push(next.value);
-      const bytes = joined(drawn);
+      for (let next = remaining.next(); next.done !== true; next = remaining.next()) collected.push(next.value);
+      const bytes = joined(collected);
       const snapshot = { id, index, term, configuration, sizeBytes: bytes.length };
       if ((this.#view.snapshot?.info.index ?? 0) >= index) return done(undefined);
-      return this.#do({ type: 'snapshot', snapshot, bytes, empties: false }, (failure) =>
+      return this.#write({ type: 'snapshot', snapshot, bytes, empties: false }, (failure) =>
         done(failure === undefined ? snapshot : undefined),
       );
     });
@@ -292,28 +320,28 @@ export class SimStorage implements RaftStorage {
     const isWhole = staging?.id === snapshot.id && staging.size === snapshot.sizeBytes;
     if (!isWhole) return this.#later(0.5, () => done(undefined));
     const { bytes } = staging;
-    return this.#do({ type: 'snapshot', snapshot, bytes, empties: true }, (failure) =>
+    return this.#write({ type: 'snapshot', snapshot, bytes, empties: true }, (failure) =>
       done(failure === undefined ? inPieces(bytes) : undefined),
     );
   }
 
-  #do(operation: DiskOperation, done: (failure?: string) => void): void {
+  #write(operation: DiskOperation, done: (failure?: string) => void): void {
     this.#view.do(operation);
-    this.#open.push({ operation, done });
+    this.#unsynced.push({ operation, done });
     this.#sync();
   }
 
   #sync(): void {
     const { disk, random, diesAfterSync } = this.#options;
-    if (this.#isSyncing || this.#open.length === 0 || this.#faults.hangs === true) return;
+    if (this.#isSyncing || this.#unsynced.length === 0 || this.#faults.hangs === true) return;
     this.#isSyncing = true;
-    const batch = this.#open.length;
+    const batch = this.#unsynced.length;
     this.#later(1 + (this.#faults.slowMs ?? 0), () => {
       this.#isSyncing = false;
       if (this.#faults.hangs === true) return;
-      const synced = this.#open.splice(0, batch);
+      const synced = this.#unsynced.splice(0, batch);
       const isFailed = this.#faults.fails === true;
-      // After a failed sync, any writes may be on the disk. Here, it is some of the first.
+      // After a real sync has failed, any of its writes may be on the disk. The simulation keeps a random prefix.
       const kept = isFailed ? below(random, synced.length + 1) : synced.length;
       for (const { operation } of synced.slice(0, kept)) disk.image.do(operation);
       if (isFailed) this.#faults = {};
@@ -323,13 +351,14 @@ export class SimStorage implements RaftStorage {
     });
   }
 
+  /** Calls `action` after a random I/O delay of 0.1 ms plus up to `spreadMs`. */
   #later(spreadMs: Millis, action: () => void): void {
     const { clock, random } = this.#options;
     clock.wakeAt(clock.now() + 0.1 + spreadMs * fraction(random), action);
   }
 }
 
-/** Cuts the bytes into random pieces, as when a disk returns them. */
+/** Splits a snapshot into small pieces, regardless of the pieces in which it was written, as reading a file would. */
 function inPieces(bytes: Uint8Array): Uint8Array[] {
   const pieceBytes = 100;
   return Array.from({ length: Math.ceil(bytes.length / pieceBytes) }, (_, number) =>

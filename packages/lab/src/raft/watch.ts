@@ -1,18 +1,21 @@
+// Records a simulated Raft group for the lab's studies, which draw it as a space-time diagram. Each message gets a
+// short label, such as `append 4-6` or `vote? t3` (a vote request in term 3).
 import { decodeMapCommand } from '@grp/raft/portable';
 import type { Entry, Message } from '@grp/raft/protocol';
 import { TraceTap, type Described } from '../trace/tap.ts';
 import { RaftRun, type RaftRunOptions } from './run.ts';
 
 interface WatchedRaftOptions extends Omit<RaftRunOptions, 'wire' | 'onRole'> {
-  /** Shows entries by the values that they write (default: by their index). */
+  /** Labels appended entries with the values that they write, instead of with their indexes. */
   readonly showsValues?: boolean;
 }
 
 /** Starts a simulated raft group whose messages, roles and leaders are recorded. */
 export function watchRaft({ showsValues = false, ...options }: WatchedRaftOptions) {
-  let now = (): number => 0; // servers send messages before the run with the clock exists
+  // The servers start inside the run's constructor, and can emit events before `run` is assigned.
+  let now = (): number => 0;
   const tap = new TraceTap(() => now());
-  /** All leaders, in the order of their elections. */
+  /** All leaders so far, in the order of their election. */
   const leaders: { readonly at: number; readonly name: string; readonly term: number }[] = [];
   const run = new RaftRun({
     ...options,
@@ -27,7 +30,7 @@ export function watchRaft({ showsValues = false, ...options }: WatchedRaftOption
   return { run, tap, leaders };
 }
 
-/** As `describe`, but shows the values that entries write. */
+/** Like `describe`, but labels an append with the values that its entries write, if there are any. */
 function withValue(message: Message): Described {
   const described = describe(message);
   if (message.type !== 'append-request' || message.entries.length === 0) return described;
@@ -35,7 +38,7 @@ function withValue(message: Message): Described {
   return values.length === 0 ? described : { kind: described.kind, label: values.join(' ') };
 }
 
-/** The value that an entry writes. */
+/** Returns the value that an entry writes, or undefined if the entry is not a `put`. */
 export function decodeValue({ payload }: Entry): string | undefined {
   if (payload.type !== 'command') return undefined;
   const command = decodeMapCommand(payload.command);
