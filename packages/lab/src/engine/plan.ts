@@ -11,17 +11,20 @@ import type { GroupDelivery } from '@grp/sim/checkers';
 export type Who = string;
 
 interface At {
-  /**
-   * When the step is executed, in virtual ms since the plan began. For a group, it begins once the group has formed.
-   */
+  /** When the step is executed, in virtual ms since the plan began. A group forms before its plan begins. */
   readonly at: Millis;
 }
 
 /** One step of a plan. Plans are plain data, so that they can be saved, changed and run again. */
 export type Step = At &
-  /** The node sends `count` messages, one at a random moment in each interval of `everyMs`. */
   (
-    | { readonly type: 'multicast'; readonly node: Who; readonly count: number; readonly everyMs: Millis }
+    | {
+        readonly type: 'multicast';
+        readonly node: Who;
+        readonly count: number;
+        /** The node sends one message at a random moment in each interval of this length, `count` messages in all. */
+        readonly everyMs: Millis;
+      }
     | { readonly type: 'crash'; readonly node: Who }
     /** A leader multicasts by sending to one member after another. This step crashes it after `sends` such sends. */
     | { readonly type: 'crash-after-sends'; readonly node: Who; readonly sends: number }
@@ -45,7 +48,7 @@ export type Step = At &
     | (Link & { readonly type: 'link-delay'; readonly extraMs: Millis })
     /** Restarts a crashed server with the data on its disk. Only a replicated log supports this step. */
     | { readonly type: 'restart'; readonly node: string }
-    /** Adds up to `extraMs` to each disk sync of the server. Only a replicated log supports this step. */
+    /** Makes each disk sync of the server take up to `extraMs` longer. Only a replicated log supports this step. */
     | { readonly type: 'slow-disk'; readonly node: Who; readonly extraMs: Millis }
   );
 

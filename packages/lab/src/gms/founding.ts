@@ -118,7 +118,7 @@ class GmsFoundingRun extends Run<GmsMember> {
     const name = pick(random, names) as string;
     if (chance(random, 0.4)) partition(0.5)(this);
     else if (chance(random, 0.1)) {
-      for (const other of names) world.crash(other);
+      for (const node of names) world.crash(node);
     } else if (world.state(name) === 'crashed') world.restart(name);
     else {
       world.crash(name);

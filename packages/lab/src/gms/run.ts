@@ -1,6 +1,6 @@
 // Simulated test runs of the real group protocol (`@grp/gms`). `GmsRun` connects a cluster (cluster.ts) to the checkers
-// of group communication, and provides the faults. Four scenarios use it, which protocols.ts offers to `grp sim run
-// gms`:
+// of group communication, and provides the faults. protocols.ts makes this file's four scenarios available to
+// `grp sim run gms`:
 // - `gmsChaosRun` injects random crashes, leaves, pauses and network faults.
 // - `gmsLimitsRun` fills the send queues, and pauses members for just less than the timeout.
 // - `gmsSlowRun` throttles the links of one member.
@@ -21,7 +21,7 @@ import { Run, type RunReport } from '../engine/run.ts';
 import { checkProgress, slowNode } from '../engine/slow-node.ts';
 import { createGmsCluster, statusesOf, type GmsClusterOptions, type GmsMember } from './cluster.ts';
 
-/** The faults of `gmsChaosRun`. Those that stop a member do nothing unless the group can spare one (see `maySpare`). */
+/** The faults of `gmsChaosRun`. They stop or pause a member only if the group can spare one (see `maySpare`). */
 const faults = {
   crash: (run, name) => run.takeDown('crash', name),
   'mid-multicast': (run, name) => run.takeDown('mid-multicast', name),
@@ -71,7 +71,7 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
   readonly #unconfirmed = new Set<NodeId>();
   #lastDeliveryAt = 0;
   #longestGapMs = 0;
-  /** Set at the end of `settle`. */
+  /** Whether `settle` has finished. Only then does `finish` require the group to be whole. */
   #isOver = false;
 
   constructor(options: GmsRunOptions) {
@@ -251,7 +251,7 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
   }
 
   /**
-   * Plays the operator in the one case where a cluster of three cannot recover by itself.
+   * Does what an operator would do when a cluster of three is stuck after an unconfirmed leave.
    *
    * Suppose that one member is excluded while another is leaving, and the leave then ends unconfirmed. The last member
    * has now lost the majority of its view of two. Usually, the restart of the leaver repairs that, and the run checks

@@ -1,13 +1,12 @@
 // Explains to a student why the workers of a group ended up with different colours. (See messages.ts for workers, and
 // index.ts for levels.) `LabRun` calls `firstDivergence` at the end of a run. It compares the workers' deliveries
-// position by position, and then searches the trace for the cause of the first mismatch. The result is a sentence such
-// as:
+// position by position, and then searches the trace for the cause of the first mismatch. For example, it may report:
 //
 // "At position 3, n2 delivered n1-3, and n3 delivered n2-1: n1 crashed in the middle of this multicast, before it sent
 // n1-3 to n3."
 //
-// The cause is a heuristic that covers the known weaknesses of gms1 to gms4. This file also declares the report of a
-// run.
+// The search for the cause is a heuristic that covers the known weaknesses of gms1 to gms4. This file also declares
+// `LabReport`, the result of a run.
 import type { Departure, SpaceTimeEvent } from '../../spacetime/events.ts';
 import type { ColourChange } from './messages.ts';
 import type { Violation } from '@grp/sim';

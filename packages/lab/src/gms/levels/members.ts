@@ -31,8 +31,7 @@ type Verdict = 'take' | 'drop' | 'keep';
 const mailboxMax = 4_096;
 
 /**
- * gms1 (Groupy §3.1): members send their messages to the leader, which forwards each to all members, one after the
- * other. This is correct as long as no process crashes and no message is lost.
+ * gms1 (Groupy §3.1) has a fixed leader. It is correct as long as no process crashes and no message is lost.
  *
  * A new member receives the state with its first view. This differs from the assignment, in which every worker
  * multicasts its state.
@@ -242,8 +241,8 @@ export class Gms2 extends Gms1 {
 /**
  * gms3 (Groupy §3.3) completes a multicast that a crash has interrupted. The leader numbers all multicasts, including
  * views, and every member remembers the last one. A new leader resends that message before its own view, and members
- * drop duplicates by their number. One message is enough, because a leader sends in the order of succession, so its
- * successor has every message that any other member has.
+ * drop duplicates by their number. One message is enough, because only the last multicast can be incomplete. And since
+ * a leader sends in the order of succession, its successor has that message if any member does.
  *
  * This requires reliable, ordered links and a failure detector that is never wrong. It also fails if the last message
  * is a view of the crashed leader: members that already follow the successor never accept that view, and so wait for
@@ -373,8 +372,8 @@ export class Gms4 extends Gms3 {
     const last = this.last;
     if (last !== undefined) this.#unacked.push(last);
     super.lead(now);
-    // Order the requests that this member had sent to the old leader in vain. Iterate over a copy, because each
-    // delivery removes an entry.
+    // Order this member's own requests that are still pending. Iterate over a copy, because each delivery removes an
+    // entry.
     for (const message of Array.from(this.#own)) this.order(message);
   }
 

@@ -4,9 +4,9 @@
 // 2. `runPlan` executes the steps. It calls back into `LabRun` to multicast, crash, join and so on.
 // 3. The group gets `plan.settleMs` to recover, and then the run builds its report.
 //
-// `LabRun` also plays the failure detector for all members. It reports real crashes after a short delay, and is wrong
-// only when a `suspect` step says so. `RunLog` collects what the members report, for the checkers, for the space-time
-// diagram, and for the explanation of any divergence (divergence.ts).
+// `LabRun` also plays the failure detector for all members. It reports real crashes after a short delay, and reports a
+// live member as down only when a `suspect` step says so. `RunLog` collects what the members report, for the checkers,
+// for the space-time diagram, and for the explanation of any divergence (divergence.ts).
 import { below, chance, fraction, type Millis, type Random } from '@grp/core';
 import { hexOf as toHex } from '@grp/core/wire';
 import { createWorld, History, seededRandom, TypedMessages, type World } from '@grp/sim';
@@ -40,8 +40,8 @@ export class LabRun implements PlannedSystem {
   readonly #messages = new TypedMessages<Wire>();
   readonly #tap = new TraceTap(() => this.world.now);
   readonly #founders: readonly string[];
-  // Link delays, messages and faults have separate random generators. A level that draws more numbers for its faults
-  // thus still gets the same delays and messages as the other levels.
+  // Link delays, colour changes and faults have separate random generators. How many numbers the faults draw depends on
+  // the level, and this must not affect the delays and changes, so that runs under different levels are comparable.
   readonly #delays: Random;
   readonly #changes: Random;
   readonly #faults: Random;
@@ -102,7 +102,7 @@ export class LabRun implements PlannedSystem {
     this.#beganAt = this.world.now;
     this.#log.formed();
     const lastAt = runPlan(plan, this, this.#changes);
-    // The event `calm` tells the checkers that no more faults are scheduled, which starts the liveness deadline.
+    // After the last step, a `calm` event starts the checkers' liveness deadline. It does not end any fault.
     this.world.at(this.#beganAt + lastAt, () => this.#log.history.record({ type: 'calm', at: lastAt }));
     this.#endsAt = this.#beganAt + lastAt + plan.settleMs;
   }
