@@ -1,26 +1,42 @@
+// Draws a space-time diagram as text, for the terminal output of `grp lab` and for the plain HTML export. Each process
+// has a column, called its "lane", and time runs downwards. A message is an arrow between lanes. A "mark" is an event
+// within one process, such as a delivery or a crash.
+//
+// `drawSpaceTime` works in three steps:
+// 1. `spaceTimeRows` groups the events into rows. A row holds either the arrows of one multicast or several marks.
+// 2. `chooseRows` drops rows if there are too many. It keeps the "key" rows, which the reader should not miss (faults
+//    and lost messages, for example), and their neighbours.
+// 3. `drawArrow` and `drawMarks` write each remaining row into a `Line`.
+//
+// The result contains no colour codes. Each piece of text has a `Tone`, which the caller can map to a colour.
 import type { SpaceTimeEvent, Arrival, Departure, Mark } from './events.ts';
 import type { Millis } from '@grp/core';
 
-/** The meaning of a piece of a line, for its colour. */
+/** What a piece of text in the diagram represents, so that the caller can choose a colour for it. */
 export type Tone = 'plain' | 'faint' | 'arrow' | 'lost' | 'deliver' | 'view' | 'crash' | 'suspect' | 'key';
 
-/** A line in pieces, from left to right. */
+/** One line of the diagram, as pieces of text from left to right. Each piece has a single tone. */
 export type ToneLine = readonly { readonly text: string; readonly tone: Tone }[];
 
 /** How a space-time diagram is drawn as text. */
 export interface DrawOptions extends RowOptions {
-  /** Columns (default 80, at least 40). */
+  /** The width of the diagram in characters (default 80, at least 40). */
   readonly width?: number;
-  /** False: only ASCII (default true). */
+  /** Set this to false to draw with ASCII symbols only (default true). */
   readonly unicode?: boolean;
-  /** The most rows (default 60). Rows around faults and key marks are kept. */
+  /**
+   * The maximum number of event rows (default 60). A longer diagram keeps only its first row and the rows around
+   * faults, lost messages and the marks that `isKey` selects. An extra line stands in for each gap.
+   */
   readonly rowsMax?: number;
 }
 
+/** The width of the time column on the left, in characters. */
 const clockWidth = 9;
+/** The maximum width of a lane, in characters. */
 const laneMax = 16;
 
-/** The sign of each thing, and the one that is used in ASCII. */
+/** Each symbol of the diagram, in Unicode and in ASCII. */
 const signs = {
   axis: ['│', '|'],
   from: ['●', '*'],
@@ -45,7 +61,7 @@ const signOf =
   (name) =>
     signs[name][unicode ? 0 : 1];
 
-/** Explains the signs. */
+/** Returns one line of text that explains the symbols of a diagram. Pass false for the ASCII symbols. */
 export function spaceTimeLegend(unicode = true): string {
   const sign = signOf(unicode);
   return [
@@ -60,7 +76,10 @@ export function spaceTimeLegend(unicode = true): string {
   ].join(' · ');
 }
 
-/** Draws a space-time diagram: a lane for each process, time downwards (not to scale), messages as arrows. */
+/**
+ * Draws a space-time diagram as lines of text. Each process in `lanes` gets a column, time runs downwards (not to
+ * scale), and messages are arrows. The first line names the columns.
+ */
 export function drawSpaceTime(
   events: readonly SpaceTimeEvent[],
   lanes: readonly string[],
@@ -73,7 +92,7 @@ export function drawSpaceTime(
   const columnOf: ColumnOf = (lane) => clockWidth + Math.max(0, lanes.indexOf(lane)) * laneWidth;
   const title = new Line('ms');
   for (const lane of lanes) title.put(columnOf(lane), lane.slice(0, laneWidth - 1), 'plain');
-  /** Processes that have had an event, and not crashed. */
+  // The lanes in which a vertical axis is drawn. A lane's axis starts at its first mark and stops at a crash.
   const living = new Set<string>();
   const lines = chooseRows(spaceTimeRows(events, options), rowsMax).map((row) => {
     const line = new Line(typeof row === 'number' ? sign('gap') : row.at.toFixed(1));
@@ -95,6 +114,7 @@ function drawArrow(line: Line, { lane, label, targets }: ArrowRow, columnOf: Col
   const first = Math.min(source, ...columns);
   const last = Math.max(source, ...columns);
   line.put(first, sign('line').repeat(last - first), 'arrow');
+  // The label goes to the right of the sender, or to its left if all arrows point left.
   const room = last > source ? last - source : source - first;
   const text = label.slice(0, Math.max(0, room - 3));
   line.put(last > source ? source + 2 : source - 1 - text.length, text, 'arrow');
@@ -105,6 +125,7 @@ function drawArrow(line: Line, { lane, label, targets }: ArrowRow, columnOf: Col
   }
 }
 
+/** The layout and the state that all rows of a diagram share. */
 interface Page {
   readonly columnOf: ColumnOf;
   readonly sign: SignOf;
@@ -122,8 +143,10 @@ const tones: Readonly<Record<Mark['mark'], Tone>> = {
   trouble: 'suspect',
 };
 
+/** Draws a row of marks, and updates `living` for the rows that follow. */
 function drawMarks(line: Line, { marks, isKey }: MarkRow, { columnOf, sign, laneWidth, living }: Page): void {
   for (const mark of marks) {
+    // A mark without a lane concerns the whole system, so it is written across the lanes.
     if (mark.lane === '') {
       line.put(clockWidth, `${sign('line').repeat(2)} ${mark.label} `, 'suspect');
       continue;
@@ -137,7 +160,7 @@ function drawMarks(line: Line, { marks, isKey }: MarkRow, { columnOf, sign, lane
   }
 }
 
-/** A line of text that can be overwritten. It begins with the time. */
+/** One line of the diagram, which begins with the time. Text that is put later overwrites text that was put earlier. */
 class Line {
   readonly #letters: string[] = [];
   readonly #tones: Tone[] = [];
@@ -157,6 +180,7 @@ class Line {
     }
   }
 
+  /** Returns the line, with adjacent characters of the same tone joined into one piece. */
   pieces(): ToneLine {
     const pieces: { text: string; tone: Tone }[] = [];
     for (const [index, letter] of this.#letters.entries()) {
@@ -169,7 +193,7 @@ class Line {
   }
 }
 
-/** A message to one or several processes, and whether it was lost. */
+/** A message to one or several processes. Each copy can be lost separately. */
 interface ArrowRow {
   readonly type: 'arrow';
   readonly at: Millis;
@@ -190,24 +214,29 @@ interface MarkRow {
 type SpaceTimeRow = ArrowRow | MarkRow;
 
 interface RowOptions {
-  /** Kinds of messages that are left out (default: acknowledgements). */
+  /** The kinds of messages to leave out (default `['ack']`). */
   readonly hidden?: readonly string[];
-  /** Marks that are important for the reader. */
+  /**
+   * Selects further marks to keep when the diagram exceeds `rowsMax`. Deliveries that it selects get the tone `key`.
+   */
   readonly isKey?: (mark: Mark) => boolean;
 }
 
+/** A mark can join the previous row if it is at most this much later than that row's first mark. */
 const mergeMs = 12;
-// A message that was sent within this time before the end may still arrive.
+/** A message sent within this time of the last event may still be in flight, so it is not drawn as lost. */
 const lateMs = 50;
 const alwaysKey: readonly Mark['mark'][] = ['crash', 'suspect', 'trouble', 'state'];
 
 /**
- * Makes rows from events. Each multicast is one row, and so are marks of different processes at about the same time.
+ * Groups events into rows. The copies of a multicast share a row, and so do marks of different processes at about the
+ * same time.
  */
 function spaceTimeRows(events: readonly SpaceTimeEvent[], options: RowOptions = {}): readonly SpaceTimeRow[] {
   const { hidden = ['ack'], isKey = () => false } = options;
   const arrived = new Set(events.filter((event) => event.type === 'arrival').map(({ serial }) => serial));
   const departed = new Map<number, Departure>();
+  // The instants, as "lane time", at which a process visibly did something: it made a mark or sent more than an ack.
   const eventful = new Set<string>();
   for (const event of events) {
     if (event.type === 'departure') departed.set(event.serial, event);
@@ -226,7 +255,8 @@ function spaceTimeRows(events: readonly SpaceTimeEvent[], options: RowOptions = 
     } else if (event.type === 'mark') {
       addMark(rows, event, alwaysKey.includes(event.mark) || isKey(event));
     } else {
-      // An arrival is only shown if nothing follows from it: the message waits, or is dropped.
+      // The arrow already shows the message. Its arrival gets a mark only if the receiver did nothing visible at that
+      // instant, which suggests that the receiver buffered or dropped the message.
       const origin = departed.get(event.serial);
       if (origin === undefined || hidden.includes(origin.kind) || eventful.has(`${event.lane} ${event.at}`)) continue;
       addMark(rows, { ...event, label: origin.label }, false);
@@ -240,6 +270,7 @@ function sentToCrashed(events: readonly SpaceTimeEvent[]): ReadonlySet<number> {
   const crashed = new Set<string>();
   const serials = new Set<number>();
   for (const event of events) {
+    // Any event after a crash shows that the process has restarted.
     if (event.type === 'mark' && event.mark === 'crash') crashed.add(event.lane);
     else crashed.delete(event.lane);
     if (event.type === 'departure' && crashed.has(event.to)) serials.add(event.serial);
@@ -247,6 +278,7 @@ function sentToCrashed(events: readonly SpaceTimeEvent[]): ReadonlySet<number> {
   return serials;
 }
 
+/** Adds a message to the previous row if it is another copy of the same multicast, and otherwise starts a new row. */
 function addDeparture(
   rows: SpaceTimeRow[],
   { at, lane, to, label }: Departure,
@@ -254,14 +286,17 @@ function addDeparture(
 ): void {
   const last = rows.at(-1);
   const target = { lane: to, isLost };
-  const isKey = isLost && !isFutile; // it is no news that a crashed process receives nothing
+  // A message is "futile" if its receiver had already crashed. Such a loss is expected, so it doesn't make a key row.
+  const isKey = isLost && !isFutile;
   if (last?.type === 'arrow' && last.at === at && last.lane === lane && last.label === label) {
     rows[rows.length - 1] = { ...last, targets: [...last.targets, target], isKey: last.isKey || isKey };
   } else rows.push({ type: 'arrow', at, lane, label, targets: [target], isKey });
 }
 
+/** Adds a mark to the previous row if it fits there, and otherwise starts a new row. */
 function addMark(rows: SpaceTimeRow[], mark: MarkRow['marks'][number], isKey: boolean): void {
   const last = rows.at(-1);
+  // A mark for the whole system spans the lanes, so it cannot share a row.
   const isAlone = mark.lane === '' || (last?.type === 'marks' && last.marks.some(({ lane }) => lane === ''));
   const fits =
     last?.type === 'marks' && mark.at - last.at <= mergeMs && !last.marks.some(({ lane }) => lane === mark.lane);
@@ -270,8 +305,8 @@ function addMark(rows: SpaceTimeRow[], mark: MarkRow['marks'][number], isKey: bo
 }
 
 /**
- * Chooses at most `max` rows: all of them if they fit, otherwise the key rows with their neighbours. A number stands
- * for this many rows that were left out.
+ * Chooses at most `max` rows. If not all rows fit, it takes the first row, then the key rows, and then rows at growing
+ * distances from the key rows. A number in the result stands for that many omitted rows.
  */
 function chooseRows(rows: readonly SpaceTimeRow[], max: number): readonly (SpaceTimeRow | number)[] {
   if (rows.length <= max) return rows;

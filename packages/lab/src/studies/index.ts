@@ -5,7 +5,10 @@ import { quorumStudy } from './quorum.ts';
 import { diskStudy, playground, priorityStudy } from './raft.ts';
 import { suspicionStudy } from './suspicion.ts';
 
-/** Every study of `grp lab run`, in the order of teaching. */
+/**
+ * The studies of `grp lab run`, in the order in which they are taught. A study is a lesson that runs the same events
+ * under several variants of a protocol, so that the outcomes can be compared.
+ */
 export const labStudies: readonly LabStudy[] = [
   playground,
   orderStudy,

@@ -1,3 +1,9 @@
+// The study `order` of `grp lab`, which compares FIFO, causal and total order. A study is a lesson that runs the same
+// events under several variants (see `LabStudy` in engine/study.ts).
+//
+// Four simulated members run `@grp/ordering`. ann asks a question, bob answers as soon as he delivers it, and dan sends
+// two unrelated messages. The link from ann to cat is slow, so bob's answer reaches cat before ann's question does. The
+// report shows each member's "row", which is the sequence of messages that it delivered.
 import { decodeMessage, type Order } from '@grp/ordering/portable';
 import { createWorld, History, seededRandom, type Host, type World } from '@grp/sim';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
@@ -12,7 +18,9 @@ const names = ['ann', 'bob', 'cat', 'dan'];
 const slow = { from: 'ann', to: 'cat' } as const;
 const slowMs = 90;
 const networkMs = { minMs: 2, maxMs: 8 };
+/** How long the members get to form a group, before the trace starts. */
 const formMs = 2_000;
+/** How long the conversation runs. */
 const talkMs = 3_000;
 
 /** Four people talk. In which order does each of them see the messages? */
@@ -53,9 +61,10 @@ export const orderStudy: LabStudy = {
   run: (variant, seed, plan = storyPlan) => talk(variant as Order, seed, plan),
 };
 
+/** Runs the conversation with the given ordering guarantee. `plan` holds any faults that the reader has added. */
 function talk(order: Order, seed: number, plan: Plan): StudyReport {
   const tap = new TraceTap(() => world.now);
-  // Always checks all three orders, because the lesson compares them.
+  // Check all three orders in every variant, so that the report shows which guarantees the variant lacks.
   const checkers = groupCheckers({ orders: ['fifo', 'causal', 'total'], quorum: 'none', withinMs: 20_000 });
   const history = new History<GroupEvent>({ checkers });
   const rows = new Map<string, string[]>(names.map((name) => [name, []]));
@@ -66,14 +75,15 @@ function talk(order: Order, seed: number, plan: Plan): StudyReport {
   };
   const record = (event: GroupEvent): void => {
     history.record(event);
+    // A member's id, such as `ann#1`, is its name and the number of its start. The diagram shows only the name.
     const lane = 'node' in event ? (event.node.split('#')[0] as string) : '';
     if (event.type === 'send') {
       sentAt.set(event.message, event.at);
-      tap.mark(lane, 'send', short(event.message));
+      tap.mark(lane, 'send', shortId(event.message));
     }
     if (event.type === 'install') tap.mark(lane, 'view', `view ${event.view.id}`);
     if (event.type !== 'deliver') return;
-    const label = short(event.message);
+    const label = shortId(event.message);
     rows.get(lane)?.push(label);
     delays.push(event.at - (sentAt.get(event.message) ?? event.at));
     tap.mark(lane, 'deliver', label);
@@ -84,10 +94,11 @@ function talk(order: Order, seed: number, plan: Plan): StudyReport {
   const start = (host: Host): OrderingSubject => {
     const transport: Host['transport'] = (port, options) =>
       tap.datagrams(host.name, host.transport(port, options), describe);
+    // `bare` runs the protocol on plain datagrams. Nothing then fragments long messages, hence the large MTU below.
     return new OrderingSubject({ ...host, transport }, { order, below: 'bare', now: () => world.now, record });
   };
   const world = createWorld<OrderingSubject>({ seed, network: { delay: networkMs, mtuBytes: 65_535 }, start });
-  const startsAt = gather(world, seed);
+  const startsAt = formGroup(world, seed);
   const delay = (from: string, to: string) =>
     from === slow.from && to === slow.to ? { minMs: slowMs, maxMs: slowMs } : networkMs;
   addFaults(plan, { world, tap, delay });
@@ -102,7 +113,7 @@ function talk(order: Order, seed: number, plan: Plan): StudyReport {
     variant: order,
     seed,
     traceHash: world.traceHash(),
-    violations: sinceStart(history.finish(), startsAt).map(named),
+    violations: sinceStart(history.finish(), startsAt).map(withShortNames),
     facts: [
       ...names.map((name, index) => ({ what: `${name} sees`, value: seen[index] as string })),
       { what: 'different rows (1: all are equal)', value: String(new Set(seen).size) },
@@ -112,24 +123,25 @@ function talk(order: Order, seed: number, plan: Plan): StudyReport {
   };
 }
 
-/** Lets the four form a group, and returns when that was done. */
-function gather(world: World<OrderingSubject>, seed: number): number {
+/** Starts the four members and lets them form a group. Returns the time at which the conversation can start. */
+function formGroup(world: World<OrderingSubject>, seed: number): number {
   for (const name of names) world.addNode(name);
   world.network.set({ delay: slowMs }, slow);
+  // The ordering protocol doesn't decide on views itself. This stand-in for the tracker sends them to the members.
   const authority = authorityOf(world, seededRandom(seed).fork('authority'));
   authority.change({ add: names.map((name) => world.node(name).member) });
   world.runFor(formMs);
   return world.now;
 }
 
-/** The finding with the names that the diagram shows. */
-function named(violation: StudyReport['violations'][number]): StudyReport['violations'][number] {
+/** Rewrites the ids in a violation to the short names that the diagram shows. */
+function withShortNames(violation: StudyReport['violations'][number]): StudyReport['violations'][number] {
   const message = violation.message.replaceAll(/(\w+)#\d+:(\d+)/g, '$1-$2').replaceAll(/(\w+)#\d+/g, '$1');
   return { ...violation, message, node: violation.node?.split('#')[0] };
 }
 
-/** `ann#1:2` is the second message of ann: `ann-2`. */
-function short(message: string): string {
+/** Shortens a message id for the diagram. `ann#1:2`, the second message of ann, becomes `ann-2`. */
+function shortId(message: string): string {
   const [sender = '', count = ''] = message.split(':');
   return `${sender.split('#')[0] ?? ''}-${count}`;
 }
@@ -138,6 +150,6 @@ function describe(bytes: Uint8Array): Described {
   const message = decodeMessage(bytes);
   const { type: kind } = message;
   if (message.type !== 'data') return { kind, label: kind };
-  const texts = message.payloads.map((payload) => short(new TextDecoder().decode(payload)));
+  const texts = message.payloads.map((payload) => shortId(new TextDecoder().decode(payload)));
   return { kind, label: texts.join(' ') };
 }

@@ -1,3 +1,13 @@
+// The study `partition` of `grp lab`, which shows how three protocols cope with the same network partition. A study is
+// a lesson that runs the same events under several variants (see `LabStudy` in engine/study.ts).
+//
+// Five nodes are split into a minority (`few`) and a majority (`many`), and are later reconnected. Each variant has its
+// own function:
+// - `listSplit` runs SWIM membership. Both sides continue, and each drops the other from its member lists.
+// - `groupSplit` runs a multicast group (gms). Only the majority keeps delivering messages.
+// - `logSplit` runs a Raft log. Only the majority can commit writes.
+//
+// The `plan` that these functions receive holds any faults that the reader has added.
 import { runLevel } from '../gms/levels/index.ts';
 import type { Plan, Step } from '../engine/plan.ts';
 import { writeOf } from '../raft/client.ts';
@@ -8,10 +18,12 @@ import { WatchedSwim } from '../swim/watch.ts';
 
 const few = ['n1', 'n2'];
 const many = ['n3', 'n4', 'n5'];
+/** How long the partition lasts in the variants swim and raft. The variant gms uses `cutAt` and `healAt` instead. */
 const splitMs = 20_000;
+/** The base delay of a link, to which a reader's `link-delay` step adds. */
 const linkMs = { minMs: 1, maxMs: 5 };
 
-/** The same partition, with a membership, a group and a log. */
+/** Which side of a partition continues in a membership list, in a multicast group and in a replicated log? */
 export const partitionStudy: LabStudy = {
   name: 'partition',
   question:
@@ -22,8 +34,9 @@ export const partitionStudy: LabStudy = {
     question: 'Which side continues while the network is split?',
     options: ['both', 'the greater one', 'neither'],
     answer: (report) => {
-      const few = factOf(report, 'delivered by n1') || factOf(report, 'writes confirmed by n1 and n2');
-      return few === '' ? 0 : few === '0' ? 1 : 2;
+      // Only gms and raft report what the minority achieved. Without that fact, the variant is swim.
+      const minorityCount = factOf(report, 'delivered by n1') || factOf(report, 'writes confirmed by n1 and n2');
+      return minorityCount === '' ? 0 : minorityCount === '0' ? 1 : 2;
     },
     toldAt(report) {
       const cut = firstMark(report, ({ mark }) => mark === 'trouble');
@@ -79,7 +92,10 @@ function listSplit(seed: number, plan: Plan): StudyReport {
 const cutAt = 300;
 const healAt = 3_300;
 
-/** Failure detectors suspect the other side 400 ms after the cut, and trust it again after the repair. */
+/**
+ * Builds the steps of the variant gms. The failure detectors are scripted: they suspect the other side from 400 ms
+ * after the cut until 200 ms after the repair.
+ */
 function groupPlan(): Plan {
   const say = (at: number, node: string): Step => ({ type: 'multicast', at, node, count: 3, everyMs: 300 });
   const doubt = (by: readonly string[], nodes: readonly string[]): readonly Step[] =>
@@ -89,7 +105,7 @@ function groupPlan(): Plan {
     { type: 'partition', at: cutAt, sides: [few, many] },
     ...doubt(few, many),
     ...doubt(many, few),
-    // n1 still believes that it leads. A little later it would refuse the message: GMS_NO_QUORUM.
+    // n1 hasn't noticed the partition yet, so it accepts these messages. A later send would fail with GMS_NO_QUORUM.
     { type: 'multicast', at: cutAt + 20, node: 'n1', count: 3, everyMs: 50 },
     say(cutAt + 1_200, 'n3'),
     { type: 'heal', at: healAt },
@@ -101,7 +117,9 @@ function groupPlan(): Plan {
 async function groupSplit(seed: number, { steps }: Plan): Promise<StudyReport> {
   const own = groupPlan();
   const plan = { ...own, steps: [...own.steps, ...steps] };
+  // The level `full` is grp's real protocol, as opposed to the textbook protocols gms1 to gms4.
   const { events, workers, figures, traceHash, violations } = await runLevel(plan, 'full', seed);
+  // Counts a node's deliveries during the partition. Skips the first second, in which the group is still reacting.
   const delivered = (lane: string): number => {
     const marks = events.filter((event) => event.type === 'mark' && event.mark === 'deliver' && event.lane === lane);
     return marks.filter(({ at }) => at > cutAt + 1_000 && at < healAt).length;
@@ -125,7 +143,8 @@ async function groupSplit(seed: number, { steps }: Plan): Promise<StudyReport> {
 }
 
 function logSplit(seed: number, plan: Plan): StudyReport {
-  const priorities = { n1: 5, n2: 4, n3: 3, n4: 2, n5: 1 }; // so that the leader is on the smaller side
+  // n1 has the highest priority, so that the partition leaves the leader in the minority.
+  const priorities = { n1: 5, n2: 4, n3: 3, n4: 2, n5: 1 };
   const { run, tap, leaders } = watchRaft({ seed, nodeCount: 5, clientCount: 0, priorities });
   const { world } = run;
   run.until(() => run.leader() === 'n1', 30_000, 'the election of n1');
@@ -146,13 +165,14 @@ function logSplit(seed: number, plan: Plan): StudyReport {
   tap.trouble('the cable is pulled');
   world.network.partition(few, many);
   world.runFor(100);
-  write('n1', 'few', 'red'); // it leads, as far as it knows
+  // n1 still believes that it is the leader, so it appends this write, but it cannot commit it without a majority.
+  write('n1', 'few', 'red');
   run.until(() => many.includes(leaderOf(many) ?? ''), 10_000, 'an election on the greater side');
   const other = leaderOf(many) ?? '';
   world.runFor(1_000);
   write(other, 'many', 'blue');
   world.runFor(healsAt - world.now);
-  const still = few.filter((name) => world.state(name) !== 'crashed' && world.node(name).isLeader);
+  const staleLeaders = few.filter((name) => world.state(name) !== 'crashed' && world.node(name).isLeader);
   tap.trouble('the cable is back');
   world.network.heal();
   world.runFor(15_000);
@@ -168,7 +188,7 @@ function logSplit(seed: number, plan: Plan): StudyReport {
     facts: [
       { what: 'writes confirmed by n1 and n2 while cut', value: String(accepted.few) },
       { what: `writes confirmed by ${other}, the new leader`, value: String(accepted.many) },
-      { what: 'leaders among n1 and n2 at the end of the cut', value: String(still.length) },
+      { what: 'leaders among n1 and n2 at the end of the cut', value: String(staleLeaders.length) },
       { what: 'colour at n1 and at n3 at the end', value: `${value('n1')} ${value('n3')}` },
       { what: 'elections', value: String(leaders.length) },
     ],

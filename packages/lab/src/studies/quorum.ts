@@ -1,3 +1,15 @@
+// The study `quorum` of `grp lab`, which shows that overlapping read and write quorums (W + R > N) are not enough for
+// linearizability. A study is a lesson that runs the same events under several variants (see `LabStudy` in
+// engine/study.ts).
+//
+// The file implements its own small replicated register, `Copies`. A single writer sends each version to all N replicas
+// and waits for W acknowledgements. A reader asks all replicas, waits for R responses and returns the newest version.
+// In the variant `write-back`, the reader first stores that version on W replicas, as in the algorithm of Attiya,
+// Bar-Noy and Dolev (1995).
+//
+// The delays are chosen to expose the anomaly. The new value reaches r1 almost immediately, r2 after 300 ms and r3
+// after 1,200 ms. With W = R = 2, ann reads at 50 ms from r1 and r2, and gets the new value. ben reads at 150 ms from
+// r3 and r2, and gets the old value, although ann's read has already finished.
 import type { Address } from '@grp/core';
 import { createWorld, OperationHistory, TypedMessages, type Host, type TypedTransport, type World } from '@grp/sim';
 import { checkLinearizability, registerModel } from '@grp/sim/checkers';
@@ -9,11 +21,11 @@ import { TraceTap, type Described } from '../trace/tap.ts';
 const port = 7_960;
 
 interface Rules {
-  /** Acknowledgements that a write waits for. */
+  /** How many acknowledgements a write waits for. */
   readonly w: number;
-  /** Responses that a read waits for. */
+  /** How many responses a read waits for. */
   readonly r: number;
-  /** Before a reader returns a value, it writes it to W replicas. */
+  /** Whether a reader writes the value back to W replicas before it returns that value. */
   readonly writesBack: boolean;
 }
 
@@ -33,9 +45,9 @@ type QuorumRequest = { readonly type: 'get' } | { readonly type: 'put'; readonly
 type QuorumResponse = { readonly type: 'put-ack' } | { readonly type: 'get-ack'; readonly held: Versioned };
 type Message = (QuorumRequest | QuorumResponse) & { readonly id: number };
 
-/** Three replicas; the variant says how many must respond. */
+/** The default plan. `founders` is the number of replicas. A reader's plan can change it, and can override W and R. */
 const copiesPlan: Plan = { ...storyPlan, founders: 3 };
-/** The delays to the replicas in the middle and to the farthest one. */
+/** For each client, the delay to its farthest replica and to the replicas in between. The nearest takes `nearMs`. */
 const farMs: Readonly<Record<string, readonly [middle: number, far: number]>> = {
   writer: [300, 1_200],
   ann: [12, 60],
@@ -74,7 +86,7 @@ export const quorumStudy: LabStudy = {
   run,
 };
 
-/** Replicas of one value, its writer and its readers. */
+/** Simulates the replicas of one value, together with the writer and the two readers. */
 class Copies {
   readonly world: World<Host>;
   readonly tap = new TraceTap(() => this.world.now);
@@ -82,7 +94,9 @@ class Copies {
   readonly facts: { readonly what: string; readonly value: string }[] = [];
   readonly #rules: Rules;
   readonly #replicas: readonly string[];
+  /** The version that each replica stores. Clients have no entry. */
   readonly #held = new Map<string, Versioned>();
+  /** The response handler of each request, by id. Entries are never removed, so the size yields the next id. */
   readonly #waiting = new Map<number, (message: Message) => void>();
   readonly #wires = new Map<string, TypedTransport<Message>>();
 
@@ -104,14 +118,17 @@ class Copies {
     for (const from of names) for (const to of names) network.set({ delay: this.delay(from, to) }, { from, to });
   }
 
-  /** One-way delays: the writer and ann are near the first replica, and ben is near the last one. */
+  /**
+   * Returns the one-way delay of a link. The writer and ann are near the first replica, and ben is near the last one.
+   * Only requests are slow: a response always takes `nearMs`.
+   */
   delay(from: string, to: string): { readonly minMs: number; readonly maxMs: number } {
     const copy = this.#replicas.indexOf(to);
     const last = this.#replicas.length - 1;
-    const way = from === 'ben' ? last - copy : copy;
-    if (copy === -1 || way === 0 || !Object.hasOwn(farMs, from)) return nearMs;
+    const distance = from === 'ben' ? last - copy : copy;
+    if (copy === -1 || distance === 0 || !Object.hasOwn(farMs, from)) return nearMs;
     const [middle, far] = farMs[from] as readonly [number, number];
-    const ms = way === last ? far : middle;
+    const ms = distance === last ? far : middle;
     return { minMs: ms, maxMs: ms + 5 };
   }
 
@@ -123,11 +140,15 @@ class Copies {
       operation.ok();
       this.tap.mark('writer', 'deliver', 'confirmed');
       const value = `${Math.round(this.world.now - since)} ms`;
+      // Version 1 only sets up the old value, before the trace starts.
       if (held.version > 1) this.facts.push({ what: 'confirmed to the writer after', value });
     });
   }
 
-  /** @param sinceMs how long ago the last write began */
+  /**
+   * Starts a read, and adds its result to `facts` when it completes.
+   * @param sinceMs how long ago the last write began, for the text of that fact
+   */
   read(reader: string, sinceMs: number): void {
     const operation = this.history.begin({ process: reader, f: 'read', key: 'x' });
     const responses: Versioned[] = [];
@@ -146,6 +167,7 @@ class Copies {
     });
   }
 
+  /** Sends a version to all replicas, and calls `done` when W of them have acknowledged it. */
   #put(from: string, held: Versioned, done: () => void): void {
     let count = 0;
     this.#ask(from, { type: 'put', held }, () => {
@@ -153,6 +175,7 @@ class Copies {
     });
   }
 
+  /** Sends a request to all replicas, and calls `heard` for each response. */
   #ask(from: string, request: QuorumRequest, heard: (message: Message) => void): void {
     const id = this.#waiting.size + 1;
     this.#waiting.set(id, heard);
@@ -162,6 +185,7 @@ class Copies {
     }
   }
 
+  /** Handles a message at any node. A client passes it to the request's handler, and a replica responds to it. */
   #receive(name: string, from: Address, message: Message): void {
     const own = this.#held.get(name);
     const { id } = message;
@@ -193,7 +217,7 @@ function run(variant: string, seed: number, plan = copiesPlan): StudyReport {
   copies.read('ben', 650);
   world.runFor(2_000);
   const operations = history.all();
-  // Says what was read, with the times of the diagram.
+  // Rewrites the checker's message to name the offending read, with times as the diagram shows them.
   const explain = (violation: StudyReport['violations'][number]): StudyReport['violations'][number] => {
     const read = operations.find((one) => one.return !== null && one.return - startsAt === violation.at);
     if (read === undefined) return violation;

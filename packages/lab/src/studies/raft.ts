@@ -1,3 +1,13 @@
+// The three studies of `grp lab` that are about Raft. A study is a lesson that runs the same events under several
+// variants (see `LabStudy` in engine/study.ts). All three run the real `@grp/raft` in the simulator.
+//
+// - `priorityStudy` crashes two leaders in a row and restarts them, with and without election priorities.
+// - `diskStudy` slows down disks and then cuts the power, to show why a server must sync before it acknowledges.
+// - `playground` starts five servers without a leader, for the reader's own experiments.
+//
+// A "plan" is a list of timed steps, such as writes and crashes, which the reader can edit (engine/plan.ts). The first
+// study follows a fixed script, `runPriorities`, to which a plan only adds faults. The other two consist entirely of
+// their plans, which `runLogPlan` executes.
 import type { Plan } from '../engine/plan.ts';
 import { runPlan, type PlannedSystem } from '../engine/run-plan.ts';
 import { nodeNames } from '../engine/run.ts';
@@ -38,10 +48,10 @@ export const priorityStudy: LabStudy = {
   isKey: ({ label }) => label.startsWith('leader'),
   plan: storyPlan,
   isStory: true,
-  run,
+  run: runPriorities,
 };
 
-function run(variant: string, seed: number, plan = storyPlan): StudyReport {
+function runPriorities(variant: string, seed: number, plan = storyPlan): StudyReport {
   const raft = watchRaft({
     seed,
     nodeCount: servers.length,
@@ -54,11 +64,13 @@ function run(variant: string, seed: number, plan = storyPlan): StudyReport {
   cluster.until(() => cluster.leader() !== undefined, 5_000, 'the first election');
   // With priorities, the first leader may hand over to the preferred one.
   world.runFor(6_000);
+  // Start the trace shortly before the first crash.
   const startsAt = world.now - 200;
   addFaults(plan, { world, tap, delay: () => ({ minMs: 1, maxMs: 5 }), crash: (name) => cluster.crash(name, 'host') });
   const first = cluster.leader() ?? '';
   const outages: number[] = [];
-  const lose = (name: string): string => {
+  // Crashes the given leader, records how long the election takes, and returns the new leader.
+  const crashLeader = (name: string): string => {
     if (name !== '' && world.state(name) !== 'crashed') {
       tap.mark(name, 'crash', 'crash');
       cluster.crash(name, 'host');
@@ -67,8 +79,8 @@ function run(variant: string, seed: number, plan = storyPlan): StudyReport {
     world.runFor(2_000);
     return cluster.leader() ?? '';
   };
-  const second = lose(first);
-  const third = lose(second);
+  const second = crashLeader(first);
+  const third = crashLeader(second);
   tap.trouble(`${first} and ${second} come back`);
   const cameBackAt = world.now;
   for (const name of servers) cluster.restart(name);
@@ -94,8 +106,13 @@ function run(variant: string, seed: number, plan = storyPlan): StudyReport {
   };
 }
 
+/** A slow disk takes up to this much longer for each sync. */
 const slowMs = 400;
 
+/**
+ * Each `multicast` is a write. The plan writes with no slow disk, with one and with two. It then cuts the power of all
+ * servers just after another write, and restarts only n2 and n3, which had the slow disks.
+ */
 const diskPlan: Plan = {
   founders: 3,
   settleMs: 500,
@@ -133,7 +150,7 @@ export const diskStudy: LabStudy = {
       'none waits; one is lost',
     ],
     answer: (report) => (factOf(report, 'confirmed and lost') === 'none' ? 1 : 2),
-    // The first write that is confirmed while a disk is slow.
+    // The diagram gives the answer away when the first write is applied after a disk has become slow.
     toldAt(report) {
       const slowAt = firstMark(report, ({ label }) => label.startsWith('slow disk'));
       return firstMark(report, ({ at, mark }) => at > slowAt && mark === 'deliver');
@@ -167,9 +184,12 @@ const freePlan: Plan = {
   ],
 };
 
-/** Timeouts of the paper (§5.6 and §9.3), long enough to watch. A message has one entry at most, so that each is visible. */
+/**
+ * The election timeout of 150 to 300 ms is that of the Raft paper (§5.6 and §9.3). `appendBytesMax` limits each message
+ * to one entry, so that the diagram shows every entry separately.
+ */
 const timings = { heartbeatMs: 50, electionTimeoutMs: 150, electionJitterMs: 150, appendBytesMax: 1 };
-/** What grp adds to the paper. */
+/** The settings for grp's extensions to the paper. Only the variant `grp` leaves them on. */
 const additions = ['preVote', 'checkQuorum', 'priorityElections'];
 
 /** Five servers for experiments. Readers can stop them, cut their links and send writes. */
@@ -213,15 +233,16 @@ interface LogPlanOptions {
   readonly title: string;
   readonly variant: string;
   readonly seed: number;
-  /** Rules that deliberately broken servers follow instead of those of the paper. */
+  /** Replaces some of Raft's rules, to simulate servers that are broken on purpose. */
   readonly rules?: NonNullable<RaftRunOptions['rules']>;
   readonly config?: NonNullable<RaftRunOptions['config']>;
-  /** The plan begins with the first election (default: when n1 leads). */
+  /** If true, the plan starts before the first election. By default, it starts once n1 is the established leader. */
   readonly isFresh?: boolean;
 }
 
 type Watched = ReturnType<typeof watchRaft>;
 
+/** A write that the plan has made. `outcome` is its description in the report, and is updated when the write ends. */
 interface Write {
   readonly value: string;
   readonly askedAt: number;
@@ -229,18 +250,22 @@ interface Write {
   outcome: string;
 }
 
+/** How long `settleUnder` waits for the election. */
 const electionMs = 10_000;
+/** How long `settleUnder` keeps running after the election. */
 const settledMs = 1_000;
+/** The maximum number of writes that a report lists. */
 const factsMax = 24;
 const joinRetryMs = 20;
 
-/** A replicated log of n1 … nN, to which a plan happens. Each multicast is a write. */
+/** Runs a plan on a Raft cluster of the servers n1 … nN. Each message of a `multicast` step becomes a write. */
 function runLogPlan({ plan, title, variant, seed, rules, config = {}, isFresh = false }: LogPlanOptions): StudyReport {
   const [minMs, maxMs] = plan.delayMs;
   const names = nodeNames(plan.founders);
-  const slowMs = new Map<string, number>();
+  // The extra delay of each server's disk, remembered so that it can be applied again after a restart.
+  const diskDelaysMs = new Map<string, number>();
   const writes: Write[] = [];
-  /** The values that each server has applied since it started. */
+  // The values that each server has applied since it last started.
   const executed = new Map<string, Set<string>>();
   const watched = watchRaft({
     seed,
@@ -267,11 +292,12 @@ function runLogPlan({ plan, title, variant, seed, rules, config = {}, isFresh = 
     delay: (_from, _to, extraMs) => ({ minMs: minMs + extraMs, maxMs: maxMs + extraMs }),
     trouble: (label) => tap.trouble(label),
     multicast(node) {
-      if (run.running().includes(node)) writes.push(write(watched, node, `w${writes.length + 1}`));
+      if (run.running().includes(node)) writes.push(proposeWrite(watched, node, `w${writes.length + 1}`));
     },
     crash(name) {
       if (!world.names.includes(name) || world.state(name) === 'crashed') return;
       tap.mark(name, 'crash', 'crash');
+      // A `clean` crash is a power cut that loses every write that wasn't synced.
       run.crash(name, 'clean');
     },
     take(step) {
@@ -283,10 +309,10 @@ function runLogPlan({ plan, title, variant, seed, rules, config = {}, isFresh = 
         executed.delete(step.node);
         run.restart(step.node);
         tap.mark(step.node, 'state', 'restarted');
-        run.storage(step.node).setTrouble({ slowMs: slowMs.get(step.node) ?? 0 });
+        run.storage(step.node).setTrouble({ slowMs: diskDelaysMs.get(step.node) ?? 0 });
       } else if (step.type === 'slow-disk') {
         if (!isKnown) return;
-        slowMs.set(step.node, step.extraMs);
+        diskDelaysMs.set(step.node, step.extraMs);
         if (world.state(step.node) !== 'crashed') run.storage(step.node).setTrouble({ slowMs: step.extraMs });
         tap.trouble(`${step.extraMs === 0 ? 'fast' : 'slow'} disk ${step.node}`);
       } else tap.trouble(`no ${step.type}: it is for groups`);
@@ -305,17 +331,19 @@ function runLogPlan({ plan, title, variant, seed, rules, config = {}, isFresh = 
 function settleUnder(leader: string, { run, tap }: Watched): void {
   run.until(() => run.leader() === leader, electionMs, `the election of ${leader}`);
   run.world.runFor(settledMs);
-  // So that the trace has each server's role from its start.
+  // The trace starts after the election, so mark the current roles for the diagram to show.
   for (const name of run.world.names) {
     const { role, term } = run.world.node(name).replica.status();
     tap.mark(name, 'view', `${role} t${term}`);
   }
 }
 
-function write({ run: { world }, tap }: Watched, node: string, value: string): Write {
+/** Proposes a write at `node`. Returns a record whose `outcome` is updated when the proposal ends. */
+function proposeWrite({ run: { world }, tap }: Watched, node: string, value: string): Write {
   const write: Write = { value, askedAt: world.now, node, outcome: 'never confirmed' };
   tap.mark(node, 'send', value);
   world.node(node).replica.propose(writeOf('colour', value), ({ type }) => {
+    // A proposal that fails in the same instant is treated as refused. After a later failure, the outcome is unknown.
     if (type === 'done') write.outcome = `confirmed after ${(world.now - write.askedAt).toFixed(1)} ms`;
     else if (world.now === write.askedAt) write.outcome = `refused: ${node} does not lead`;
     else write.outcome = 'not confirmed: it may or may not have been stored';
@@ -324,7 +352,10 @@ function write({ run: { world }, tap }: Watched, node: string, value: string): W
   return write;
 }
 
-/** Looks at all servers each virtual millisecond from now on, and adds the states that are new. */
+/**
+ * Samples all servers every virtual millisecond, starting now. Returns an array that grows while the world runs: it
+ * gets an entry whenever a server's state has changed.
+ */
 function watchServers(world: Watched['run']['world']): readonly ServerState[] {
   const startsAt = world.now;
   const states: ServerState[] = [];
@@ -356,11 +387,14 @@ function stateOf(world: Watched['run']['world'], node: string, startsAt: number)
     text: decodeValue(entry) ?? entry.payload.type,
   }));
   const timerAt = timerMs === undefined ? undefined : Math.round(world.now - startsAt + timerMs);
-  // A server that has lost an election still knows the votes that it got.
+  // A server that has lost an election still remembers the votes it received. Don't show them once it is a follower.
   return { node, role, term, vote, votes: role === 'follower' ? [] : votes, log, durable, commit, timerAt };
 }
 
-/** Starts a new server. It gets the log as a learner first, and a vote when it is up to date. */
+/**
+ * Starts a new server and adds it to the cluster. Keeps asking the current leader, first to add the server as a learner
+ * and then to promote it, until the server is a voter.
+ */
 function join({ run, tap }: Watched, id: string): void {
   const { world } = run;
   world.addNode(id);
@@ -378,7 +412,11 @@ function join({ run, tap }: Watched, id: string): void {
   ask();
 }
 
-/** @param kept the values that the leader has */
+/**
+ * Summarizes a run for the report. A write is reported as lost if it was confirmed but the final leader hasn't applied
+ * it.
+ * @param kept the values that the final leader has applied
+ */
 function factsOf(
   writes: readonly Write[],
   startsAt: number,

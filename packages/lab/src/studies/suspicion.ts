@@ -1,3 +1,8 @@
+// The study `suspicion` of `grp lab`, which shows what SWIM's suspicion mechanism (§4.2 of the paper) gains and what it
+// costs. A study is a lesson that runs the same events under several variants (see `LabStudy` in engine/study.ts).
+//
+// In a cluster of five members, n3 is paused for a while, and later n5 loses its power. With suspicion, n3 has time to
+// refute the reports of its failure. Without it, the others remove n5 sooner, but they also declare n3 down.
 import type { SwimConfig } from '@grp/swim';
 import { addFaults, storyPlan } from '../engine/story.ts';
 import { factOf, firstMark, type LabStudy, type StudyFact, type StudyReport } from '../engine/study.ts';
@@ -7,7 +12,7 @@ const nodeCount = 5;
 const stallMs = 1_500;
 /** The default delay of the simulator's links. */
 const linkMs = { minMs: 0.2, maxMs: 1 };
-/** Members are declared down at once, as in SWIM before §4.2 of its paper. */
+/** Approximates SWIM without suspicion: a suspect is declared down after the shortest timeout that is allowed. */
 const noSuspicion: Partial<SwimConfig> = {
   suspicionMinMs: 20,
   refusedSuspicionMinMs: 10,
@@ -49,9 +54,10 @@ function run(variant: string, seed: number, plan = storyPlan): StudyReport {
   const swim = new WatchedSwim({ seed, nodeCount, ...(variant === 'none' && { config: noSuspicion }) });
   const { world, tap, verdicts } = swim;
   swim.converge(30_000);
-  world.runFor(5_000); // until round trips have been measured
-  verdicts.length = 0;
+  world.runFor(5_000); // lets the members measure round-trip times
+  verdicts.length = 0; // discards the events from forming the cluster
   const startsAt = world.now;
+  // Records every crash, including those that the reader's plan adds, so that the report can time each removal.
   const crashedAt = new Map<string, number>();
   const crash = (name: string): void => {
     crashedAt.set(name, world.now);
@@ -81,15 +87,15 @@ function run(variant: string, seed: number, plan = storyPlan): StudyReport {
       node: observer,
     })),
     facts: [
-      { what: 'lists that suspected n3', value: String(distinct(verdicts, 'suspect')) },
-      { what: 'lists that declared n3 down', value: String(distinct(verdicts, 'down')) },
+      { what: 'lists that suspected n3', value: String(countObservers(verdicts, 'suspect')) },
+      { what: 'lists that declared n3 down', value: String(countObservers(verdicts, 'down')) },
       ...[...crashedAt].flatMap(([name, at]) => removalFacts(swim, name, at)),
     ],
     trace: tap.trace(`suspicion, ${variant}, seed ${seed}`, startsAt),
   };
 }
 
-/** How long after its crash a member was removed from the lists of the survivors. */
+/** Reports how long after a member's crash the first and the last survivor declared it down. */
 function removalFacts({ world, verdicts }: WatchedSwim, name: string, crashedAt: number): readonly StudyFact[] {
   const survivors = world.names.filter((one) => world.state(one) !== 'crashed');
   const delaysMs = survivors.map((observer) => {
@@ -103,6 +109,7 @@ function removalFacts({ world, verdicts }: WatchedSwim, name: string, crashedAt:
   ];
 }
 
-function distinct(verdicts: WatchedSwim['verdicts'], type: string): number {
+/** Counts the members that have reported an event of this type about n3. */
+function countObservers(verdicts: WatchedSwim['verdicts'], type: string): number {
   return new Set(verdicts.filter((one) => one.name === 'n3' && one.type === type).map(({ observer }) => observer)).size;
 }

@@ -1,5 +1,10 @@
-// The properties of a membership protocol (SWIM §2 and §3), as checkers of the events in all member lists. A scenario
-// tells them about each fault that it injects, so that they know which reports are correct.
+// Checks the guarantees of SWIM membership (§2 and §3 of the paper) in a simulated cluster. `SwimRun` (run.ts) creates
+// one checker per guarantee, and passes each of them every event of every member's list. The member whose list an event
+// comes from is called the "observer".
+//
+// The events alone don't show whether a report is correct: declaring a member down is right after a crash and wrong
+// otherwise. The run therefore also tells the checkers about the faults that it injects, through methods such as
+// `Accuracy.down` and `Completeness.crashed`.
 import type { World } from '@grp/sim';
 import type { MemberStatus, Swim } from '@grp/swim/portable';
 import { liveNames, type Observation } from './cluster.ts';
@@ -11,11 +16,12 @@ export interface Violation {
   readonly message: string;
 }
 
-/** A membership property, judged while the world runs. */
+/** Checks one property of the membership protocol while the simulation runs. */
 export interface SwimChecker {
   readonly name: string;
+  /** Called for each event of each member's list. */
   observe(observation: Observation): void;
-  /** Looks at the whole world, at the end of a phase in which everything should have settled. */
+  /** Checks the state of the whole cluster. Call it at the end of a phase, when the cluster should have settled. */
   finish?(world: World<Swim>): void;
   readonly violations: readonly Violation[];
 }
@@ -31,18 +37,24 @@ abstract class BaseChecker implements SwimChecker {
   }
 }
 
-/** Strong accuracy (SWIM §2): no member declares a healthy member down. */
+/**
+ * Checks strong accuracy (SWIM §2): no member declares a healthy member down. A member that is affected by a fault is
+ * "excused", which means that declaring it down is not a violation.
+ */
 export class Accuracy extends BaseChecker {
   readonly name = 'accuracy';
+  /** For each member, the time until which others may declare it down. */
   readonly #excused = new Map<string, number>();
+  /** For each member, the time until which it may wrongly declare others down. */
   readonly #excusedObservers = new Map<string, number>();
   readonly #graceMs: number;
 
   readonly #idOf: (name: string) => string | undefined;
 
   /**
-   * @param idOf returns the id of the running member, because a late report about an earlier start does not count
-   * @param graceMs how long after a fault its victim may still be declared down, because news are on their way
+   * @param idOf returns the id of a member's current process, or undefined if it has crashed. Reports about any other
+   *   process are ignored, because they concern a process that really has ended.
+   * @param graceMs how long a member stays excused after a fault has ended, because stale gossip may still be spreading
    */
   constructor(idOf: (name: string) => string | undefined, graceMs = 15_000) {
     super();
@@ -58,11 +70,12 @@ export class Accuracy extends BaseChecker {
     this.violate(at, `${observer} declared ${name} down, which runs`);
   }
 
-  /** It has crashed or left. */
+  /** Records that a member has crashed or left. It is excused until `up` is called. */
   down(name: string): void {
     this.#excused.set(name, Infinity);
   }
 
+  /** Records that a member has started. Others may still declare it down during the grace period. */
   up(name: string, at: number): void {
     this.#excused.set(name, at + this.#graceMs);
   }
@@ -72,11 +85,16 @@ export class Accuracy extends BaseChecker {
     this.down(name);
   }
 
+  /**
+   * Records that a member is paused or cut off. Until `well` is called, others may declare it down, and it may declare
+   * others down.
+   */
   unwell(name: string): void {
     this.#excused.set(name, Infinity);
     this.#excusedObservers.set(name, Infinity);
   }
 
+  /** Records that a member has recovered. What `unwell` allowed stays allowed during the grace period. */
   well(name: string, at: number): void {
     this.#excused.set(name, at + this.#graceMs);
     this.#excusedObservers.set(name, at + this.#graceMs);
@@ -85,30 +103,35 @@ export class Accuracy extends BaseChecker {
 
 /** How soon a crash must be noticed, by one member and by all. */
 export interface CompletenessBounds {
-  /** Ms from a crash until the first member has noticed it. */
+  /** The maximum time from a crash until the first member notices it. */
   readonly firstMs: number;
-  /** Ms from a crash until all members have noticed it. */
+  /** The maximum time from a crash until all members have noticed it. */
   readonly lastMs: number;
 }
 
-/** The promise of the `lan` preset for a single crash among healthy members. */
+/** The bounds that the `lan` preset promises for a single crash in an otherwise healthy cluster. */
 export const crashBounds: CompletenessBounds = { firstMs: 5_000, lastMs: 6_000 };
 
 /**
- * Bounds for crashes that follow each other closely, or with loss. A suspicion without confirmations lasts up to six
- * times `suspicionMinMs`, and longer if the members are slow themselves (Lifeguard §IV).
+ * The wider bounds for "turbulent" crashes, which overlap with other faults such as further crashes or packet loss. An
+ * unconfirmed suspicion lasts up to six times `suspicionMinMs`, and detection takes longer still if the members are
+ * slow themselves (Lifeguard §IV).
  */
 export const turbulentBounds: CompletenessBounds = { firstMs: 15_000, lastMs: 15_000 };
 
+/** A crash that some members have yet to notice. */
 interface OpenCrash {
   readonly at: number;
+  /** The members that have not noticed the crash yet. */
   readonly missing: Set<string>;
   isTurbulent: boolean;
+  /** How long the first member took to notice the crash. */
   firstMs?: number;
 }
 
 /**
- * Completeness with a bound (SWIM §3): one member notices a crash within `firstMs`, and all members within `lastMs`.
+ * Checks time-bounded completeness (SWIM §3): one member notices each crash within `firstMs`, and all members notice it
+ * within `lastMs`. A crash that overlaps with another disturbance is "turbulent", and is checked against wider bounds.
  */
 export class Completeness extends BaseChecker {
   readonly name = 'completeness';
@@ -116,11 +139,13 @@ export class Completeness extends BaseChecker {
   readonly #bounds: CompletenessBounds;
   readonly #turbulent: CompletenessBounds;
   #turbulentUntil = -1;
-  /** Ms from each crash until the first and the last member noticed it, and between the two. */
+  /** For each crash, how long the first member took to notice it. */
   readonly firstMs: number[] = [];
+  /** For each crash that all members noticed, how long the last member took. */
   readonly lastMs: number[] = [];
+  /** For each crash that all members noticed, the time between the first member and the last. */
   readonly spreadMs: number[] = [];
-  /** Crashes that were judged by the tighter bounds. */
+  /** How many crashes were not turbulent when they were first noticed. */
   calmCount = 0;
 
   constructor(bounds: CompletenessBounds = crashBounds, turbulent: CompletenessBounds = turbulentBounds) {
@@ -129,13 +154,19 @@ export class Completeness extends BaseChecker {
     this.#turbulent = turbulent;
   }
 
-  /** A disturbance at this time, or until `until`. Crashes during it have wider bounds. */
+  /**
+   * Records a disturbance that lasts from `at` to `until`. Crashes in that period are turbulent, and so are earlier
+   * crashes that some member has yet to notice.
+   */
   disturb(at: number, until = at + crashBounds.lastMs): void {
     this.#turbulentUntil = Math.max(this.#turbulentUntil, until);
     for (const open of this.#open.values()) open.isTurbulent = true;
   }
 
-  /** @param observers the running members that have this member in their lists */
+  /**
+   * Records a crash, and starts timing its detection.
+   * @param observers the members that must notice the crash: those that are running and list the crashed member
+   */
   crashed(name: string, at: number, observers: readonly string[]): void {
     for (const { missing } of this.#open.values()) missing.delete(name);
     const missing = new Set(observers.filter((observer) => observer !== name));
@@ -144,13 +175,16 @@ export class Completeness extends BaseChecker {
     if (missing.size > 0) this.#open.set(name, { at, missing, isTurbulent });
   }
 
-  /** The member has left, so it need not notice crashes any more. */
+  /** Records that a member has left, so that it is no longer expected to notice crashes. */
   left(name: string, at: number): void {
     for (const { missing } of this.#open.values()) missing.delete(name);
     this.disturb(at);
   }
 
-  /** After a restart, nobody must notice the crash any more, because members may replace the old process directly. */
+  /**
+   * Records a restart. Members no longer have to notice the crash, because they may replace the old process with the
+   * new one without declaring it down.
+   */
   restarted(name: string, at: number): void {
     this.#open.delete(name);
     this.disturb(at);
@@ -175,7 +209,7 @@ export class Completeness extends BaseChecker {
     this.#open.delete(event.member.name);
   }
 
-  /** Reports members that still list a crashed member after the time limit. */
+  /** Reports each crash that some member has failed to notice within the bound, and then stops tracking all crashes. */
   finish(world: World<Swim>): void {
     for (const [name, open] of this.#open) {
       if (open.missing.size === 0 || world.now - open.at <= this.#boundsOf(open).lastMs) continue;
@@ -184,7 +218,7 @@ export class Completeness extends BaseChecker {
     this.#open.clear();
   }
 
-  /** Checks that no running member lists this one as alive. */
+  /** Records a violation for each running member that still lists `name` as alive or suspect. */
   isGone(world: World<Swim>, name: string): void {
     for (const observer of world.names) {
       if (world.state(observer) !== 'running' || !liveNames(world.node(observer)).includes(name)) continue;
@@ -197,7 +231,10 @@ export class Completeness extends BaseChecker {
   }
 }
 
-/** In each list, the incarnation of a process never falls, and a failed process returns only with a higher one. */
+/**
+ * Checks that the incarnation number of a process never decreases in any member's list, and that a process that was
+ * down or had left returns only with a higher number.
+ */
 export class Incarnations extends BaseChecker {
   readonly name = 'incarnations only rise';
   readonly #seen = new Map<string, { readonly incarnation: number; readonly status: MemberStatus }>();
@@ -205,6 +242,7 @@ export class Incarnations extends BaseChecker {
   observe({ at, observer, life: start, event }: Observation): void {
     if (!('member' in event)) return;
     const { id, incarnation, status } = event.member;
+    // An observer that restarts begins with an empty list, so each of its starts is tracked separately.
     const key = `${observer}|${start}|${id}`;
     if (event.type === 'forget') {
       this.#seen.delete(key);
@@ -224,21 +262,24 @@ export class Incarnations extends BaseChecker {
   }
 }
 
-/** A member that has left is never declared down by a member that could know of the leave. */
+/** Checks that a member that has left gracefully is never declared down. */
 export class LeaveIsNotDeath extends BaseChecker {
   readonly name = 'a leave is no failure';
   readonly #left = new Set<string>();
 
+  /** Records that a member has left. Call it only if the other members are able to hear of the leave. */
   left(name: string): void {
     this.#left.add(name);
   }
 
-  /** A member still lists it, although all should know of the leave. */
+  /**
+   * Records a violation: a member is still listed as running, although everyone should know by now that it has left.
+   */
   lingering(name: string, at: number): void {
     this.violate(at, `${name} left and is still listed as living`);
   }
 
-  /** The member is back, so its next failure counts again. */
+  /** Records that a member is back, so that others may declare it down again. */
   returned(name: string): void {
     this.#left.delete(name);
   }
@@ -250,7 +291,7 @@ export class LeaveIsNotDeath extends BaseChecker {
   }
 }
 
-/** After all faults have ended, every list contains exactly the running nodes. */
+/** Checks that every running member lists exactly the running nodes as alive, once all faults have ended. */
 export class Agreement extends BaseChecker {
   readonly name = 'agreement after calm';
 
@@ -270,7 +311,7 @@ export class Agreement extends BaseChecker {
   }
 }
 
-/** When nothing happens, the queues become empty: members do not pass on news forever. */
+/** Checks that gossip stops in an idle cluster: the broadcast queue of every running member must be empty. */
 export class Quiet extends BaseChecker {
   readonly name = 'queues drain';
 

@@ -1,37 +1,42 @@
+// Builds a cluster of real `@grp/swim` members inside the simulator, and provides functions to inspect their member
+// lists. `SwimRun` (run.ts) adds checkers to such a cluster, and `WatchedSwim` (watch.ts) records it for diagrams.
+//
+// The first three nodes are the seeds. Every process, including one that has restarted, keeps trying to join through
+// them for as long as it knows no other running member.
 import { BandwidthMeter, defined, type Keyring, type Transport } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
 import { createSwim, type Swim, type SwimConfig, type SwimEvent, type SwimPorts } from '@grp/swim/portable';
 import { nodeNames, type RunOptions } from '../engine/run.ts';
 
-/** The port of the membership in simulated worlds, as in real nodes. */
+/** The port on which simulated members listen. It is the same as on real nodes. */
 export const swimPort = 7_946;
 
-/** An event of a member's list, with the time. */
+/** An event from one member's list, and the virtual time at which it happened. */
 export interface Observation {
   readonly at: number;
-  /** The member with this list. */
+  /** The member that emitted the event. */
   readonly observer: string;
-  /** Counts the starts of the observer, because its list is new after a restart. */
+  /** How many times the observer has been started. Each start begins with a new member list. */
   readonly life: number;
   readonly event: SwimEvent;
 }
 
-/** A simulated cluster of swim members. */
+/** Options for a simulated cluster of SWIM members. */
 export interface SwimClusterOptions extends RunOptions {
   readonly config?: Partial<SwimConfig>;
   readonly onEvent?: (observation: Observation) => void;
   readonly keyring?: (host: Host) => Keyring;
-  /** The port of a process (default: `swimPort`). With another port, the member restarts at another address. */
+  /** Chooses the port of a process (default `swimPort`). Use it to restart a member at a different address. */
   readonly port?: (host: Host) => number;
-  /** Replaces the ports of a process, for example by a transport that loses messages. */
+  /** Replaces the dependencies (`SwimPorts`) of a process, for example to give it a transport that loses messages. */
   readonly ports?: (host: Host, ports: SwimPorts) => SwimPorts;
-  /** Changes the events before the checkers see them, to simulate a broken list. */
+  /** Rewrites each event before `onEvent` and the checkers see it, to simulate a faulty implementation. */
   readonly retell?: (observation: Observation) => Observation;
-  /** Counts datagrams for `bandwidth()` (default false). A simulated cluster needs n² counters for this. */
+  /** Whether to count datagrams for `Swim.bandwidth()` (default false). A cluster of n members needs n² counters. */
   readonly metersDatagrams?: boolean;
 }
 
-/** A world of swim members `n1` … `nN`; each joins through the first three while it is alone. */
+/** Creates a simulated world with the SWIM members `n1` … `nN`, which join each other through the first three. */
 export function createSwimCluster(options: SwimClusterOptions): World<Swim> {
   const { seed, nodeCount, network, trace } = options;
   const names = nodeNames(nodeCount);
@@ -76,7 +81,7 @@ function startMember(options: SwimClusterOptions, host: Host, now: () => number)
   return swim;
 }
 
-/** Counts datagrams, as the transport on real sockets does. */
+/** Wraps a transport so that it counts its datagrams, as the transport for real sockets does. */
 function metered(transport: Transport, meter: BandwidthMeter): Transport {
   return {
     ...transport,
@@ -92,9 +97,11 @@ function metered(transport: Transport, meter: BandwidthMeter): Transport {
   };
 }
 
-/** Asks the seeds while it knows no other member. */
+/** Tries to join through the seeds once a second, whenever this member knows no other running member. */
 function joinWhileAlone(swim: Swim, host: Host, seeds: readonly string[]): void {
-  let other: string | undefined; // one of the other members, while there are any
+  // Any other member that is listed as running, or undefined if there is none. Tracking a single member avoids scanning
+  // the list on every event: only when this member goes do we look for another.
+  let other: string | undefined;
   let isTrying = false;
   const attempt = (): void => {
     isTrying = other === undefined;
@@ -114,7 +121,7 @@ function joinWhileAlone(swim: Swim, host: Host, seeds: readonly string[]): void 
   attempt();
 }
 
-/** The names of the members that this node lists as alive. */
+/** Returns the sorted names of the members that this node lists as alive or suspect. */
 export function liveNames(swim: Swim): string[] {
   return swim
     .members()
@@ -123,7 +130,7 @@ export function liveNames(swim: Swim): string[] {
     .toSorted();
 }
 
-/** Every running node lists exactly the running nodes as alive. */
+/** Returns whether every running node lists exactly the running nodes as alive. A suspect is not treated as alive. */
 export function isConverged(world: World<Swim>): boolean {
   const running = new Set(world.names.filter((name) => world.state(name) === 'running'));
   return [...running].every((name) => {

@@ -1,3 +1,9 @@
+// `SwimRun` combines a simulated SWIM cluster (cluster.ts) with the checkers of its guarantees (checkers.ts). The
+// scenarios in scenarios.ts are written against it.
+//
+// A typical scenario waits for the cluster to form (`converge`), injects faults, ends them (`settle`) and collects the
+// result (`finish`). The methods `crash`, `restart`, `leave`, `pause` and `resume` both inject a fault and tell the
+// checkers about it. The checkers don't learn of a fault that is injected directly into `world`.
 import type { World } from '@grp/sim';
 import { swimConfig, type Swim } from '@grp/swim/portable';
 import { Run, type RunReport } from '../engine/run.ts';
@@ -13,15 +19,15 @@ import {
 } from './checkers.ts';
 import { createSwimCluster, isConverged, liveNames, swimPort, type SwimClusterOptions } from './cluster.ts';
 
-/** Options of a run of swim, and the bounds that it is checked against. */
+/** The options of a simulated SWIM run, including the bounds that it is checked against. */
 export interface SwimRunOptions extends Omit<SwimClusterOptions, 'onEvent'> {
-  /** How soon a single crash must be noticed (default: the promise of the `lan` preset, 5 s and 6 s). */
+  /** How soon a single crash must be noticed (default `crashBounds`: by one member in 5 s, and by all in 6 s). */
   readonly bounds?: CompletenessBounds;
-  /** The same for several crashes at a time, or with loss. */
+  /** How soon a crash must be noticed if it overlaps with other faults (default `turbulentBounds`). */
   readonly turbulent?: CompletenessBounds;
 }
 
-/** The result of a run of swim. */
+/** The result of a simulated SWIM run. */
 export type SwimRunReport = RunReport;
 
 /** A simulated swim cluster with its checkers. */
@@ -31,9 +37,12 @@ export class SwimRun extends Run<Swim> {
   readonly completeness: Completeness;
   readonly leaves = new LeaveIsNotDeath();
   readonly agreement = new Agreement();
-  /** Empty, because `Run` asks its checkers only once, at the end. Its type is part of the released interface. */
+  /**
+   * Stays empty, because `Run` asks these checkers for their result only once, at the end. `#swimCheckers` is used
+   * instead. The type of this field is part of the released interface.
+   */
   protected readonly checkers = [];
-  /** These see the world, and scenarios ask them after each phase, as in `converge` and `report`. */
+  /** Unlike `checkers`, these can inspect the world, and a scenario can consult them after each of its phases. */
   readonly #swimCheckers: readonly SwimChecker[];
   readonly #gossipIntervalMs: number;
   #hasLeaves = false;
@@ -53,13 +62,17 @@ export class SwimRun extends Run<Swim> {
     for (const name of this.world.names) this.accuracy.up(name, 0);
   }
 
-  /** Waits until all lists are complete, and returns how long that took. Taking longer than `withinMs` is a violation. */
+  /**
+   * Runs until every running member lists exactly the running members as alive, and returns how long that took. If the
+   * lists still differ after `withinMs`, it gives up and records a violation.
+   */
   converge(withinMs: number): number {
     const tookMs = this.wait(() => isConverged(this.world), withinMs, 50);
     if (tookMs > withinMs) this.agreement.finish(this.world);
     return tookMs;
   }
 
+  /** Kills a member's process, or with `host` cuts its machine's power. The others must then notice it in time. */
   crash(name: string, kind: 'process' | 'host' = 'process'): void {
     const { world } = this;
     this.accuracy.down(name);
@@ -67,6 +80,7 @@ export class SwimRun extends Run<Swim> {
     world.crash(name, kind);
   }
 
+  /** Starts a new process for a member. */
   restart(name: string): void {
     this.completeness.restarted(name, this.world.now);
     this.leaves.returned(name);
@@ -76,24 +90,29 @@ export class SwimRun extends Run<Swim> {
   }
 
   /**
-   * Lets a member leave; its process ends when all its messages are sent. With `isHeard` false, links may be cut, so
-   * members that did not hear of the leave may declare it down.
+   * Makes a member leave gracefully, and ends its process once it has announced the leave. Pass false for `isHeard` if
+   * links may be cut: members that miss the announcement may then declare it down.
    */
   leave(name: string, isHeard = true): void {
     const { world } = this;
     this.accuracy.down(name);
-    // A member whose join is still under way knows nobody whom it could tell.
+    // A member that is still joining knows nobody to notify, so the others may declare it down.
     if (isHeard && world.node(name).members().length > 1) this.leaves.left(name);
     this.completeness.left(name, world.now);
     this.#hasLeaves = true;
     this.count('leave');
     this.leaving.add(name);
     const start = world.host(name).incarnation;
-    void swallowed(world.node(name).leave());
+    void ignoreFailure(world.node(name).leave());
     this.#endWhenSent(name, start, world.now);
   }
 
-  // Three to twelve rounds, as in swim. `leave()` returns a promise, and `runFor` does not wait for promises.
+  /**
+   * Ends the process of a leaving member. `Swim.leave()` stops the member only after a promise has resolved, and
+   * `runFor` doesn't wait for promises. So this method mimics SWIM's default timing: it waits for three gossip rounds
+   * and then for the broadcast queue to drain, but gives up after twelve rounds.
+   * @param start how many times the node had been started when it left, so that a later process is left alone
+   */
   #endWhenSent(name: string, start: number, since: number): void {
     const { world } = this;
     const roundMs = this.#gossipIntervalMs;
@@ -110,17 +129,19 @@ export class SwimRun extends Run<Swim> {
     });
   }
 
+  /** Freezes a member's process. While it is paused, declaring it down is not a violation. */
   pause(name: string): void {
     this.accuracy.unwell(name);
     this.world.pause(name);
   }
 
+  /** Lets a paused member continue. After a grace period, it must no longer be declared down. */
   resume(name: string): void {
     this.world.resume(name);
     this.accuracy.well(name, this.world.now);
   }
 
-  /** The running members that list this member, with this id, as alive. */
+  /** Returns the running members that list the current process of `name` as alive or suspect. */
   observersOf(name: string): string[] {
     const { world } = this;
     const { id } = world.node(name).self;
@@ -132,7 +153,10 @@ export class SwimRun extends Run<Swim> {
     );
   }
 
-  /** Ends all faults, waits until all lists are complete, and then until all queues are empty. */
+  /**
+   * Ends all faults, restarts the members that have crashed or left, and waits for the lists to converge. Then runs for
+   * another 20 s, so that the gossip queues can drain. Returns how long the lists took to converge.
+   */
   settle(withinMs: number): number {
     for (const name of this.world.names) this.leaves.returned(name);
     for (const name of this.leaving) this.world.crash(name); // `calm` restarts it
@@ -144,35 +168,38 @@ export class SwimRun extends Run<Swim> {
     return tookMs;
   }
 
-  // Members keep probing those that are down, but not those that left. So a member that knows nobody else needs addresses.
+  /**
+   * Makes every running member join through the seeds again. Members keep trying to reach a member that is down, but
+   * not a member that has left, so after leaves the cluster may not reconnect by itself.
+   */
   #rejoin(): void {
     const { world } = this;
     const seeds = world.names.slice(0, 3).map((name) => world.address(name, swimPort));
-    for (const name of this.running()) void swallowed(world.node(name).join(seeds));
+    for (const name of this.running()) void ignoreFailure(world.node(name).join(seeds));
   }
 
   #idOf(name: string): string | undefined {
     return this.world.state(name) === 'crashed' ? undefined : this.world.node(name).self.id;
   }
 
-  /** How many living members all lists have together. */
+  /** Counts the entries that are alive or suspect, summed over the lists of all running members. */
   livingSeen(): number {
     return this.running().reduce((sum, name) => sum + liveNames(this.world.node(name)).length, 0);
   }
 
-  /** The result so far. Of the final checks, it runs only that of completeness. */
+  /** Returns the result so far. Unlike `finish`, it doesn't check that the lists agree or that the queues are empty. */
   report(): SwimRunReport {
     this.completeness.finish(this.world);
     const report = super.finish();
     return { ...report, violations: this.#swimCheckers.flatMap(({ violations }) => violations) };
   }
 
-  /** The result of a cluster without faults, in which all properties must hold. */
+  /** Runs all final checks and returns the result. Call it when the faults have ended and the cluster has settled. */
   override finish(): SwimRunReport {
     for (const checker of this.#swimCheckers) checker.finish?.(this.world);
     return this.report();
   }
 }
 
-/** The checkers notice if it fails. */
-const swallowed = (promise: Promise<unknown>): Promise<unknown> => promise.catch(() => {});
+/** Ignores a failed join or leave. If the failure matters, the checkers report its consequences. */
+const ignoreFailure = (promise: Promise<unknown>): Promise<unknown> => promise.catch(() => {});

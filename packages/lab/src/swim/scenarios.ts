@@ -1,3 +1,9 @@
+// The simulation scenarios for SWIM membership, which `grp sim run` and the tests use. Each `…Run` function builds a
+// `SwimRun` (run.ts), waits for the cluster to form, injects faults and returns a report. The report contains the
+// violations that the checkers found, and the measurements ("figures") of the scenario.
+//
+// Most scenarios test one kind of fault, whereas `chaosRun` mixes several at random. All random choices come from the
+// run's seed, so adding or reordering a random draw changes what an existing seed does.
 import { below, chance, pick, sample } from '@grp/core';
 import { median } from '../engine/run.ts';
 import { crashBounds } from './checkers.ts';
@@ -5,40 +11,44 @@ import { SwimRun, type SwimRunOptions, type SwimRunReport } from './run.ts';
 import { liveNames, swimPort } from './cluster.ts';
 import { chaos, cut, kindsOf, partition, type Faults } from '../engine/chaos.ts';
 
-/** A cluster whose members all know each other. */
-function formed(options: SwimRunOptions, withinMs = 30_000): SwimRun {
+/** Creates a cluster, and runs it until all members know each other. */
+function formCluster(options: SwimRunOptions, withinMs = 30_000): SwimRun {
   const run = new SwimRun(options);
   run.converge(withinMs);
   return run;
 }
 
-/** Ends all faults. Then all properties must hold. */
-function settled(run: SwimRun, withinMs = 10_000): SwimRunReport {
+/** Ends all faults, lets the cluster settle, and returns the report with all final checks. */
+function settleAndFinish(run: SwimRun, withinMs = 10_000): SwimRunReport {
   run.settle(withinMs);
   return run.finish();
 }
 
-/** Waits until all members must have noticed a crash, and starts the victim again. */
-function judgeCrash(run: SwimRun, victim: string, lastMs = crashBounds.lastMs): void {
+/** Waits until all members should have noticed a crash, checks that they have, and restarts the victim. */
+function checkCrashAndRestart(run: SwimRun, victim: string, lastMs = crashBounds.lastMs): void {
   const { world, completeness } = run;
   world.runFor(lastMs + 500);
   completeness.finish(world);
-  completeness.isGone(world, victim); // also for members that have noticed the crash and added it again
+  completeness.isGone(world, victim); // catches members that noticed the crash but then revived the victim
   run.restart(victim);
   run.converge(10_000);
 }
 
-/** Kills members one after the other. Each crash is noticed by all, and the member is back before the next one. */
+/**
+ * Crashes a random member `kills` times, and measures how soon the others notice. Each victim is restarted before the
+ * next crash.
+ */
 export function killRun(options: SwimRunOptions & { readonly kills: number }): SwimRunReport {
-  // Each crash is a single one, so the strict limits apply, even after a restart or with loss.
-  const run = formed({ ...options, turbulent: options.turbulent ?? options.bounds ?? crashBounds });
+  // The checker would relax its bounds for a crash soon after a restart. These crashes never overlap, so use the strict
+  // bounds for all of them.
+  const run = formCluster({ ...options, turbulent: options.turbulent ?? options.bounds ?? crashBounds });
   const { world } = run;
   run.figure('formMs', world.now);
   for (let kill = 0; kill < options.kills; kill++) {
     world.runFor(1_000 + below(world.random, 1_000));
     const victim = pick(world.random, world.names) as string;
     run.crash(victim, chance(world.random, 0.3) ? 'host' : 'process');
-    judgeCrash(run, victim, options.bounds?.lastMs);
+    checkCrashAndRestart(run, victim, options.bounds?.lastMs);
   }
   const { firstMs, lastMs, spreadMs } = run.completeness;
   run.figure('kills', firstMs.length);
@@ -47,18 +57,18 @@ export function killRun(options: SwimRunOptions & { readonly kills: number }): S
   run.figure('spreadMaxMs', Math.max(0, ...spreadMs));
   run.figure('firstMedianMs', median(firstMs));
   run.figure('lastMedianMs', median(lastMs));
-  return settled(run);
+  return settleAndFinish(run);
 }
 
 /**
- * Processes are killed one after the other, and a survivor reports this at once with a hint, as after a reset
- * connection. In half of the cases it also gives a wrong hint about a healthy member, which must do no harm.
+ * Like `killRun`, but a survivor calls `Swim.hint` right after each crash, as an application would after a connection
+ * reset. Half of the time, it also gives a wrong hint about a healthy member, which must do no harm.
  */
 export function hintRun(options: SwimRunOptions & { readonly kills: number }): SwimRunReport {
-  const run = formed({ ...options, turbulent: options.turbulent ?? options.bounds ?? crashBounds });
+  const run = formCluster({ ...options, turbulent: options.turbulent ?? options.bounds ?? crashBounds });
   const { world } = run;
   const { random } = world;
-  world.runFor(5_000); // until round trips have been measured
+  world.runFor(5_000); // lets the members measure round-trip times
   for (let kill = 0; kill < options.kills; kill++) {
     world.runFor(1_000 + below(random, 1_000));
     const [victim = '', witness = '', healthy = ''] = sample(random, world.names, 3);
@@ -67,7 +77,7 @@ export function hintRun(options: SwimRunOptions & { readonly kills: number }): S
     world.runFor(below(random, 5));
     world.node(witness).hint(id);
     if (chance(random, 0.5)) world.node(witness).hint(world.node(healthy).self.id);
-    judgeCrash(run, victim, options.bounds?.lastMs);
+    checkCrashAndRestart(run, victim, options.bounds?.lastMs);
   }
   const { firstMs, lastMs } = run.completeness;
   run.figure('kills', firstMs.length);
@@ -75,22 +85,26 @@ export function hintRun(options: SwimRunOptions & { readonly kills: number }): S
   run.figure('lastMedianMs', median(lastMs));
   run.figure('lastP99Ms', lastMs.toSorted((a, b) => a - b)[Math.ceil(lastMs.length * 0.99) - 1] ?? 0);
   run.figure('lastMaxMs', Math.max(0, ...lastMs));
-  return settled(run);
+  return settleAndFinish(run);
 }
 
-/** Members that are paused and resumed again and again. */
+/** The options of `flappingRun`. */
 export interface FlappingOptions extends SwimRunOptions {
+  /** How many members are paused repeatedly. */
   readonly illCount: number;
+  /** How long each pause lasts. */
   readonly stoppedMs: number;
+  /** How long the members run between two pauses. */
   readonly runningMs: number;
   readonly durationMs: number;
 }
 
 /**
- * Some members pause and continue again and again, like overloaded ones. Healthy members must never be declared down.
+ * Pauses and resumes some members repeatedly, as if they were overloaded. The healthy members must not be declared
+ * down.
  */
 export function flappingRun(options: FlappingOptions): SwimRunReport {
-  const run = formed(options);
+  const run = formCluster(options);
   const { world } = run;
   world.runFor(2_000);
   const ill = sample(world.random, world.names, options.illCount);
@@ -98,16 +112,20 @@ export function flappingRun(options: FlappingOptions): SwimRunReport {
   while (world.now < endsAt) {
     for (const name of ill) run.pause(name);
     world.runFor(options.stoppedMs);
-    for (const name of ill) world.resume(name); // they may be declared down until the end
+    // Bypass `run.resume`, so that the accuracy checker keeps tolerating reports about these members until the end.
+    for (const name of ill) world.resume(name);
     world.runFor(options.runningMs);
   }
   for (const name of ill) run.resume(name);
-  return settled(run, 30_000);
+  return settleAndFinish(run, 30_000);
 }
 
-/** Splits the cluster in two halves and heals it; both halves must notice, and then be one list again. */
+/**
+ * Splits the cluster into two halves for `splitMs`, and then heals the network. The lists must converge again within 10
+ * s. The figure `downSeen` counts the entries that were missing from the lists at the end of the split.
+ */
 export function partitionRun(options: SwimRunOptions & { readonly splitMs: number }): SwimRunReport {
-  const run = formed(options);
+  const run = formCluster(options);
   const { world } = run;
   world.runFor(2_000);
   const half = Math.floor(world.names.length / 2);
@@ -118,18 +136,20 @@ export function partitionRun(options: SwimRunOptions & { readonly splitMs: numbe
   world.network.heal();
   run.figure('healedMs', run.converge(10_000));
   for (const name of world.names) run.accuracy.well(name, world.now);
-  return settled(run);
+  return settleAndFinish(run);
 }
 
 /**
- * During a partition, rolling deploys replace all members of one side, with the seeds, by members at new addresses. Then
- * both sides must become one cluster.
+ * Partitions the cluster, and runs `deploys` rolling deploys on the side that has the seeds. Each deploy replaces every
+ * member of that side with a new member at a new address. When the network heals, the two sides must merge, even though
+ * none of the addresses that the other side knew still works.
  */
 export function deployRun(options: SwimRunOptions & { readonly deploys: number }): SwimRunReport {
-  const run = formed(options);
+  const run = formCluster(options);
   const { world } = run;
   const { random } = world;
   const near = [...world.names];
+  // `near` is the side that is redeployed. It keeps the three seeds if possible, but `far` gets at least one member.
   const far = near.splice(Math.min(near.length - 1, 3 + below(random, near.length)) || 1);
   for (const name of world.names) run.accuracy.unwell(name);
   world.network.partition(near, far);
@@ -152,6 +172,7 @@ export function deployRun(options: SwimRunOptions & { readonly deploys: number }
     world.runFor(3_000);
   }
 
+  // Don't use `settle`, which would restart the members that were replaced.
   world.network.heal();
   world.network.set({ loss: 0 });
   run.figure('healedMs', run.converge(60_000));
@@ -159,9 +180,9 @@ export function deployRun(options: SwimRunOptions & { readonly deploys: number }
   return run.finish();
 }
 
-/** Nothing happens: how many bytes and packets a member sends in a second, with IP and UDP headers. */
+/** Measures how many bytes and packets a member sends per second in an idle cluster, including IP and UDP headers. */
 export function steadyRun(options: SwimRunOptions & { readonly durationMs: number }): SwimRunReport {
-  const run = formed({ ...options, metersDatagrams: true }, 60_000);
+  const run = formCluster({ ...options, metersDatagrams: true }, 60_000);
   const { world } = run;
   world.runFor(15_000);
   for (const name of world.names) world.node(name).resetBandwidth();
@@ -175,7 +196,7 @@ export function steadyRun(options: SwimRunOptions & { readonly durationMs: numbe
 
 /** Several members crash at the same time. All others must notice all of them. */
 export function massKillRun(options: SwimRunOptions & { readonly victims: number }): SwimRunReport {
-  const run = formed(options);
+  const run = formCluster(options);
   const { world } = run;
   world.runFor(1_000 + below(world.random, 2_000));
   const victims = sample(world.random, world.names, options.victims);
@@ -185,17 +206,20 @@ export function massKillRun(options: SwimRunOptions & { readonly victims: number
   run.figure('allListsMs', run.wait(isNoticed, 20_000, 20));
   run.completeness.finish(world);
   for (const name of victims) run.restart(name);
-  return settled(run);
+  return settleAndFinish(run);
 }
 
-/** A member crashes and restarts before the others notice. No list may keep the old process. */
+/**
+ * Crashes a member and restarts it within a second, typically before the others notice. All members must replace the
+ * old process with the new one in their lists. The cluster needs at least four members.
+ */
 export function restartRun(options: SwimRunOptions & { readonly restarts: number }): SwimRunReport {
-  const run = formed(options);
+  const run = formCluster(options);
   const { world } = run;
   let slowestMs = 0;
   for (let restart = 0; restart < options.restarts; restart++) {
     world.runFor(1_500 + below(world.random, 2_000));
-    // The first three are the seeds of the others, which know only their old addresses.
+    // Spare the three seeds. With `options.port`, a member restarts at a new address, but joins use the old addresses.
     const name = pick(world.random, world.names.slice(3)) as string;
     run.crash(name, chance(world.random, 0.3) ? 'host' : 'process');
     if (chance(world.random, 0.5)) world.runFor(below(world.random, 1_000));
@@ -211,12 +235,15 @@ export function restartRun(options: SwimRunOptions & { readonly restarts: number
     run.converge(10_000);
   }
   run.figure('newLifeKnownMaxMs', slowestMs);
-  return settled(run);
+  return settleAndFinish(run);
 }
 
-/** Members leave one after the other. No member may declare them down, and all must notice within six seconds. */
+/**
+ * Makes a random member leave and return, `leaves` times. All others must notice each leave within six seconds, and
+ * none of them may declare the member down.
+ */
 export function leaveRun(options: SwimRunOptions & { readonly leaves: number }): SwimRunReport {
-  const run = formed(options);
+  const run = formCluster(options);
   const { world } = run;
   let slowestMs = 0;
   for (let leave = 0; leave < options.leaves; leave++) {
@@ -227,31 +254,31 @@ export function leaveRun(options: SwimRunOptions & { readonly leaves: number }):
     const isGone = (): boolean => others.every((other) => !liveNames(world.node(other)).includes(name));
     slowestMs = Math.max(slowestMs, run.wait(isGone, 6_000, 20));
     if (!isGone()) run.leaves.lingering(name, world.now);
-    world.runFor(6_500); // until the process has ended, and other members could report a failure
+    world.runFor(6_500); // lets the process end, and leaves time for any wrong report of a failure
     run.restart(name);
     run.converge(10_000);
   }
   run.figure('leaves', options.leaves);
   run.figure('leaveMaxMs', slowestMs);
-  return settled(run);
+  return settleAndFinish(run);
 }
 
 /**
- * Clocks jump by up to an hour and run up to 1 % too fast or slow, and CPUs are slow. All members must stay
- * alive.
+ * Makes clocks jump by up to an hour or run up to 1 % too fast or too slow, and slows down CPUs. No member may be
+ * declared down.
  */
 export function skewRun(options: SwimRunOptions & { readonly durationMs: number }): SwimRunReport {
-  const run = formed(options);
+  const run = formCluster(options);
   const { world } = run;
   const endsAt = world.now + options.durationMs;
   while (world.now < endsAt) {
     skew(run, pick(world.random, world.names) as string);
     world.runFor(500 + below(world.random, 1_500));
   }
-  return settled(run);
+  return settleAndFinish(run);
 }
 
-/** One clock or one CPU goes wrong. */
+/** Gives one node a random CPU cost per callback, clock jump or clock rate. */
 function skew({ world }: SwimRun, name: string): void {
   const { random } = world;
   if (chance(random, 0.4)) world.setCpuMs(name, below(random, 5));
@@ -270,12 +297,12 @@ const faults = {
   skew,
 } satisfies Faults<ChaosRun, string>;
 
-/** A kind of fault in a chaos run of swim. */
+/** A kind of fault that `chaosRun` can inject. */
 export type ChaosKind = keyof typeof faults;
-/** The faults of a chaos run; each seed takes some of them. */
+/** All kinds of faults that `chaosRun` can inject. Each run uses a subset, which depends on its seed. */
 export const chaosKinds = kindsOf<ChaosKind>(faults);
 
-/** A run of swim under random faults. */
+/** The options of `chaosRun`. */
 export interface ChaosRunOptions extends SwimRunOptions {
   readonly durationMs: number;
   /** The faults that may happen (default: all). */
@@ -283,17 +310,20 @@ export interface ChaosRunOptions extends SwimRunOptions {
 }
 
 class ChaosRun extends SwimRun {
-  /** Links are cut or members are paused, so members may be declared down until all faults end. */
+  /**
+   * Whether this run can cut links, partition the network or pause members. A healthy member can then look as if it had
+   * failed, so the run checks neither the accuracy of reports nor how soon crashes are noticed.
+   */
   isBlurred = false;
 }
 
-/** Random faults under random loss; then all faults end, and all lists must become complete. */
+/** Injects random faults for `durationMs`. Then ends all faults, after which the member lists must converge. */
 export function chaosRun(options: ChaosRunOptions): SwimRunReport {
   const run = new ChaosRun(options);
   const { world } = run;
   const { random, names } = world;
   run.converge(30_000);
-  // Each seed has only some kinds of faults, because faults can hide each other's effects.
+  // Each run uses only some kinds of faults, because one fault can hide the effects of another.
   const possible = options.kinds ?? chaosKinds;
   const kinds = sample(random, possible, 1 + below(random, possible.length));
   run.isBlurred = kinds.some((kind) => kind === 'cut' || kind === 'partition' || kind === 'pause');
@@ -310,15 +340,18 @@ export function chaosRun(options: ChaosRunOptions): SwimRunReport {
   return run.finish();
 }
 
+/** Restarts the node if it has crashed. Otherwise crashes it, provided that more than two members are running. */
 function crash(run: ChaosRun, name: string): void {
   const { world, isBlurred } = run;
   const kind = chance(world.random, 0.3) ? 'host' : 'process';
   if (world.state(name) === 'crashed') run.restart(name);
   else if (run.running().length > 2 && !isBlurred) run.crash(name, kind);
   else if (run.running().length > 2) world.crash(name, kind);
+  // `run.restart` makes the accuracy checker expect a healthy member again, which a blurred run must undo.
   if (isBlurred) run.accuracy.unwell(name);
 }
 
+/** Like `crash`, but the member leaves gracefully. */
 function leave(run: ChaosRun, name: string): void {
   if (run.world.state(name) === 'crashed') run.restart(name);
   else if (run.running().includes(name) && run.running().length > 2) run.leave(name, !run.isBlurred);

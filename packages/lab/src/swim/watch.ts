@@ -1,20 +1,22 @@
+// A simulated SWIM cluster for the lessons of `grp lab`. It records the members' datagrams and the changes in their
+// lists, so that a lesson can draw them as a diagram and report who declared whom down.
 import { defined } from '@grp/core';
 import type { World } from '@grp/sim';
 import type { Swim, SwimConfig, SwimEvent } from '@grp/swim';
 import { TraceTap, type Described } from '../trace/tap.ts';
 import { createSwimCluster, isConverged, liveNames } from './cluster.ts';
 
-/** A member that one list declares down. */
+/** A change of status in one member's list: `observer` now regards `name` as joined, alive, suspect, down or left. */
 export interface Verdict {
   readonly at: number;
   readonly observer: string;
   readonly type: SwimEvent['type'];
   readonly name: string;
-  /** Whether the process was running then. */
+  /** Whether the process of `name` really existed at that time. This is also true for a paused process. */
   readonly isRunning: boolean;
 }
 
-/** A simulated swim cluster whose messages are recorded, for lessons. */
+/** A simulated SWIM cluster that records its messages in `tap` and its status changes in `verdicts`. */
 export class WatchedSwim {
   readonly world: World<Swim>;
   readonly tap: TraceTap;
@@ -39,7 +41,7 @@ export class WatchedSwim {
     });
   }
 
-  /** Runs until all lists are complete. */
+  /** Runs until all lists agree on the running members, or for `withinMs` at most. Returns how long it ran. */
   converge(withinMs: number): number {
     const { world } = this;
     const startedAt = world.now;
@@ -47,12 +49,13 @@ export class WatchedSwim {
     return world.now - startedAt;
   }
 
-  /** Names that this member lists as living. */
+  /** Returns the names that this member lists as alive or suspect, separated by spaces. */
   listOf(name: string): string {
     return liveNames(this.world.node(name)).join(' ');
   }
 }
 
+/** The message types of HashiCorp's memberlist, whose wire format `@grp/swim` uses, by their first byte. */
 const names: Readonly<Record<number, string>> = {
   0: 'ping',
   1: 'relay-ping',
@@ -64,13 +67,17 @@ const names: Readonly<Record<number, string>> = {
   11: 'nack',
 };
 
-/** A datagram with only gossip begins with this type and four bytes of checksum. */
+/** The first byte of a datagram that has a checksum. Four bytes of CRC follow, and then the message itself. */
 const crcType = 12;
 
-/** memberlist's message types, by their first byte (`@grp/swim`, PROTOCOL.md); of several in one datagram, the first. */
+/**
+ * Labels a datagram for the diagram. A compound datagram is labelled with its first message and the number of further
+ * messages, as in `ping +2`.
+ */
 function describe(bytes: Uint8Array): Described {
   const [first = -1, count = 0] = bytes;
   if (first === crcType) return describe(bytes.subarray(5));
+  // A compound datagram (type 7) has a count, then two bytes of length for each message, and then the messages.
   const inner = first === 7 ? bytes[2 + 2 * count] : first;
   const kind = names[inner ?? -1] ?? 'other';
   return { kind, label: first === 7 ? `${kind} +${count - 1}` : kind };

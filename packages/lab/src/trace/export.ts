@@ -1,3 +1,11 @@
+// Converts a trace, which holds the events of a simulated or recorded run, to the file formats that `grp lab` exports:
+// - `html`: a self-contained page that shows the space-time diagram.
+// - `perfetto`: the Chrome trace format, for ui.perfetto.dev and chrome://tracing.
+// - `porcupine`: the clients' operations, for the linearizability checker Porcupine.
+// - `shiviz`: a log with vector clocks, for the visualizer ShiViz.
+//
+// As in all traces, a "lane" is a process, and a "mark" is an event other than a message. A mark with an empty lane
+// concerns the whole system.
 import { drawSpaceTime, spaceTimeLegend } from '../spacetime/draw.ts';
 import type { SpaceTimeEvent } from '../spacetime/events.ts';
 import { packTrace } from './pack.ts';
@@ -9,8 +17,9 @@ export const exportFormats = ['html', 'shiviz', 'perfetto', 'porcupine'] as cons
 export type ExportFormat = (typeof exportFormats)[number];
 
 /**
- * Writes a trace in one of these formats, as the text of a file.
- * @param page for `html`: the trace page of the console (default: a page that shows the diagram as text)
+ * Converts a trace to the given format, and returns the text of the file.
+ * @param page for `html`: the HTML of the console's trace page, into which the trace is embedded. Without it, the
+ *   result is a plain page that shows the diagram as text.
  */
 export function exportTrace(trace: LabTrace, format: ExportFormat, page?: string): string {
   if (format === 'html') return htmlPage(trace, page);
@@ -18,10 +27,13 @@ export function exportTrace(trace: LabTrace, format: ExportFormat, page?: string
   return `${JSON.stringify(format === 'perfetto' ? perfettoTrace(trace) : porcupineOperations(trace))}\n`;
 }
 
-/** The most messages and marks in a page: under 500 KB when compressed. Later ones are left out. */
+/**
+ * The maximum number of messages and marks that are embedded in a page, which keeps it under 500 KB when compressed.
+ * Later events are left out.
+ */
 const eventsMax = 120_000;
 
-/** A page that shows the diagram as text. It has the placeholders into which `htmlPage` writes the trace. */
+/** The default page, which shows the diagram as text. `htmlPage` fills in its empty elements. */
 const textPage = `<!doctype html>
 <html lang="en">
 <head>
@@ -36,12 +48,11 @@ const textPage = `<!doctype html>
 </html>
 `;
 
-/**
- * One page with the whole trace in it, which opens without a server.
- * @param page the trace page of the console (default: one that shows the diagram as text)
- */
+/** Embeds the trace in `page`, so that the result can be opened without a server. */
 function htmlPage(trace: LabTrace, page = textPage): string {
+  // Escape `<`, so that a label cannot close the script element.
   const data = JSON.stringify(packTrace(trace, eventsMax)).replaceAll('<', '\\u003c');
+  // The replacements are functions because `replace` would interpret patterns such as `$&` in a string.
   const written = page
     .replace('<title></title>', () => `<title>${escaped(trace.title)}</title>`)
     .replace('id="trace"></script>', () => `id="trace">${data}</script>`);
@@ -58,26 +69,35 @@ function escaped(text: string): string {
   return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
 }
 
-/** One event of the Chrome trace format, which ui.perfetto.dev and chrome://tracing read. Times in µs. */
+/**
+ * One event in the Chrome trace format. Times are in µs. `ph` is the event's type: `X` for a "slice", which has a
+ * duration, `i` for an instant, and `M` for metadata.
+ */
 type ChromeEvent = Readonly<Record<'ph' | 'name' | 'pid' | 'tid', unknown> & Record<string, unknown>>;
 
+/** How long the slice of a departure or an arrival lasts, unless the next event cuts it short. */
 const messageUs = 20;
+/** One nanosecond, in µs. */
 const nsUs = 0.001;
-// Perfetto rounds down to whole ns. With this distance, the order of events stays right.
+/** The minimum gap between two events of a lane. Perfetto rounds down to whole ns, and 2 ns preserve their order. */
 const tickUs = 2 * nsUs;
 
-// In Perfetto, each tid must be unique in the whole trace. A tid that equals the pid is the main thread.
+// The ids of a process's two threads: one for messages and marks, and one for views. Perfetto needs thread ids that are
+// unique in the whole trace, and treats a thread whose id equals the pid as the main thread.
 const messagesOf = (pid: number): number => 2 * pid;
 const stateOf = (pid: number): number => 2 * pid + 1;
 
-/** A process per lane: its messages with arrows to where they arrive, its marks, and how long each view or term lasted. */
+/**
+ * Builds a trace with one Perfetto process per lane. It shows the lane's messages with arrows to their arrivals, its
+ * marks, and how long each view or term lasted.
+ */
 function perfettoTrace(trace: LabTrace): { readonly traceEvents: readonly ChromeEvent[] } {
   const { events, lanes } = trace;
   const pids = new Map(lanes.map((lane, index) => [lane, index + 1]));
   const departures = new Map(events.flatMap((event) => (event.type === 'departure' ? [[event.serial, event]] : [])));
   const arrived = new Set(events.flatMap((event) => (event.type === 'arrival' ? [event.serial] : [])));
-  const out: ChromeEvent[] = lanes.flatMap((lane, index) => names(lane, index + 1));
-  for (const { event, ts, dur } of laidOut(events)) {
+  const out: ChromeEvent[] = lanes.flatMap((lane, index) => nameEvents(lane, index + 1));
+  for (const { event, ts, dur } of layOutSlices(events)) {
     const pid = pids.get(event.lane) ?? 0;
     const position = { pid, tid: messagesOf(pid), ts };
     if (event.type === 'mark') {
@@ -89,7 +109,8 @@ function perfettoTrace(trace: LabTrace): { readonly traceEvents: readonly Chrome
     const { label, kind } = departure ?? { label: '?', kind: 'message' };
     const isPaired = departure !== undefined && arrived.has(event.serial);
     const isSent = event.type === 'departure';
-    // The newer form of an arrow. It belongs to its own slice, even if others start at the same time.
+    // `bind_id` is the newer way to describe an arrow ("flow"). It attaches the arrow to this very slice, even if other
+    // slices start at the same time.
     const arrow = isPaired && {
       bind_id: `0x${event.serial.toString(16)}`,
       ...(isSent ? { flow_out: true } : { flow_in: true }),
@@ -98,14 +119,15 @@ function perfettoTrace(trace: LabTrace): { readonly traceEvents: readonly Chrome
     const name = isSent ? label : `← ${label}`;
     out.push({ ph: 'X', name, cat: kind, ...position, dur, args, ...arrow });
   }
-  return { traceEvents: [...out, ...bands(trace, pids)] };
+  return { traceEvents: [...out, ...viewSlices(trace, pids)] };
 }
 
 /**
- * The start and the length of each slice. Perfetto drops slices that overlap on one thread without nesting. So each
- * slice ends before the next one begins, and slices of the same instant are 2 ns apart.
+ * Assigns each event a start (`ts`) and a duration (`dur`). Perfetto drops slices that overlap on one thread without
+ * nesting. So simultaneous events of a lane are moved `tickUs` apart, and each slice is shortened to end before the
+ * next one begins. An arrival is also moved behind its departure.
  */
-function laidOut(events: readonly SpaceTimeEvent[]) {
+function layOutSlices(events: readonly SpaceTimeEvent[]) {
   const laid: { readonly event: SpaceTimeEvent; readonly ts: number; dur: number }[] = [];
   const last = new Map<string, (typeof laid)[number]>();
   const sentAt = new Map<number, number>();
@@ -115,8 +137,8 @@ function laidOut(events: readonly SpaceTimeEvent[]) {
       before === undefined ? 0 : before.ts + tickUs,
       event.type === 'arrival' ? (sentAt.get(event.serial) ?? 0) + tickUs : 0,
     );
-    const ts = us(Math.max(event.at * 1_000, earliest));
-    if (before !== undefined) before.dur = us(Math.min(before.dur, ts - before.ts - nsUs));
+    const ts = roundToNs(Math.max(event.at * 1_000, earliest));
+    if (before !== undefined) before.dur = roundToNs(Math.min(before.dur, ts - before.ts - nsUs));
     const one = { event, ts, dur: messageUs };
     if (event.type === 'departure') sentAt.set(event.serial, ts);
     last.set(event.lane, one);
@@ -125,16 +147,19 @@ function laidOut(events: readonly SpaceTimeEvent[]) {
   return laid;
 }
 
-/** Views, terms and roles: each lasts until the next of its process. */
-function bands({ events }: LabTrace, pids: ReadonlyMap<string, number>): readonly ChromeEvent[] {
+/**
+ * Returns a slice for each `view` mark, which stands for a view or for a Raft role and term. The slice lasts until the
+ * lane's next such mark, its crash or the end of the trace.
+ */
+function viewSlices({ events }: LabTrace, pids: ReadonlyMap<string, number>): readonly ChromeEvent[] {
   const open = new Map<string, { readonly name: string; readonly at: number }>();
   const out: ChromeEvent[] = [];
   const close = (lane: string, at: number): void => {
     const begun = open.get(lane);
     if (begun === undefined) return;
-    const ts = us(begun.at * 1_000);
+    const ts = roundToNs(begun.at * 1_000);
     const pid = pids.get(lane) ?? 0;
-    const dur = us(Math.max(0, us(at * 1_000) - ts - nsUs));
+    const dur = roundToNs(Math.max(0, roundToNs(at * 1_000) - ts - nsUs));
     out.push({ ph: 'X', name: begun.name, cat: 'view', pid, tid: stateOf(pid), ts, dur });
     open.delete(lane);
   };
@@ -148,7 +173,8 @@ function bands({ events }: LabTrace, pids: ReadonlyMap<string, number>): readonl
   return out;
 }
 
-function names(lane: string, pid: number): readonly ChromeEvent[] {
+/** Returns the metadata events that name a process and its two threads. */
+function nameEvents(lane: string, pid: number): readonly ChromeEvent[] {
   const named = [
     ['process_name', messagesOf(pid), lane],
     ['thread_name', messagesOf(pid), 'messages'],
@@ -157,14 +183,15 @@ function names(lane: string, pid: number): readonly ChromeEvent[] {
   return named.map(([name, tid, text]) => ({ ph: 'M', name, pid, tid, args: { name: text } }));
 }
 
-/** Whole nanoseconds. */
-function us(time: number): number {
+/** Rounds a time in µs to whole nanoseconds. */
+function roundToNs(time: number): number {
   return Math.round(time * 1_000) / 1_000;
 }
 
 /**
- * The operations of the clients, for Porcupine (Athalye 2017), as its Go type `Operation` reads them from JSON. Times in µs. Operations that certainly failed are left out.
- * Operations with an unknown result return after all others, so that the checker may place them at any later time.
+ * Converts the clients' operations to the JSON form of the Go type `Operation` in Porcupine (Athalye 2017), with times
+ * in µs. Operations that definitely failed are left out. An operation with an unknown outcome is made to return after
+ * all others, so that the checker may place it at any time after its call.
  */
 function porcupineOperations({ operations, events }: LabTrace) {
   const clients = new Map<string, number>();
@@ -181,19 +208,19 @@ function porcupineOperations({ operations, events }: LabTrace) {
         ClientId: client,
         Input: { op: f, key, value },
         Call: Math.round(call * 1_000),
-        // Null: it is unknown whether the operation took effect. A model must accept both.
+        // Null means that the operation may or may not have taken effect. The user's model must accept both cases.
         Output: isKnown ? { value: out } : null,
         Return: Math.round((isKnown ? operation.return : lastAt + 1) * 1_000),
       };
     });
 }
 
-/** The default pattern of ShiViz. It reads a file with the pattern in the first line. */
+/** ShiViz's default regular expression for parsing events. ShiViz expects it in the first line of the file. */
 const format = '(?<event>.*)\\n(?<host>\\S*) (?<clock>{.*})';
 
 /**
- * A log for ShiViz (Beschastnikh et al. 2016): its pattern, an empty line, and then two lines for each event: a
- * description, and the process with its vector clock. Events of the whole system are left out.
+ * Builds a log for ShiViz (Beschastnikh et al. 2016). After the pattern and an empty line, each event takes two lines:
+ * a description, and then the process with its vector clock. Marks for the whole system are left out.
  */
 function shivizLog({ events }: LabTrace): string {
   const labels = new Map<number, string>();
@@ -213,15 +240,15 @@ function eventText(event: SpaceTimeEvent, labels: ReadonlyMap<number, string>): 
   return `${event.mark} ${event.label} (${at})`;
 }
 
-/** A process without a blank, which would end its name. */
+/** Returns a lane's name for ShiViz, whose pattern doesn't allow whitespace in a host name. */
 function host(lane: string): string {
   return lane.replaceAll(/\s+/g, '_');
 }
 
 /**
- * The vector clock of every event with a lane, in order: how many events of each process come before this one, including
- * itself (Mattern 1989, Fidge 1988). Each event is one step of its process. An arrival also
- * includes the clock of its departure, which must come first.
+ * Yields each event that has a lane, with its vector clock (Fidge 1988, Mattern 1989). The clock counts, for each
+ * process, the events that happened before this event, including the event itself. In `events`, each departure must
+ * come before its arrival.
  */
 function* vectorClocks(
   events: readonly SpaceTimeEvent[],

@@ -1,5 +1,5 @@
 /**
- * The events of runs and of recorded nodes in one form, and functions that draw and export them.
+ * Converts simulated runs and recordings of real nodes to a common form, the trace, and draws or exports traces.
  *
  * @module
  */

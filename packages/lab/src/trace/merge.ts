@@ -1,50 +1,70 @@
+// Merges the recordings of several real nodes (`grp node start --record`) into one trace, for `grp lab replay` and the
+// console. In the trace, each node is a "lane".
+//
+// This is hard for two reasons. Each node uses its own clock, and messages carry no id that would link a departure in
+// one file to an arrival in another. A recording has only a digest of each message, its "key", which is the same for a
+// retransmission. See docs/adr/0010-recordings-match-messages-by-content.md. The merge has these steps:
+// 1. `groupCandidates` groups the departures and arrivals that could belong to the same message.
+// 2. `clockOffsets` estimates the differences between the clocks, from the groups that allow only one match.
+// 3. `matchMessages` uses the corrected times to pair the departures and arrivals of all groups.
+// 4. `toDiagramEvents` converts the events, and makes up the other end of messages whose peer wasn't recorded.
+// 5. `inOrder` (trace.ts) sorts the events, and moves any arrival that would still precede its departure.
 import { groupBy } from '@grp/core/compat';
 import type { Operation } from '@grp/sim';
 import type { SpaceTimeEvent } from '../spacetime/events.ts';
 import type { NodeRecording, RecordedArrival, RecordedDeparture, RecordedEvent } from './recording.ts';
 import { inOrder, lanesOf, type LabTrace } from './trace.ts';
 
+/** A recorded event, together with the node and the recording that it comes from. */
 interface Located<Event> {
   readonly event: Event;
   readonly lane: string;
-  /** Index of the recording; its clock is the one that `at` was read from. */
+  /** The index of the recording. */
   readonly of: number;
-  /** Unix ms. */
+  /** The time in Unix ms, according to that recording's uncorrected clock. */
   readonly at: number;
 }
 
-/** A message that two recordings have. */
+/** The departure and the arrival of one message. */
 interface Pair {
   readonly sent: Located<RecordedDeparture>;
   readonly received: Located<RecordedArrival>;
 }
 
-// Two readings of the clock of one host may differ by this much.
+/**
+ * An arrival may appear this much earlier than its departure and still match it. Even on one host, the times in two
+ * recordings can differ by this much.
+ */
 const slackMs = 2;
+/** The roles whose messages travel over links or streams, which preserve their order. */
 const inOrderRoles = new Set(['gms', 'raft']);
 
 /**
- * Merges the recordings of several nodes into one trace. Messages are matched by their keys. A clock is only corrected
- * if a message would otherwise arrive before it was sent: then by half the difference of the fastest messages in both
- * directions (the rule of NTP, Mills 1985). Events keep the order of their file, and departures come before their
- * arrivals (`inOrder`). A peer without a recording has a lane, and its messages take no time. One node may have several
- * recordings, one for each time it ran. A recording without events names the addresses of a node that has gone: what was
- * sent to it after its last message was lost.
+ * Merges the recordings of several nodes into one trace, in which every departure comes before its arrival. A node may
+ * have several recordings, one for each time it ran.
+ *
+ * A node's clock is corrected only if a message would otherwise arrive before it was sent. The correction assumes that
+ * the fastest messages in the two directions took equally long, as NTP does (Mills 1985).
+ *
+ * A peer without a recording still appears in the trace, and messages to and from it take no time. To show that a node
+ * has gone, pass a recording that has its name and addresses but no events. Messages that were sent to that node after
+ * it was last heard from are then shown as lost.
  */
 export function mergeRecordings(recordings: readonly NodeRecording[]): LabTrace {
   const resolve = resolver(recordings);
   const located = recordings.flatMap(({ head, events }, of) =>
     events.map((event) => ({ event, lane: head.name, of, at: head.wallMs + event.at })),
   );
-  const groups = alike(located, resolve);
+  const groups = groupCandidates(located, resolve);
   const offsets = clockOffsets(surePairs(groups), recordings.length);
+  // `time` corrects a recording's Unix time for its clock offset. `at` also makes it relative to the trace's start.
   const time = (of: number, wallMs: number): number => wallMs - (offsets[of] ?? 0);
   const startsAt = Math.min(...recordings.map(({ head }, of) => time(of, head.wallMs)));
   const at = (of: number, wallMs: number): number => Math.max(0, time(of, wallMs) - startsAt);
   const names = [...new Set(recordings.map(({ head }) => head.name))];
   const known = new Set(recordings.filter(({ events }) => events.length > 0).map(({ head }) => head.name));
   const gone = new Set(names.filter((name) => !known.has(name)));
-  const drawn = draw({ located, pairs: matched(groups, time), resolve, known, gone, at });
+  const drawn = toDiagramEvents({ located, pairs: matchMessages(groups, time), resolve, known, gone, at });
   const ordered = inOrder(drawn);
   return {
     title: `recording of ${names.join(', ')}`,
@@ -52,13 +72,14 @@ export function mergeRecordings(recordings: readonly NodeRecording[]): LabTrace 
     lanes: lanesOf(ordered, names),
     events: ordered,
     operations: located.flatMap(({ event, lane, of, at: wallMs }) =>
-      event.type === 'operation' ? [moved(event.operation, lane, at(of, wallMs) - event.at)] : [],
+      event.type === 'operation' ? [shiftOperation(event.operation, lane, at(of, wallMs) - event.at)] : [],
     ),
     omittedCount: recordings.reduce((sum, { omittedCount }) => sum + omittedCount, 0),
   };
 }
 
-function moved(operation: Operation, node: string, byMs: number): Operation {
+/** Shifts an operation to the trace's time, and prefixes its client with the node's name to make it unique. */
+function shiftOperation(operation: Operation, node: string, byMs: number): Operation {
   return {
     ...operation,
     process: `${node}/${operation.process}`,
@@ -67,24 +88,28 @@ function moved(operation: Operation, node: string, byMs: number): Operation {
   };
 }
 
-/** Finds the name of a node by its address or id. Gives back the text itself if there is none. */
+/** Returns a function that maps an address or id to the name of its node. Unknown text is returned unchanged. */
 function resolver(recordings: readonly NodeRecording[]): (text: string) => string {
   const names = new Map<string, string>();
   for (const { head } of recordings) {
     for (const text of [head.name, head.id, ...Object.values(head.addresses)]) names.set(text, head.name);
   }
-  // A server of raft that was not there at the beginning is called by its node and eight digits: `n4.d36f29c2`.
+  // A Raft server that joined later has an id like `n4.d36f29c2`: the node's name and eight hex digits.
   return (text) => names.get(text) ?? names.get(text.replace(/\.[0-9a-f]{8}$/, '')) ?? text;
 }
 
-/** Departures and arrivals that may be of one message: the same key, on the same way. */
+/** Departures and arrivals that could belong to the same message: they share the role, sender, receiver and key. */
 interface Alike {
   readonly sent: readonly Located<RecordedDeparture>[];
   readonly received: readonly Located<RecordedArrival>[];
+  /** Whether these messages arrive in the order in which they were sent. */
   readonly isInOrder: boolean;
 }
 
-function alike(located: readonly Located<RecordedEvent>[], resolve: (text: string) => string): readonly Alike[] {
+function groupCandidates(
+  located: readonly Located<RecordedEvent>[],
+  resolve: (text: string) => string,
+): readonly Alike[] {
   const groups = groupBy(located, ({ event, lane }) => {
     if (event.type === 'departure') return JSON.stringify([event.role, lane, resolve(event.to), event.key]);
     if (event.type === 'arrival') return JSON.stringify([event.role, resolve(event.from), lane, event.key]);
@@ -97,15 +122,18 @@ function alike(located: readonly Located<RecordedEvent>[], resolve: (text: strin
   }));
 }
 
-/** Messages with a unique match, which are used to compare the clocks. */
+/** Returns the pairs from groups with exactly one departure and one arrival. These match whatever the clocks say. */
 function surePairs(groups: readonly Alike[]): readonly Pair[] {
   return groups.flatMap(({ sent: [sent, ...more], received: [received, ...others] }) =>
     sent === undefined || received === undefined || more.length + others.length > 0 ? [] : [{ sent, received }],
   );
 }
 
-/** Finds the departure of each arrival. `time` converts the times of all recordings to one clock. */
-function matched(groups: readonly Alike[], time: (of: number, wallMs: number) => number): readonly Pair[] {
+/**
+ * Pairs each arrival with a departure, if there is one that is unused and early enough. `time` converts the times of
+ * all recordings to one clock.
+ */
+function matchMessages(groups: readonly Alike[], time: (of: number, wallMs: number) => number): readonly Pair[] {
   const pairs: Pair[] = [];
   for (const { sent, received, isInOrder } of groups) {
     let next = 0;
@@ -116,8 +144,8 @@ function matched(groups: readonly Alike[], time: (of: number, wallMs: number) =>
         return departure !== undefined && time(departure.of, departure.at) <= latestAt;
       };
       if (!isPossible(next)) continue;
-      // Of several equal datagrams, this is the last one that was sent before the arrival: the others were probably
-      // lost. Links and streams keep the order, so there it is the first one.
+      // If several identical datagrams were sent before this arrival, choose the last, because the earlier datagrams
+      // were probably lost. On a link or stream, which preserves the order, choose the first.
       if (!isInOrder) while (isPossible(next + 1)) next++;
       pairs.push({ sent: sent[next] as Located<RecordedDeparture>, received: arrival });
       next++;
@@ -126,7 +154,10 @@ function matched(groups: readonly Alike[], time: (of: number, wallMs: number) =>
   return pairs;
 }
 
-/** Estimates from the messages how far the clock of each recording is ahead of the first one's. */
+/**
+ * Estimates how far each recording's clock is ahead of the first recording's clock. It searches breadth-first from the
+ * first recording, through recordings that exchanged messages. A recording that it doesn't reach gets the offset 0.
+ */
 function clockOffsets(pairs: readonly Pair[], count: number): readonly number[] {
   const fastest = new Map<string, number>();
   for (const { sent, received } of pairs) {
@@ -148,6 +179,14 @@ function clockOffsets(pairs: readonly Pair[], count: number): readonly number[] 
   return offsets.map((offset) => offset ?? 0);
 }
 
+/**
+ * Estimates how far B's clock is ahead of A's. `there` is the shortest apparent travel time of a message from A to B,
+ * and `back` is the same from B to A. Either is undefined if no message went in that direction.
+ *
+ * If neither is negative, the clocks are left alone. Otherwise, both directions are assumed to be equally fast. For
+ * example, with `there` = -40 and `back` = 44, messages take 2 ms and B is 42 ms behind. If only one direction is
+ * known, its fastest message is assumed to have taken no time.
+ */
 function aheadBy(there: number | undefined, back: number | undefined): number {
   if ((there ?? 0) >= 0 && (back ?? 0) >= 0) return 0;
   if (there !== undefined && back !== undefined) return (there - back) / 2;
@@ -160,13 +199,17 @@ interface Material {
   readonly resolve: (text: string) => string;
   /** Nodes whose recordings have events. */
   readonly known: ReadonlySet<string>;
-  /** Nodes whose recordings have none. */
+  /** Nodes that have only recordings without events, which marks them as gone. */
   readonly gone: ReadonlySet<string>;
   readonly at: (of: number, wallMs: number) => number;
 }
 
-/** The events for a diagram. The events of each recording keep their order. */
-function draw({ located, pairs, resolve, known, gone, at }: Material): SpaceTimeEvent[] {
+/**
+ * Converts the recorded events to the events of a diagram, in the same order. If a message's peer has no recorded
+ * events, this adds the peer's end of the message at the same instant, unless the message was lost.
+ */
+function toDiagramEvents({ located, pairs, resolve, known, gone, at }: Material): SpaceTimeEvent[] {
+  // Number the departures, and give each matched arrival the serial of its departure.
   const serials = new Map<RecordedEvent, number>();
   for (const { event } of located) if (event.type === 'departure') serials.set(event, serials.size + 1);
   let serial = serials.size;

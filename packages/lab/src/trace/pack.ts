@@ -1,31 +1,52 @@
+// Packs a trace into a compact JSON form, so that the HTML export (export.ts) can embed a long trace in one page. The
+// console's trace page unpacks it again.
+//
+// The packed form has one array per field instead of one object per event. Strings are replaced with indexes into a
+// table, and times and counters with the difference from the previous value. The resulting small, repetitive numbers
+// compress well.
+//
+// Packing is lossy. It rounds times to 0.01 ms, and drops the clients' operations, the protocol's sequence numbers, the
+// arrivals of duplicates, and arrivals that have no departure.
 import type { Mark, SpaceTimeEvent } from '../spacetime/events.ts';
 import type { LabTrace } from './trace.ts';
 
-/** Times in hundredths of a millisecond. */
+/** Packed times are in hundredths of a millisecond. */
 const unitsPerMs = 100;
 
-/** Texts that end in a number, such as `n3-117`: the start of each, and the number minus the last one with that start. */
+/**
+ * A column of labels. Many labels end in a counter, so each is split into a prefix and a number. For example, `n3-118`
+ * after `n3-117` is stored as the prefix `n3-` and the difference 1.
+ */
 interface PackedLabels {
+  /** The index of the prefix in `strings`. */
   readonly text: readonly number[];
+  /** The difference from the previous number with the same prefix, or null if the label doesn't end in a number. */
   readonly number: readonly (number | null)[];
 }
 
-/** A trace in columns of small numbers, which compress well. Texts are numbers of `strings`. */
+/**
+ * A trace in the compact form that an exported HTML page contains. Use `unpackTrace` to read it. Texts are stored as
+ * indexes into `strings`, processes as indexes into `lanes`, and times in hundredths of a millisecond.
+ */
 export interface PackedTrace {
   readonly title: string;
   readonly origin: LabTrace['origin'];
   readonly lanes: readonly string[];
+  /** How many events were left out because of a limit. */
   readonly omitted: number;
   readonly strings: readonly string[];
-  /** `at` is the time since the last message, `took` the time until it arrived (−1: it was lost). */
+  /** `at` is the time since the previous message was sent. `took` is the travel time, or -1 for a lost message. */
   readonly messages: PackedLabels & Readonly<Record<'at' | 'took' | 'from' | 'to' | 'kind', readonly number[]>>;
-  /** `shows` is the JSON of the mark's worker and view; −1: none. */
+  /**
+   * `at` is the time since the previous mark. `shows` is the index of a JSON string with the mark's `worker` and
+   * `view`, or -1 if it has neither.
+   */
   readonly marks: PackedLabels & Readonly<Record<'at' | 'lane' | 'mark' | 'shows', readonly number[]>>;
 }
 
-/** Packs the first messages and marks of a trace. */
+/** Packs the first `eventsMax` messages and marks of a trace, and counts the rest as omitted. */
 export function packTrace({ title, origin, lanes, events, omittedCount }: LabTrace, eventsMax: number): PackedTrace {
-  const strings = new Numbers();
+  const strings = new StringTable();
   const arrivals = new Map<number, number>();
   for (const event of events) {
     if (event.type === 'arrival' && !arrivals.has(event.serial)) arrivals.set(event.serial, units(event.at));
@@ -60,7 +81,7 @@ export function packTrace({ title, origin, lanes, events, omittedCount }: LabTra
   };
 }
 
-/** The trace that was packed, without its operations. */
+/** Restores a trace from its packed form. The result has no operations, because they are not packed. */
 export function unpackTrace({ title, origin, lanes, omitted, strings, messages, marks }: PackedTrace): LabTrace {
   const text = (index: number): string => strings[index] ?? '';
   const lane = (index: number): string => lanes[index] ?? '';
@@ -101,8 +122,8 @@ function units(ms: number): number {
   return Math.round(ms * unitsPerMs);
 }
 
-/** Gives each text a number. */
-class Numbers {
+/** Collects distinct strings in `all`. `of` returns the index of a string, and adds the string if it is new. */
+class StringTable {
   readonly all: string[] = [];
   readonly #known = new Map<string, number>();
 
@@ -113,16 +134,17 @@ class Numbers {
   }
 }
 
-function packLabels(events: readonly { readonly label: string }[], strings: Numbers): PackedLabels {
+function packLabels(events: readonly { readonly label: string }[], strings: StringTable): PackedLabels {
   const last = new Map<number, number>();
   const packed = events.map(({ label }) => {
+    // The number has no leading zeros and at most ten digits, so that unpacking restores the label exactly.
     const match = /^(.*?)(0|[1-9]\d{0,9})$/s.exec(label);
     const text = strings.of(match?.[1] ?? label);
     if (match === null) return { text, number: null };
     const number = Number(match[2]);
-    const more = number - (last.get(text) ?? 0);
+    const delta = number - (last.get(text) ?? 0);
     last.set(text, number);
-    return { text, number: more };
+    return { text, number: delta };
   });
   return { text: packed.map(({ text }) => text), number: packed.map(({ number }) => number) };
 }
@@ -130,9 +152,9 @@ function packLabels(events: readonly { readonly label: string }[], strings: Numb
 function unpackLabels({ text, number }: PackedLabels, strings: readonly string[]): readonly string[] {
   const last = new Map<number, number>();
   return text.map((start, index) => {
-    const more = number[index] ?? null;
-    if (more === null) return strings[start] ?? '';
-    const value = (last.get(start) ?? 0) + more;
+    const delta = number[index] ?? null;
+    if (delta === null) return strings[start] ?? '';
+    const value = (last.get(start) ?? 0) + delta;
     last.set(start, value);
     return `${strings[start] ?? ''}${value}`;
   });

@@ -1,35 +1,44 @@
+// Parses the file that a node writes with `grp node start --record`. The writer is `Recorder` in `@grp/host`, and
+// merge.ts combines the parsed recordings of several nodes into one trace.
+//
+// The file has one JSON object per line: a header, then the events, and finally an `end` line that says how many events
+// the recorder had to omit. If the node was killed, the `end` line is missing and the last line may be cut short.
 import { parseRecord } from '@grp/core';
 import type { Operation } from '@grp/sim';
 import type { Mark } from '../spacetime/events.ts';
 
-/** The first line of what `grp node start --record` writes. */
+/** The header of a recording, which is the first line that `grp node start --record` writes. */
 export interface RecordingHead {
   readonly schema: 'grp.node.recording/1';
-  /** The node's name, and its id for this start. */
+  /** The node's name. */
   readonly name: string;
+  /** The node's id, which changes each time the node starts. */
   readonly id: string;
-  /** Its clock at `at: 0`, in Unix ms. */
+  /** The node's clock when the recording started, in Unix ms. The times of the events are relative to it. */
   readonly wallMs: number;
-  /** Its addresses, by role. */
+  /** The node's address for each of its roles, such as `gms`. */
   readonly addresses: Readonly<Record<string, string>>;
 }
 
 interface Recorded {
+  /** The time in ms since the recording started. */
   readonly at: number;
+  /** The part of the node that the event comes from, such as `gms` or `raft`. */
   readonly role: string;
   readonly label: string;
 }
 interface RecordedMessage extends Recorded {
   readonly kind: string;
-  /** The same in both recordings of a message. */
+  /** A digest of the message, which is the same in the sender's and the receiver's recording. */
   readonly key: string;
 }
-/** A message that left. */
+/** A message that the node sent. */
 export interface RecordedDeparture extends RecordedMessage {
   readonly type: 'departure';
-  /** An address, or for raft a server's id. */
+  /** The receiver's address, or its server id for a Raft message. */
   readonly to: string;
 }
+/** A message that the node received. */
 export interface RecordedArrival extends RecordedMessage {
   readonly type: 'arrival';
   readonly from: string;
@@ -38,20 +47,21 @@ export interface RecordedArrival extends RecordedMessage {
 export interface RecordedMark extends Recorded {
   readonly type: 'mark';
   readonly mark: Mark['mark'];
-  /** How many events before this one are missing in the file. */
+  /** Set if this mark reports a gap: how many events the recorder omitted just before it. */
   readonly missing?: number;
 }
-/** A request of a client and its response; `call` and `return` are times like `at`. */
+/** A client's request and its outcome. Like `at`, its `call` and `return` are relative to the recording's start. */
 export type RecordedOperation = { readonly type: 'operation'; readonly at: number; readonly operation: Operation };
 
 export type RecordedEvent = RecordedDeparture | RecordedArrival | RecordedMark | RecordedOperation;
 
-/** One node's file. */
+/** The parsed recording of one node. */
 export interface NodeRecording {
   readonly head: RecordingHead;
   readonly events: readonly RecordedEvent[];
   /**
-   * Events that the recorder left out, from the last line. A killed node has no last line; then the other lines count.
+   * How many events are missing, because the recorder omitted them or because the file has more than a million. If the
+   * node was killed, this includes only those omissions that the recorder had already reported.
    */
   readonly omittedCount: number;
 }
@@ -61,8 +71,8 @@ const eventsMax = 1_000_000;
 const textMax = 300;
 
 /**
- * Reads the recording of one node. Returns the recording, or a description of the first error. An incomplete last line,
- * as a killed process leaves it, is ignored.
+ * Parses the recording of one node. Returns the recording, or a string that describes the first error. An incomplete
+ * last line, which a killed process can leave behind, is ignored.
  */
 export function parseRecordingFile(text: string): NodeRecording | string {
   const lines = text.split('\n');
@@ -71,25 +81,27 @@ export function parseRecordingFile(text: string): NodeRecording | string {
   const head = parseHead(parseRecord(lines[0] ?? ''));
   if (typeof head === 'string') return head;
   const events: RecordedEvent[] = [];
-  let beyondCount = 0;
+  let overLimitCount = 0;
   let missingCount = 0;
-  let saidCount: number | undefined;
+  let endLineCount: number | undefined;
   for (const [index, line] of lines.slice(1).entries()) {
     const value = parseRecord(line);
     if (value?.['type'] === 'end' && isCount(value['omitted'])) {
-      saidCount = value['omitted'];
+      endLineCount = value['omitted'];
       continue;
     }
     const event = value === undefined ? undefined : parseEvent(value);
     if (event === undefined) {
-      if (index === lines.length - 2 && !isWhole) break;
+      const isLastLine = index === lines.length - 2;
+      if (isLastLine && !isWhole) break;
       return `line ${index + 2} is not an event of a recording`;
     }
     if (event.type === 'mark') missingCount += event.missing ?? 0;
     if (events.length < eventsMax) events.push(event);
-    else beyondCount++;
+    else overLimitCount++;
   }
-  return { head, events, omittedCount: beyondCount + (saidCount ?? missingCount) };
+  // The `end` line has the recorder's total. Without that line, fall back on the sum of the gaps that marks reported.
+  return { head, events, omittedCount: overLimitCount + (endLineCount ?? missingCount) };
 }
 
 function parseHead(value: Readonly<Record<string, unknown>> | undefined): RecordingHead | string {

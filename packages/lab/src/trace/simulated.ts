@@ -1,8 +1,10 @@
+// Converts the simulator's own event log to a `LabTrace`, so that any simulated run can be drawn or exported. The
+// simulator doesn't know the protocols, so datagrams are labelled only with their size.
 import type { TraceEvent, TraceKind } from '@grp/sim';
 import type { Mark, SpaceTimeEvent } from '../spacetime/events.ts';
 import { inOrder, lanesOf, type LabTrace } from './trace.ts';
 
-/** How the events of a world are shown in a diagram. Other events are not shown. */
+/** The mark that a diagram shows for each kind of simulator event. Apart from datagrams, other kinds are left out. */
 const marks: Readonly<Partial<Record<TraceKind, Mark['mark']>>> = {
   start: 'state',
   crash: 'crash',
@@ -20,8 +22,12 @@ const marks: Readonly<Partial<Record<TraceKind, Mark['mark']>>> = {
   note: 'deliver',
 };
 
-/** A run of the simulator, from the events that its world has recorded (`trace.recordMax`). */
+/**
+ * Builds a trace from the events that a simulated world has recorded. The world records events only if its option
+ * `trace.recordMax` is above 0.
+ */
 export function traceOfWorld(title: string, events: readonly TraceEvent[], omittedCount = 0): LabTrace {
+  // Datagram events name the other end by its address, so first find out which node has which address.
   const hosts = new Map<string, string>();
   for (const { kind, node, from } of events) {
     if (kind === 'send' && node !== undefined && typeof from === 'string') hosts.set(from, node);
@@ -31,7 +37,8 @@ export function traceOfWorld(title: string, events: readonly TraceEvent[], omitt
   }
   const nameOf = (address: unknown): string => hosts.get(String(address)) ?? String(address);
   const drawn: SpaceTimeEvent[] = [];
-  let sent = 0; // the world numbers datagrams in the order of their sending, from 1
+  // A `send` event has no serial, but the world numbers datagrams from 1 as they are sent, so counting recovers it.
+  let sent = 0;
   for (const event of events) {
     const { at, kind, node = '' } = event;
     if (kind === 'send') {
@@ -54,7 +61,7 @@ function markOf({ at, kind, node = '', text, ...fields }: TraceEvent): Mark | un
   const mark = marks[kind];
   if (mark === undefined) return undefined;
   const { message, view } = fields as Readonly<Record<string, unknown>>;
-  // A run writes notes such as `deliver`, `install` and `died`, with the name of the node and the number of its start: `n1#2`.
+  // A scenario's notes, such as `deliver` and `install`, may name a process as `n1#2`: the second start of node n1.
   const lane = node.split('#')[0] as string;
   const detail = typeof message === 'string' ? message : typeof view === 'number' ? `view ${view}` : '';
   const label = `${text ?? kind} ${detail}`.trimEnd();

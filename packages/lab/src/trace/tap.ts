@@ -1,3 +1,9 @@
+// `TraceTap` records a simulated run for the diagrams of the lessons. A lesson wraps each process's transport with
+// `datagrams` or `messages`, reports other events with `mark`, and calls `trace` at the end. Each process is a "lane"
+// of the diagram. Unlike the simulator's own log (simulated.ts), a tap can label messages in the protocol's terms.
+//
+// A diagram must link each arrival to its departure, so the tap gives each message a serial number. The serial is not
+// sent with the message. Instead, the tap recognizes a datagram by its content, and a message object by its identity.
 import type { Millis, Transport } from '@grp/core';
 import type { TypedTransport } from '@grp/sim';
 import type { Mark, SpaceTimeEvent } from '../spacetime/events.ts';
@@ -5,9 +11,10 @@ import { lanesOf, type LabTrace } from './trace.ts';
 
 /** How a diagram shows a message. */
 export interface Described {
+  /** The type of the message, such as `ack`. A diagram can hide messages by kind. */
   readonly kind: string;
   readonly label: string;
-  /** Its number, if the protocol numbers what it sends. */
+  /** The protocol's own sequence number for the message, if it has one. */
   readonly number?: number;
 }
 
@@ -19,9 +26,9 @@ export class TraceTap {
   readonly #events: SpaceTimeEvent[] = [];
   /** The process at each address. */
   readonly #lanes = new Map<string, string>();
-  /** The datagrams that have not arrived, by sender, receiver and content. */
+  /** The serials of the datagrams that have not arrived, by sender, receiver and content. */
   readonly #underWay = new Map<string, number[]>();
-  /** The same for messages that are objects. */
+  /** The serial of each message object that has not arrived. */
   readonly #serials = new WeakMap<object, number>();
   #serial = 0;
   #omittedCount = 0;
@@ -46,14 +53,14 @@ export class TraceTap {
       },
       onReceive: (listener) =>
         transport.onReceive((from, payload) => {
-          // Of several equal datagrams the last one: the others were probably lost.
+          // If several identical datagrams are outstanding, choose the last, because the others were probably lost.
           this.#arrival(lane, from, this.#underWay.get(`${from} ${transport.self} ${payload.join()}`)?.pop());
           listener(from, payload);
         }),
     };
   }
 
-  /** The same for messages that are objects. */
+  /** Wraps a transport that carries objects instead of bytes, and records its messages. */
   messages<Message extends object>(
     lane: string,
     messages: TypedTransport<Message>,
@@ -63,7 +70,8 @@ export class TraceTap {
     return {
       self: messages.self,
       send: (to, message) => {
-        const copy = { ...message }; // so that a message that is sent twice counts as two messages
+        // Copy the message, so that an object that is sent twice gets two serials.
+        const copy = { ...message };
         this.#serials.set(copy, this.#departure(lane, to, describe(message)));
         messages.send(to, copy);
       },
@@ -76,12 +84,12 @@ export class TraceTap {
     };
   }
 
-  /** Something that happens in one process. */
+  /** Records an event within one process, such as a delivery or a crash. */
   mark(lane: string, mark: Mark['mark'], label: string, more: Pick<Mark, 'worker' | 'view'> = {}): void {
     this.#add({ type: 'mark', at: this.#now(), lane, mark, label, ...more });
   }
 
-  /** Something that happens to the whole system. */
+  /** Records an event that affects the whole system, such as a partition. */
   trouble(label: string): void {
     this.mark('', 'trouble', label);
   }
@@ -91,7 +99,7 @@ export class TraceTap {
     this.#events.length = 0;
   }
 
-  /** Everything since `fromMs`, which is the time 0 of the trace. */
+  /** Returns a trace of the events since `fromMs`, with times relative to `fromMs` and addresses replaced by lanes. */
   trace(title: string, fromMs: Millis = 0): LabTrace {
     const laneOf = (address: string): string => this.#lanes.get(address) ?? address;
     const events = this.#events.flatMap((event): readonly SpaceTimeEvent[] => {
@@ -110,7 +118,7 @@ export class TraceTap {
     return serial;
   }
 
-  /** @param serial undefined for a copy that the network made */
+  /** Records an arrival. `serial` is undefined for a duplicate that the network made, which is not recorded. */
   #arrival(lane: string, from: string, serial: number | undefined): void {
     if (serial !== undefined) this.#add({ type: 'arrival', at: this.#now(), lane, from, serial });
   }

@@ -1,3 +1,8 @@
+// Defines `LabTrace`, the common form of simulated and recorded runs, from which all diagrams and exports are made. A
+// "lane" is a process, which a diagram draws as one column.
+//
+// The file also has `inOrder`, which sorts events so that no message arrives before it was sent. Sorting by time is not
+// enough for that, because the recordings of real nodes come from clocks that don't quite agree.
 import type { Operation } from '@grp/sim';
 import type { SpaceTimeEvent } from '../spacetime/events.ts';
 
@@ -7,7 +12,7 @@ export interface LabTrace {
   readonly origin: 'simulation' | 'recording';
   /** The processes, in the order in which they are drawn. */
   readonly lanes: readonly string[];
-  /** By time: ms since the beginning of the trace. An arrival is never before its departure. */
+  /** The events, sorted by their time in ms since the start of the trace. An arrival never precedes its departure. */
   readonly events: readonly SpaceTimeEvent[];
   /** The operations of the clients, if the run had clients. */
   readonly operations: readonly Operation[];
@@ -15,7 +20,10 @@ export interface LabTrace {
   readonly omittedCount: number;
 }
 
-/** The lanes that events speak of, those of `first` before all others. Marks without a lane belong to none. */
+/**
+ * Returns the names of the processes that appear in the events. The result starts with `first`, and the other names
+ * follow in order of appearance.
+ */
 export function lanesOf(events: readonly SpaceTimeEvent[], first: readonly string[] = []): readonly string[] {
   const lanes = new Set(first);
   for (const event of events) {
@@ -26,9 +34,11 @@ export function lanesOf(events: readonly SpaceTimeEvent[], first: readonly strin
 }
 
 /**
- * A possible order of the events: each process keeps its own order, and every departure comes before its arrival
- * (Lamport 1978, "happened before"). Times that contradict this are moved forward. If the order itself contradicts it,
- * two messages were confused, and the arrival loses its departure.
+ * Sorts events by time, while respecting "happened before" (Lamport 1978). An arrival that is timed before its
+ * departure is delayed, along with any later events of its process that it would overtake.
+ *
+ * If no such order exists, an arrival must have been matched with the wrong departure. That arrival is then detached
+ * from its departure.
  */
 export function inOrder(events: readonly SpaceTimeEvent[]): readonly SpaceTimeEvent[] {
   const order = new CausalOrder(events);
@@ -36,13 +46,16 @@ export function inOrder(events: readonly SpaceTimeEvent[]): readonly SpaceTimeEv
   return order.finish();
 }
 
-/** Takes events in the order of time, and returns each one after the events that caused it. */
+/**
+ * Takes events in order of time, and emits each one after its causes. Each lane has a queue, `waiting`. A lane is
+ * blocked while the head of its queue is an arrival whose departure has not been emitted.
+ */
 class CausalOrder {
   readonly #out: SpaceTimeEvent[] = [];
   readonly #lanes = new Map<string, { lastAt: number; readonly waiting: SpaceTimeEvent[] }>();
-  /** The time of each departure. Undefined: not returned yet. */
+  /** Has an entry for each departure, by serial: the time at which it was emitted, or undefined until then. */
   readonly #departedAt = new Map<number, number | undefined>();
-  /** Lanes whose next event is the arrival of a departure that was not returned yet. */
+  /** The blocked lanes, by the serial of the departure that they are waiting for. */
   readonly #lanesAfter = new Map<number, string[]>();
 
   constructor(events: readonly SpaceTimeEvent[]) {
@@ -52,13 +65,16 @@ class CausalOrder {
   take(event: SpaceTimeEvent): void {
     const { waiting } = this.#laneOf(event.lane);
     waiting.push(event);
+    // If the queue already had events, the lane is blocked, and it advances when the departure is emitted.
     if (waiting.length === 1) this.#advance([event.lane]);
   }
 
+  /** Returns all events in order. Lanes that are still blocked at this point are waiting for each other in a cycle. */
   finish(): readonly SpaceTimeEvent[] {
     for (let stuck = this.#stuck(); stuck !== undefined; stuck = this.#stuck()) {
       const [arrival] = stuck.waiting;
       if (arrival?.type !== 'arrival') break;
+      // Break the cycle by giving the arrival a negative serial, which no departure has.
       stuck.waiting[0] = { ...arrival, serial: -1 - arrival.serial };
       this.#advance([arrival.lane]);
     }
@@ -71,6 +87,9 @@ class CausalOrder {
     return known;
   }
 
+  /**
+   * Emits the queued events of these lanes until each is empty or blocked, and does the same for lanes they unblock.
+   */
   #advance(lanes: string[]): void {
     for (let name = lanes.pop(); name !== undefined; name = lanes.pop()) {
       const lane = this.#laneOf(name);
@@ -85,7 +104,7 @@ class CausalOrder {
     }
   }
 
-  /** The lanes that waited for this event; undefined if the event itself has to wait. */
+  /** Emits an event, and returns the lanes that this unblocks. Returns undefined if the event itself has to wait. */
   #emit(event: SpaceTimeEvent, lane: { lastAt: number }): readonly string[] | undefined {
     let at = Math.max(event.at, lane.lastAt);
     if (event.type === 'arrival' && this.#departedAt.has(event.serial)) {
@@ -106,6 +125,7 @@ class CausalOrder {
     return freed;
   }
 
+  /** Returns the blocked lane with the earliest waiting event, if any lane is blocked. */
   #stuck() {
     return [...this.#lanes.values()]
       .filter(({ waiting }) => waiting.length > 0)
