@@ -184,8 +184,8 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
   }
 
   /**
-   * Ends all faults and the load, restarts crashed nodes, and issues a final view that contains every node. Each member
-   * then sends one more message. It is a violation if the queues do not drain within 20 seconds.
+   * Ends all faults and the load, restarts crashed nodes, and makes sure that the final view contains every node. Each
+   * member then sends one more message. It is a violation if the queues do not drain within 20 seconds.
    */
   #settle(): void {
     const { world } = this;
@@ -392,8 +392,8 @@ export class OrderingSubject {
   }
 
   /**
-   * Multicasts the next message. Its payload is its name, `id:number`. Over links, which can fragment long messages,
-   * the payload is padded to `bytes`.
+   * Multicasts the next message. Its payload is its name, `id:number`. Over the link layer, which can fragment long
+   * messages, the payload is padded to `bytes`.
    */
   send(bytes = 0): void {
     if (!this.isAlive) return;

@@ -14,7 +14,10 @@ interface OrderingScenarioOptions extends OrderingRunOptions {
   readonly durationMs: number;
 }
 
-/** The faults of a chaos run. `crash`, `pause` and `leave` bring the chosen node back if it is already down. */
+/**
+ * The faults of a chaos run. If the chosen node has already crashed, `crash` and `leave` restart it instead. Likewise,
+ * `pause` resumes a paused node.
+ */
 const faults = {
   crash(run, name) {
     if (run.world.state(name) === 'crashed') run.restart(name);
@@ -41,14 +44,15 @@ const faults = {
   exclude,
   line(run, name) {
     slowLine(0.3, [12_500, 125_000])(run, name);
-    // A large message keeps a slow link busy for a long time.
+    // Keep the slow connection busy with a large message. The size has an effect only with `below: 'link'`.
     if (run.running().includes(name)) run.world.node(name).send(below(run.random, 30_000));
   },
 } satisfies Faults<OrderingRun, string>;
 
 /**
  * Injects random crashes, restarts, leaves, pauses, partitions, slow links, message loss and false exclusions under
- * load. Each seed uses a random subset of these faults. Some members found the group, and the others join later.
+ * load. Each seed uses a random subset of these faults. The group starts with some of the nodes, and the others join
+ * later.
  */
 export function orderingChaosRun(options: OrderingScenarioOptions): RunReport {
   const run = new OrderingRun(options);
@@ -91,7 +95,7 @@ function watchForCrash(run: OrderingRun, name: string): void {
 
 /**
  * Partitions the network or, half of the time, heals it. The nodes that are cut off from the authority receive no
- * views, and the authority removes them from the group after 300 ms.
+ * views. After 300 ms, the authority removes them, provided that the group can do without them.
  */
 function splitFromAuthority(run: OrderingRun): void {
   const { world, random, authority } = run;
@@ -183,8 +187,8 @@ export function joinRun(options: OrderingScenarioOptions): RunReport {
 
 /**
  * Cuts the path between two members, in one or both directions, while everyone else can still reach both. The authority
- * then removes one of the two, and the remaining members must make progress although the path stays broken. Even seeds
- * use a sequencer.
+ * then removes one of the two, and the remaining members must make progress although the path stays broken. Runs with
+ * an even seed use a sequencer.
  */
 export function brokenPathRun(options: OrderingScenarioOptions): RunReport {
   const run = new OrderingRun({ ...options, ...(Number(options.seed) % 2 === 0 && { sequencer: 'all' }) });

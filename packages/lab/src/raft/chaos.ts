@@ -125,7 +125,7 @@ function victim(run: RaftRun): string {
   return leader !== undefined && chance(run.random, 0.4) ? leader : (pick(run.random, run.world.names) as string);
 }
 
-/** Makes a server's disk slow, hang or fail. The empty choices make it healthy again. */
+/** Makes a server's disk slow, hang or fail. If `{}` is picked, the disk becomes healthy again. */
 function harmDisk(run: RaftRun, name: string): void {
   const { random, world } = run;
   if (world.state(name) !== 'running') return;

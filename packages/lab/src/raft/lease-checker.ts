@@ -15,8 +15,8 @@ export interface LeaseEvent {
 
 /**
  * Checks that while a server considers its lease valid, no leader of a later term has been elected, and the server has
- * applied every entry that any other server has (Ongaro 2014, §6.4.1). Raft guarantees this only if the speeds of the
- * clocks differ by no more than `clockDriftMax`.
+ * applied every entry that has been applied anywhere (Ongaro 2014, §6.4.1). Raft guarantees this only if the speeds of
+ * the clocks differ by no more than `clockDriftMax`.
  */
 export function leaseExcludesOthers(): Checker<RaftEvent | LeaseEvent> {
   const findings = new Findings('lease excludes others');

@@ -49,8 +49,8 @@ const strains: readonly Strain[] = [
     world.network.cut({ from: candidate, to: leader });
   },
   /**
-   * Cuts one follower off from the leader, and restarts the other followers at about the time it asks for votes. They
-   * forget when they last heard from the leader, but must still respect its lease.
+   * Cuts one follower off from the leader, so that it starts asking for votes. Then cuts off the other followers too,
+   * and restarts them. They forget when they last heard from the leader, but must still respect its lease.
    */
   function* restartVoters(run, leader, others) {
     const { world, random } = run;

@@ -35,7 +35,7 @@ import { RaftGroup, type Moment, type RaftMessages, type RaftServer } from './se
 export interface RaftRunOptions extends RunOptions {
   /** How many servers begin as voters (default: all). The rest are outside the group until they are added. */
   readonly voterCount?: number;
-  /** The set of timeouts to start from (default `lan`). `config` overrides single settings. */
+  /** The set of timeouts to start from (default `lan`). `config` overrides individual settings. */
   readonly preset?: RaftPreset;
   readonly config?: Partial<RaftConfig>;
   /** The number of clients (default 4). */
@@ -133,7 +133,7 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
   /**
    * Crashes a server, unless it has already crashed. `kind` decides what happens to its unsynced writes:
    * - `process` kills the process. The writes usually survive.
-   * - `host` is a power failure. A random part of the writes survives, and one write may be torn.
+   * - `host` is a power failure. A random prefix of the writes survives, and the next write may be torn.
    * - `clean` is a power failure that loses all of the writes, and tears none.
    */
   crash(name: string, kind: 'process' | 'host' | 'clean' = 'process'): void {

@@ -65,8 +65,8 @@ export function transferRun(options: RaftRunOptions & { readonly transfers: numb
 
 /**
  * Has clients read under the leader's lease while other servers try to take over. Half of the seeds disable pre-votes.
- * Independently, half of the seeds make the clients pause for seconds. With frequent writes, a server that is cut off
- * soon lacks entries, and would be refused votes regardless of the lease.
+ * Independently, half of the seeds make the clients write rarely. This matters because, under frequent writes, a server
+ * that is cut off soon lacks entries, and is refused votes regardless of the lease.
  */
 export function leaseRun(options: RaftRunOptions & { readonly durationMs: Millis }): RaftRunReport {
   const random = seededRandom(options.seed).fork('lease');
@@ -134,8 +134,8 @@ export function powerCutRun(options: RaftRunOptions & { readonly durationMs: Mil
 }
 
 /**
- * Gives one server, usually the leader, links that are too slow for the load. The others must serve writes as well as
- * if that server were dead. The bandwidth and the writes are scaled down to a tenth of a realistic size.
+ * Gives one server, usually the leader, links that are too slow for the load. The others must keep serving writes, as
+ * they would if that server were dead. The bandwidth and the writes are scaled down to a tenth of a realistic size.
  */
 export function slowServerRun(options: RaftRunOptions & { readonly durationMs: Millis }): RaftRunReport {
   const run = startWithLeader({ pauseMs: 300, ...options, nodeCount: Math.max(3, options.nodeCount) });
@@ -159,7 +159,8 @@ export function slowServerRun(options: RaftRunOptions & { readonly durationMs: M
 /**
  * Simulates a bulk import that saturates the links, which all have the same bandwidth of 10 to 100 Mbit/s. No write may
  * fail, and the leader must not change. Each writer waits for its response before it writes again, which limits the
- * backlog to about 3 seconds. The bandwidth and the writes are scaled down to a tenth of their real size.
+ * backlog to about 3 seconds. The seed selects the preset, `lan` or `wan`. The bandwidth and the writes are scaled down
+ * to a tenth of their real size.
  */
 export function importRun(options: RaftRunOptions & { readonly durationMs: Millis }): RaftRunReport {
   const random = seededRandom(options.seed).fork('import');

@@ -90,7 +90,7 @@ export class RaftGroup {
 
   /**
    * Crashes a node. `process` kills the process, and its unsynced writes usually survive. `host` is a power failure,
-   * which a random part of those writes survives. `clean` is a power failure that loses all of them.
+   * after which only a random prefix of those writes remains. `clean` is a power failure that loses all of them.
    */
   crash(name: string, kind: 'process' | 'host' | 'clean', random: Random): void {
     const { world, serverOf } = this.options;
