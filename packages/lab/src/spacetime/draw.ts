@@ -26,7 +26,7 @@ export interface DrawOptions extends RowOptions {
   readonly unicode?: boolean;
   /**
    * The maximum number of event rows (default 60). A longer diagram keeps only its first row and the rows around
-   * faults, lost messages and the marks that `isKey` selects. An extra line stands in for each gap.
+   * faults, lost messages, `state` marks and the marks that `isKey` selects. An extra line stands in for each gap.
    */
   readonly rowsMax?: number;
 }
@@ -270,7 +270,7 @@ function sentToCrashed(events: readonly SpaceTimeEvent[]): ReadonlySet<number> {
   const crashed = new Set<string>();
   const serials = new Set<number>();
   for (const event of events) {
-    // Any event after a crash shows that the process has restarted.
+    // A later event in the lane of a crashed process shows that it has restarted.
     if (event.type === 'mark' && event.mark === 'crash') crashed.add(event.lane);
     else crashed.delete(event.lane);
     if (event.type === 'departure' && crashed.has(event.to)) serials.add(event.serial);

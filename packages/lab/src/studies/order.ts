@@ -61,7 +61,7 @@ export const orderStudy: LabStudy = {
   run: (variant, seed, plan = storyPlan) => talk(variant as Order, seed, plan),
 };
 
-/** Runs the conversation with the given ordering guarantee. `plan` holds any faults that the reader has added. */
+/** Runs the conversation with the given ordering guarantee. `plan` holds any faults that the user has added. */
 function talk(order: Order, seed: number, plan: Plan): StudyReport {
   const tap = new TraceTap(() => world.now);
   // Check all three orders in every variant, so that the report shows which guarantees the variant lacks.
@@ -127,7 +127,7 @@ function talk(order: Order, seed: number, plan: Plan): StudyReport {
 function formGroup(world: World<OrderingSubject>, seed: number): number {
   for (const name of names) world.addNode(name);
   world.network.set({ delay: slowMs }, slow);
-  // The ordering protocol doesn't decide on views itself. This stand-in for the tracker sends them to the members.
+  // The ordering protocol doesn't decide on views itself. The simulated "authority" sends them to the members.
   const authority = authorityOf(world, seededRandom(seed).fork('authority'));
   authority.change({ add: names.map((name) => world.node(name).member) });
   world.runFor(formMs);

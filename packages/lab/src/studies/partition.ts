@@ -7,7 +7,7 @@
 // - `groupSplit` runs a multicast group (gms). Only the majority keeps delivering messages.
 // - `logSplit` runs a Raft log. Only the majority can commit writes.
 //
-// The `plan` that these functions receive holds any faults that the reader has added.
+// The `plan` that these functions receive holds any faults that the user has added.
 import { runLevel } from '../gms/levels/index.ts';
 import type { Plan, Step } from '../engine/plan.ts';
 import { writeOf } from '../raft/client.ts';
@@ -20,7 +20,7 @@ const few = ['n1', 'n2'];
 const many = ['n3', 'n4', 'n5'];
 /** How long the partition lasts in the variants swim and raft. The variant gms uses `cutAt` and `healAt` instead. */
 const splitMs = 20_000;
-/** The base delay of a link, to which a reader's `link-delay` step adds. */
+/** The base delay of a link. A `link-delay` step in the user's plan adds to it. */
 const linkMs = { minMs: 1, maxMs: 5 };
 
 /** Which side of a partition continues in a membership list, in a multicast group and in a replicated log? */

@@ -45,7 +45,7 @@ type QuorumRequest = { readonly type: 'get' } | { readonly type: 'put'; readonly
 type QuorumResponse = { readonly type: 'put-ack' } | { readonly type: 'get-ack'; readonly held: Versioned };
 type Message = (QuorumRequest | QuorumResponse) & { readonly id: number };
 
-/** The default plan. `founders` is the number of replicas. A reader's plan can change it, and can override W and R. */
+/** The default plan. `founders` is the number of replicas. The user's plan can change it, and can override W and R. */
 const copiesPlan: Plan = { ...storyPlan, founders: 3 };
 /** For each client, the delay to its farthest replica and to the replicas in between. The nearest takes `nearMs`. */
 const farMs: Readonly<Record<string, readonly [middle: number, far: number]>> = {

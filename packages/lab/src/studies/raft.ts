@@ -3,9 +3,9 @@
 //
 // - `priorityStudy` crashes two leaders in a row and restarts them, with and without election priorities.
 // - `diskStudy` slows down disks and then cuts the power, to show why a server must sync before it acknowledges.
-// - `playground` starts five servers without a leader, for the reader's own experiments.
+// - `playground` starts five servers without a leader, for the user's own experiments.
 //
-// A "plan" is a list of timed steps, such as writes and crashes, which the reader can edit (engine/plan.ts). The first
+// A "plan" is a list of timed steps, such as writes and crashes, which the user can edit (engine/plan.ts). The first
 // study follows a fixed script, `runPriorities`, to which a plan only adds faults. The other two consist entirely of
 // their plans, which `runLogPlan` executes.
 import type { Plan } from '../engine/plan.ts';
@@ -192,7 +192,7 @@ const timings = { heartbeatMs: 50, electionTimeoutMs: 150, electionJitterMs: 150
 /** The settings for grp's extensions to the paper. Only the variant `grp` leaves them on. */
 const additions = ['preVote', 'checkQuorum', 'priorityElections'];
 
-/** Five servers for experiments. Readers can stop them, cut their links and send writes. */
+/** Five servers for experiments. Users can stop them, cut their links and send writes. */
 export const playground: LabStudy = {
   name: 'raft',
   question:
@@ -393,7 +393,7 @@ function stateOf(world: Watched['run']['world'], node: string, startsAt: number)
 
 /**
  * Starts a new server and adds it to the cluster. Keeps asking the current leader, first to add the server as a learner
- * and then to promote it, until the server is a voter.
+ * and then to promote it to a voter, which succeeds once the server has caught up with the log.
  */
 function join({ run, tap }: Watched, id: string): void {
   const { world } = run;
@@ -413,8 +413,7 @@ function join({ run, tap }: Watched, id: string): void {
 }
 
 /**
- * Summarizes a run for the report. A write is reported as lost if it was confirmed but the final leader hasn't applied
- * it.
+ * Summarizes a run for the report. A confirmed write is reported as lost if the final leader hasn't applied it.
  * @param kept the values that the final leader has applied
  */
 function factsOf(

@@ -57,7 +57,7 @@ function run(variant: string, seed: number, plan = storyPlan): StudyReport {
   world.runFor(5_000); // lets the members measure round-trip times
   verdicts.length = 0; // discards the events from forming the cluster
   const startsAt = world.now;
-  // Records every crash, including those that the reader's plan adds, so that the report can time each removal.
+  // Records every crash, including those that the user's plan adds, so that the report can time each removal.
   const crashedAt = new Map<string, number>();
   const crash = (name: string): void => {
     crashedAt.set(name, world.now);

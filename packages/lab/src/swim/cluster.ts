@@ -1,8 +1,8 @@
 // Builds a cluster of real `@grp/swim` members inside the simulator, and provides functions to inspect their member
 // lists. `SwimRun` (run.ts) adds checkers to such a cluster, and `WatchedSwim` (watch.ts) records it for diagrams.
 //
-// The first three nodes are the seeds. Every process, including one that has restarted, keeps trying to join through
-// them for as long as it knows no other running member.
+// The first three nodes are the seeds. Whenever a process knows no other running member, it keeps trying to join
+// through the seeds that existed when it started. The first process of n1 has none, so it waits for the others to join.
 import { BandwidthMeter, defined, type Keyring, type Transport } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
 import { createSwim, type Swim, type SwimConfig, type SwimEvent, type SwimPorts } from '@grp/swim/portable';

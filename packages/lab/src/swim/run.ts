@@ -72,7 +72,7 @@ export class SwimRun extends Run<Swim> {
     return tookMs;
   }
 
-  /** Kills a member's process, or with `host` cuts its machine's power. The others must then notice it in time. */
+  /** Kills a member's process, or cuts its power if `kind` is `host`. The others must then notice the crash in time. */
   crash(name: string, kind: 'process' | 'host' = 'process'): void {
     const { world } = this;
     this.accuracy.down(name);
@@ -109,8 +109,8 @@ export class SwimRun extends Run<Swim> {
 
   /**
    * Ends the process of a leaving member. `Swim.leave()` stops the member only after a promise has resolved, and
-   * `runFor` doesn't wait for promises. So this method mimics SWIM's default timing: it waits for three gossip rounds
-   * and then for the broadcast queue to drain, but gives up after twelve rounds.
+   * `runFor` doesn't wait for promises. So this method allows for SWIM's default timing: it waits until more than three
+   * gossip rounds have passed and the broadcast queue is empty, or until more than twelve rounds have passed.
    * @param start how many times the node had been started when it left, so that a later process is left alone
    */
   #endWhenSent(name: string, start: number, since: number): void {

@@ -40,7 +40,7 @@ function checkCrashAndRestart(run: SwimRun, victim: string, lastMs = crashBounds
  */
 export function killRun(options: SwimRunOptions & { readonly kills: number }): SwimRunReport {
   // The checker would relax its bounds for a crash soon after a restart. These crashes never overlap, so use the strict
-  // bounds for all of them.
+  // bounds for all of them, even if the network loses packets.
   const run = formCluster({ ...options, turbulent: options.turbulent ?? options.bounds ?? crashBounds });
   const { world } = run;
   run.figure('formMs', world.now);
@@ -121,8 +121,8 @@ export function flappingRun(options: FlappingOptions): SwimRunReport {
 }
 
 /**
- * Splits the cluster into two halves for `splitMs`, and then heals the network. The lists must converge again within 10
- * s. The figure `downSeen` counts the entries that were missing from the lists at the end of the split.
+ * Splits the cluster into two halves for `splitMs`, and then heals the network. The lists must converge again within
+ * 10 s. The figure `downSeen` counts the entries that were missing from the lists at the end of the split.
  */
 export function partitionRun(options: SwimRunOptions & { readonly splitMs: number }): SwimRunReport {
   const run = formCluster(options);
@@ -142,7 +142,7 @@ export function partitionRun(options: SwimRunOptions & { readonly splitMs: numbe
 /**
  * Partitions the cluster, and runs `deploys` rolling deploys on the side that has the seeds. Each deploy replaces every
  * member of that side with a new member at a new address. When the network heals, the two sides must merge, even though
- * none of the addresses that the other side knew still works.
+ * the other side knows only the addresses of the members that were replaced.
  */
 export function deployRun(options: SwimRunOptions & { readonly deploys: number }): SwimRunReport {
   const run = formCluster(options);

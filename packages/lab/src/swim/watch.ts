@@ -12,7 +12,7 @@ export interface Verdict {
   readonly observer: string;
   readonly type: SwimEvent['type'];
   readonly name: string;
-  /** Whether the process of `name` really existed at that time. This is also true for a paused process. */
+  /** Whether the node `name` was actually up at that time. A paused node is treated as up. */
   readonly isRunning: boolean;
 }
 
@@ -55,7 +55,7 @@ export class WatchedSwim {
   }
 }
 
-/** The message types of HashiCorp's memberlist, whose wire format `@grp/swim` uses, by their first byte. */
+/** The message types by their first byte. The format is that of HashiCorp's memberlist (packages/swim/PROTOCOL.md). */
 const names: Readonly<Record<number, string>> = {
   0: 'ping',
   1: 'relay-ping',

@@ -79,7 +79,7 @@ type ChromeEvent = Readonly<Record<'ph' | 'name' | 'pid' | 'tid', unknown> & Rec
 const messageUs = 20;
 /** One nanosecond, in µs. */
 const nsUs = 0.001;
-/** The minimum gap between two events of a lane. Perfetto rounds down to whole ns, and 2 ns preserve their order. */
+/** The minimum gap between two events of a lane. At 2 ns, they stay in order when Perfetto rounds down to whole ns. */
 const tickUs = 2 * nsUs;
 
 // The ids of a process's two threads: one for messages and marks, and one for views. Perfetto needs thread ids that are
@@ -125,7 +125,7 @@ function perfettoTrace(trace: LabTrace): { readonly traceEvents: readonly Chrome
 /**
  * Assigns each event a start (`ts`) and a duration (`dur`). Perfetto drops slices that overlap on one thread without
  * nesting. So simultaneous events of a lane are moved `tickUs` apart, and each slice is shortened to end before the
- * next one begins. An arrival is also moved behind its departure.
+ * next one begins. An arrival also starts at least `tickUs` after its departure.
  */
 function layOutSlices(events: readonly SpaceTimeEvent[]) {
   const laid: { readonly event: SpaceTimeEvent; readonly ts: number; dur: number }[] = [];

@@ -2,8 +2,8 @@
 // console. In the trace, each node is a "lane".
 //
 // This is hard for two reasons. Each node uses its own clock, and messages carry no id that would link a departure in
-// one file to an arrival in another. A recording has only a digest of each message, its "key", which is the same for a
-// retransmission. See docs/adr/0010-recordings-match-messages-by-content.md. The merge has these steps:
+// one file to an arrival in another. A recording has only a digest of each message, its "key", and identical messages
+// have the same key. See docs/adr/0010-recordings-match-messages-by-content.md. The merge has these steps:
 // 1. `groupCandidates` groups the departures and arrivals that could belong to the same message.
 // 2. `clockOffsets` estimates the differences between the clocks, from the groups that allow only one match.
 // 3. `matchMessages` uses the corrected times to pair the departures and arrivals of all groups.
@@ -40,8 +40,8 @@ const slackMs = 2;
 const inOrderRoles = new Set(['gms', 'raft']);
 
 /**
- * Merges the recordings of several nodes into one trace, in which every departure comes before its arrival. A node may
- * have several recordings, one for each time it ran.
+ * Merges the recordings of several nodes into one trace. The events of each recording keep their order, and every
+ * departure comes before its arrival. A node may have several recordings, one for each time it ran.
  *
  * A node's clock is corrected only if a message would otherwise arrive before it was sent. The correction assumes that
  * the fastest messages in the two directions took equally long, as NTP does (Mills 1985).

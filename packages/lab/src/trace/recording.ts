@@ -60,8 +60,8 @@ export interface NodeRecording {
   readonly head: RecordingHead;
   readonly events: readonly RecordedEvent[];
   /**
-   * How many events are missing, because the recorder omitted them or because the file has more than a million. If the
-   * node was killed, this includes only those omissions that the recorder had already reported.
+   * How many events are missing, because the recorder omitted them or because the parser keeps only the first million.
+   * If the node was killed, the count lacks any omissions that the recorder had not yet reported.
    */
   readonly omittedCount: number;
 }

@@ -1,5 +1,5 @@
-// Defines `LabTrace`, the common form of simulated and recorded runs, from which all diagrams and exports are made. A
-// "lane" is a process, which a diagram draws as one column.
+// Defines `LabTrace`, the common form of simulated and recorded runs. A "lane" is a process, which a diagram draws as
+// one column.
 //
 // The file also has `inOrder`, which sorts events so that no message arrives before it was sent. Sorting by time is not
 // enough for that, because the recordings of real nodes come from clocks that don't quite agree.
@@ -37,8 +37,8 @@ export function lanesOf(events: readonly SpaceTimeEvent[], first: readonly strin
  * Sorts events by time, while respecting "happened before" (Lamport 1978). An arrival that is timed before its
  * departure is delayed, along with any later events of its process that it would overtake.
  *
- * If no such order exists, an arrival must have been matched with the wrong departure. That arrival is then detached
- * from its departure.
+ * If no such order exists, some arrival must have been matched with the wrong departure. The earliest arrival that
+ * cannot be placed is then detached from its departure.
  */
 export function inOrder(events: readonly SpaceTimeEvent[]): readonly SpaceTimeEvent[] {
   const order = new CausalOrder(events);
@@ -53,7 +53,7 @@ export function inOrder(events: readonly SpaceTimeEvent[]): readonly SpaceTimeEv
 class CausalOrder {
   readonly #out: SpaceTimeEvent[] = [];
   readonly #lanes = new Map<string, { lastAt: number; readonly waiting: SpaceTimeEvent[] }>();
-  /** Has an entry for each departure, by serial: the time at which it was emitted, or undefined until then. */
+  /** The final time of each departure, by serial. The value is undefined until the departure has been emitted. */
   readonly #departedAt = new Map<number, number | undefined>();
   /** The blocked lanes, by the serial of the departure that they are waiting for. */
   readonly #lanesAfter = new Map<number, string[]>();
@@ -69,7 +69,7 @@ class CausalOrder {
     if (waiting.length === 1) this.#advance([event.lane]);
   }
 
-  /** Returns all events in order. Lanes that are still blocked at this point are waiting for each other in a cycle. */
+  /** Returns all events in order. If any lanes are still blocked, some of them wait for each other in a cycle. */
   finish(): readonly SpaceTimeEvent[] {
     for (let stuck = this.#stuck(); stuck !== undefined; stuck = this.#stuck()) {
       const [arrival] = stuck.waiting;
