@@ -17,12 +17,20 @@ const diskCalls = new Set(['open', 'list', 'remove', 'sync', 'freeBytes', 'write
 /** The directory and its files, except that the call with this number fails. */
 function failingAt(number: number, code: string) {
   const calls = { count: 0 };
+  /** For each file that was opened, the users that have not released it yet. */
+  const users = new Map<object, number>();
   const wrap = <Target extends object>(target: Target, isFolder: boolean): Target =>
     new Proxy(target, {
       get(_, name: string) {
         const member = (target as Record<string, (...all: unknown[]) => Promise<object>>)[name];
         // Only these calls take a descriptor.
         const canFail = code === 'EMFILE' ? isFolder && ['open', 'list', 'sync'].includes(name) : diskCalls.has(name);
+        if (name === 'retain' || name === 'release') {
+          return () => {
+            users.set(target, (users.get(target) ?? 1) + (name === 'retain' ? 1 : -1));
+            return member?.();
+          };
+        }
         if (!diskCalls.has(name)) return member;
         return async (...given: unknown[]) => {
           if (canFail && ++calls.count === number) throw Object.assign(new Error(code), { code });
@@ -31,7 +39,7 @@ function failingAt(number: number, code: string) {
         };
       },
     });
-  return { calls, through: (folder: StoreFolder) => wrap(folder, true) };
+  return { calls, users, through: (folder: StoreFolder) => wrap(folder, true) };
 }
 
 /** Stores and removes blobs, so that a segment is sealed and rewritten. Then the power fails. */
@@ -44,7 +52,7 @@ async function run(number: number, code: string) {
     await world.runUntil(() => isOver, { what: `call ${number}` });
     return promise;
   };
-  const { calls, through } = failingAt(number, code);
+  const { calls, users, through } = failingAt(number, code);
   const known = new Map<number, 'stored' | 'removed' | 'unsure'>();
   const change = async (at: number, to: 'stored' | 'removed', opened: BlobStore): Promise<void> => {
     for (let attempt = 0; attempt < 2 && known.get(at) !== to; attempt++) {
@@ -69,6 +77,8 @@ async function run(number: number, code: string) {
   const opened = await settle(openSimulated(world.host('a'), through)).catch(() => undefined);
   if (opened !== undefined) await settle(work(opened));
   const { failure, compactions } = opened?.status() ?? {};
+  // A second close of a descriptor could hit any file that has been opened since, such as a log.
+  expect(Math.min(0, ...users.values()), `call ${number}: a file was released too often`).toBe(0);
   world.crash('a', 'host');
   world.restart('a');
   const again = await settle(openSimulated(world.host('a')));

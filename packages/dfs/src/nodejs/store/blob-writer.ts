@@ -247,6 +247,8 @@ class LargeFileWriter {
   /** The running background fsync. If it fails, it stays here so that `finish` throws its error. */
   #syncing: Promise<void> | undefined;
   #isGone = false;
+  /** `finish` has closed the file. `abort` can still follow, if the blob's record cannot be written. */
+  #isClosed = false;
   #bytes = 0;
   #unsyncedBytes = 0;
   readonly #crcs: number[] = [];
@@ -305,6 +307,7 @@ class LargeFileWriter {
     const table = encodeCrcs(this.#crcs);
     await file.write([table], this.#bytes);
     await file.sync();
+    this.#isClosed = true;
     file.release();
     return crc32(table);
   }
@@ -315,7 +318,7 @@ class LargeFileWriter {
     await this.#chain.catch(() => {});
     await this.#syncing?.catch(() => {});
     const file = await this.#opening.catch(() => undefined);
-    file?.release();
+    if (!this.#isClosed) file?.release();
     await this.#state.folder.remove(largeName(this.number)).catch(() => {});
     await this.#state.space.measure();
   }
