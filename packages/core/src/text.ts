@@ -77,7 +77,10 @@ export class TextLines {
   readonly #source: string;
   readonly #lineBytesMax: number;
   #encoding: Encoding | undefined;
-  /** The bytes of the line that is still incomplete. */
+  /**
+   * The bytes of the line that is still incomplete. They must be a copy, because the caller may reuse its chunk. Note
+   * that `slice` does not copy a `Buffer`.
+   */
   #rest: Uint8Array = new Uint8Array(0);
   #number = 0;
   /**
@@ -98,7 +101,7 @@ export class TextLines {
     const bytes = this.#rest.length === 0 ? chunk : joined([this.#rest, chunk]);
     if (this.#encoding !== undefined) return this.#split(bytes, this.#rest.length);
     if (isPartOfMark(bytes)) {
-      this.#rest = bytes.slice();
+      this.#rest = new Uint8Array(bytes);
       return [];
     }
     return this.#begin(bytes);
@@ -137,7 +140,7 @@ export class TextLines {
       if (!isSecondOfPair) lines.push(this.#line(bytes.subarray(from, at)));
       from = at + unitBytes;
     }
-    this.#rest = bytes.slice(from);
+    this.#rest = new Uint8Array(bytes.subarray(from));
     // Limit the memory for an incomplete line. The limit is in bytes of UTF-8, and UTF-16 can need twice as many.
     if (this.#rest.length > 2 * this.#lineBytesMax) throw this.#tooLong(this.#number + 1);
     return lines;

@@ -90,6 +90,17 @@ describe('lines that arrive in pieces', () => {
     ]);
   });
 
+  test.each([1, 2, 6])('are intact if the caller reuses one Buffer of %i bytes', (size) => {
+    const bytes = Buffer.from('\uFEFFone\ntwo\nthree\nend');
+    const reader = new TextLines({ source: 'stdin' });
+    const chunk = Buffer.alloc(size);
+    const lines = [];
+    for (let at = 0; at < bytes.length; at += size) {
+      lines.push(...reader.push(chunk.subarray(0, bytes.copy(chunk, 0, at))));
+    }
+    expect([...lines, ...reader.end()].map(({ text }) => text)).toEqual(['one', 'two', 'three', 'end']);
+  });
+
   test('are the same however the bytes are divided', () => {
     const text = 'größer\r\n😀 日本\rx\n\n';
     const cuts = fc.array(fc.integer({ min: 0, max: 80 }), { maxLength: 6 });
