@@ -184,6 +184,22 @@ test('an object of one short part has its content', async () => {
   }
 });
 
+test('an object leaves out the parts that the client has not listed', async () => {
+  const client = new TestClient(portOf(0), key);
+  await client.send('PUT', '/unlisted');
+  const uploadId = (await client.send('POST', '/unlisted/a', { query: { uploads: '' } })).all('UploadId')[0] ?? '';
+  const send = (partNumber: string, body: string) =>
+    client.send('PUT', '/unlisted/a', { query: { uploadId, partNumber }, body });
+  await send('1', 'before');
+  const { headers } = await send('2', 'content');
+  await send('3', 'after');
+  const listed = `<Part><PartNumber>2</PartNumber><ETag>${headers.get('etag')}</ETag></Part>`;
+  const body = `<CompleteMultipartUpload>${listed}</CompleteMultipartUpload>`;
+  expect((await client.send('POST', '/unlisted/a', { query: { uploadId }, body })).status).toBe(200);
+  expect((await client.send('GET', '/unlisted/a')).text).toBe('content');
+  expect((await client.send('GET', '/unlisted/a', { query: { partNumber: '1' } })).text).toBe('content');
+});
+
 test('a large object has the parts of its upload, and goes with them', async () => {
   const client = new TestClient(portOf(0), key);
   await client.send('PUT', '/large');

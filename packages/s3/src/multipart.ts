@@ -315,7 +315,7 @@ async function joinParts(
   const chosen = new Set(parts);
   const put = async (how: object) => {
     // The object will consist of every file under the prefix, so delete the parts that the client has not listed.
-    for (const part of stored) if (!chosen.has(part)) await s3.store.remove(part.name, { erase: 0 });
+    for (const part of stored) if (!chosen.has(part)) await discardPart(s3, upload, part.name);
     // The object's own content is only a digest of its parts' hashes. Its `sha256` thus stands for the whole object,
     // which helps people who compare files, and older releases that know nothing of parts.
     const content = createHash('sha256')
@@ -332,6 +332,19 @@ async function joinParts(
   };
   const { version } = await putVersion(s3, call, { to, isRepeatable: true }, put);
   return completionResponse(call, to.bucket, version, info);
+}
+
+/**
+ * Deletes a part, or fails with a conflict if the upload has ended. A concurrent request may have completed the upload
+ * with this part, and a plain removal would then damage the finished object.
+ *
+ * Only a put can require that the upload still exists. So this replaces the part with an empty one, which also stops
+ * any completion that has listed the old part, and then erases exactly that empty version.
+ */
+async function discardPart(s3: S3, upload: Upload, name: string): Promise<void> {
+  const attributes = encodeAttributes({ etag: createHash('md5').digest('hex') });
+  const { version } = await s3.store.put(name, new Uint8Array(0), { attributes, partsOf: upload.file.name });
+  await s3.store.remove(name, { erase: version });
 }
 
 function completionResponse(call: Call, bucket: Bucket, version: number, { etag, checksum }: ObjectInfo): S3Response {

@@ -4,7 +4,7 @@ import { Agent, get, request, type IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { freePorts } from '@grp/testkit/free-ports';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { GrpError, silentLogger, systemClock, type Logger } from '@grp/core';
 import { Access } from '../src/access.ts';
 import { expireUploads } from '../src/multipart.ts';
@@ -234,6 +234,29 @@ describe('a multipart upload', () => {
     expect(await sendPart(key, id, '1', part)).toBe('404 null');
     await ann.send('DELETE', key);
     expect([...store.files.keys()].filter((name) => name.includes(id))).toEqual([]);
+  });
+
+  test.each([
+    ['put', 'end'],
+    ['remove', 'end'],
+    ['remove', 'sent again'],
+  ] as const)('keeps its parts if a shorter list is overtaken before its %s (last part: %s)', async (step, last) => {
+    const key = `${await newBucket()}/big`;
+    const id = await begin(key);
+    const tags = [await sendPart(key, id, '1', part), await sendPart(key, id, '2', Buffer.from('end'))];
+    let longer: Awaited<ReturnType<typeof complete>> | undefined;
+    const proceed = store[step].bind(store) as (...args: unknown[]) => Promise<never>;
+    const spy = vi.spyOn(store, step).mockImplementationOnce(async (...args: unknown[]) => {
+      if (last !== 'end') tags[1] = await sendPart(key, id, '2', Buffer.from(last));
+      longer = await complete(key, id, tags);
+      return proceed(...args);
+    });
+    onTestFinished(() => spy.mockRestore());
+    const shorter = await complete(key, id, tags.slice(0, 1));
+    // Either list may win, but the object must have all the parts of the list that did.
+    const found = await ann.send('GET', key);
+    expect(found.text.slice(part.length - 1)).toBe(longer?.status === 200 ? `p${last}` : 'p');
+    expect(shorter.status).toBe(200);
   });
 
   test('needs the parts that were sent, of 5 MiB, in their order', async () => {
