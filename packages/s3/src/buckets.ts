@@ -125,7 +125,8 @@ export async function deleteBucket(s3: S3, call: Call): Promise<S3Response> {
         if (isDeleted) await orConflict(s3.store.remove(file, { erase: 0, ifVersion: version, ifBucket }));
       }
     }
-    await expireUploads(s3, Infinity, name);
+    // The condition protects the uploads of a newer bucket with this name, which this server may not have seen yet.
+    await expireUploads(s3, Infinity, name, { ifBucket });
     // The store checks again, atomically, that the bucket is empty, because a put may have finished in the meantime.
     await s3.access.removeBucket(name, { ifBucket: { ...ifBucket, isEmpty: true } });
   }).catch((cause: unknown) => {

@@ -32,7 +32,7 @@ import { isConflict, S3Error } from './errors.ts';
 import { checksumElement, checksumHeaders, checksumXml, parseInfoHeaders } from './object-info.ts';
 import { givesIds, putVersion, readDocument, store, versionHeader, whileReplaced, type Stored } from './objects.ts';
 import { copied, type Payload } from './payload.ts';
-import { filesWith, versionWith, type StoredVersion } from './ports.ts';
+import { filesWith, versionWith, type StoreCondition, type StoredVersion } from './ports.ts';
 import { textIn, texts, xmlDocument, type XmlElement } from './xml.ts';
 
 interface Upload {
@@ -452,11 +452,17 @@ function splitLast(text: string): readonly string[] {
 /**
  * Deletes the incomplete uploads that began before the Unix time `before` (in ms), in one bucket or by default in all.
  * Returns how many it deleted. DeleteBucket uses this, whereas the periodic cleanup is in expiry.ts.
+ * @param condition is checked by the store with each removal
  */
-export async function expireUploads({ store }: Pick<S3, 'store'>, before: number, bucket = ''): Promise<number> {
+export async function expireUploads(
+  { store }: Pick<S3, 'store'>,
+  before: number,
+  bucket = '',
+  condition: StoreCondition = {},
+): Promise<number> {
   let count = 0;
   for (const { name, at } of await filesWith(store, uploadPrefix + (bucket === '' ? '' : `${bucket}/`))) {
-    if (at < before && (await store.remove(name, { erase: 0 })) !== undefined) count++;
+    if (at < before && (await store.remove(name, { ...condition, erase: 0 })) !== undefined) count++;
   }
   return count;
 }

@@ -268,6 +268,39 @@ describe('a multipart upload', () => {
     expect(await codeOf(complete(key, 'f'.repeat(32), [one]))).toBe('404 NoSuchUpload');
   });
 
+  test('is deleted with its bucket, but not by a request for an earlier bucket of that name', async () => {
+    const bucket = await newBucket();
+    const record = `/s3/bucket${bucket}`;
+    const find = store.find.bind(store);
+    const current = (await find(record)) as StoredVersion;
+    const settings = JSON.parse(current.attributes ?? '') as { createdAt: number };
+    const earlier = { ...current, attributes: JSON.stringify({ ...settings, createdAt: settings.createdAt - 1 }) };
+    const uploadId = await begin(`${bucket}/big`);
+    await sendPart(`${bucket}/big`, uploadId, '1', Buffer.from('x'));
+
+    // The replica of this server still shows the earlier bucket, and the store checks the condition of each removal.
+    const lagging = vi
+      .spyOn(store, 'find')
+      .mockImplementation(async (name, options?: Parameters<ObjectStore['find']>[1]) =>
+        name === record && options?.mayLag === true ? earlier : find(name, options),
+      );
+    onTestFinished(() => lagging.mockRestore());
+    const remove = store.remove.bind(store);
+    const checking = vi.spyOn(store, 'remove').mockImplementation(async (name, removal) => {
+      if (removal.ifBucket === undefined || removal.ifBucket.created === String(settings.createdAt)) {
+        return remove(name, removal);
+      }
+      throw new GrpError({ code: 'TEST_CONFLICT', kind: 'conflict', message: 'The bucket has changed.' });
+    });
+    onTestFinished(() => checking.mockRestore());
+    expect(await codeOf(ann.send('DELETE', bucket))).toBe('404 NoSuchBucket');
+    lagging.mockRestore();
+    expect((await ann.send('GET', `${bucket}/big`, { query: { uploadId } })).all('PartNumber')).toEqual(['1']);
+
+    expect((await ann.send('DELETE', bucket)).status).toBe(204);
+    expect([...store.files.keys()].filter((name) => name.includes(uploadId))).toEqual([]);
+  });
+
   test('that is aborted or too old is deleted with its parts', async () => {
     const key = `${await newBucket()}/big`;
     const ends = [
