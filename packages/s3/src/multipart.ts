@@ -47,6 +47,7 @@ const partPrefix = '/s3/part/';
 const partNumberMax = 10_000;
 const partBytesMin = 5_242_880;
 const pageMax = 1_000;
+const completionTriesMax = 10;
 
 function uploadName(call: Pick<Call, 'bucket' | 'key'>, id: string): string {
   return `${uploadPrefix}${nameOf(call)}\0${id}`;
@@ -269,13 +270,19 @@ export async function completeUpload(s3: S3, call: Call): Promise<S3Response> {
   const to = await destinationOf(s3, call);
   // A checksum header in this request describes the whole object, not the XML document.
   const document = await readDocument(call, 'CompleteMultipartUpload', partsShape, /* hasChecksum */ false);
-  const upload = await findUpload(s3, call);
-  try {
-    if (upload !== undefined) return await joinParts(s3, call, { to, upload, document });
-  } catch (cause) {
-    // The failure may only mean that a concurrent request has completed or aborted the upload. If the upload is gone,
-    // ignore the error and find out below which of the two happened.
-    if (!(isConflict(cause) || cause instanceof S3Error) || (await findUpload(s3, call))) throw cause;
+  let upload = await findUpload(s3, call);
+  for (let tries = 1; upload !== undefined; tries++) {
+    try {
+      return await joinParts(s3, call, { to, upload, document });
+    } catch (cause) {
+      if (!(isConflict(cause) || cause instanceof S3Error)) throw cause;
+      // The failure may only mean that a concurrent request has completed or aborted the upload. If the upload is gone,
+      // ignore the error and find out below which of the two happened.
+      upload = await findUpload(s3, call);
+      // Otherwise, a conflict can come from the empty part that a concurrent request stores in `discardPart`, even if
+      // both requests have the same list. So list the parts again.
+      if (upload !== undefined && (!isConflict(cause) || tries === completionTriesMax)) throw cause;
+    }
   }
 
   // The upload no longer exists. If it was completed, a version of the object now owns its parts.

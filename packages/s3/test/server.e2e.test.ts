@@ -259,6 +259,23 @@ describe('a multipart upload', () => {
     expect(shorter.status).toBe(200);
   });
 
+  test('is completed while a repetition of the request is still discarding an unlisted part', async () => {
+    const key = `${await newBucket()}/big`;
+    const id = await begin(key);
+    const tags = [await sendPart(key, id, '1', Buffer.from('wanted'))];
+    await sendPart(key, id, '2', Buffer.from('not wanted'));
+    const remove = store.remove.bind(store);
+    const spy = vi.spyOn(store, 'remove').mockImplementationOnce(async (name, removal) => {
+      const removed = await remove(name, removal);
+      // The other request has just stored its empty replacement for the same part.
+      await sendPart(key, id, '2', Buffer.alloc(0));
+      return removed;
+    });
+    onTestFinished(() => spy.mockRestore());
+    expect((await complete(key, id, tags)).status).toBe(200);
+    expect((await ann.send('GET', key)).text).toBe('wanted');
+  });
+
   test('needs the parts that were sent, of 5 MiB, in their order', async () => {
     const key = `${await newBucket()}/big`;
     const id = await begin(key);
