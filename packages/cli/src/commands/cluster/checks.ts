@@ -1,4 +1,5 @@
-// What a program may pass to the functions that start and stop a cluster.
+// Run-time checks for the options of `bringUp`, `bringDown` and `restartNode`. The package exports these functions, so
+// their callers may be programs that were never type-checked.
 import { is, required } from '@grp/core/edge';
 
 const timeoutMs = is.numeric(is.duration);

@@ -1,3 +1,16 @@
+// Launches, inspects, stops and injects faults into the node processes of a local cluster, which is a cluster that `grp
+// cluster up` runs on this machine. The `cluster` commands and the demo call these functions, and the package exports
+// several of them for users' tests. up.ts starts a whole cluster.
+//
+// No process supervises the nodes. They outlive the command that launched them, so later commands learn about them from
+// files in the cluster's directory (see client/cluster-state.ts):
+// - The state file lists the nodes. For each node it has a `ProcessMark` (the pid and the start time, which detects a
+//   reused pid) and `intended`, the state that the last command asked for.
+// - A node reads its options file when it starts, writes its ready file when it is ready, and writes its exit code and
+//   error to its exit file when it ends.
+//
+// A command records `intended` before it sends a signal. Otherwise, another command could see the dead process first
+// and report a deliberate kill as a crash.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, openSync } from 'node:fs';
@@ -33,15 +46,18 @@ import { isBusy, nodeEntry } from '../../entry.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
 import type { NodeSpec, ReadyDocument } from '../node/run.ts';
 
-/** The actual state of a node. */
+/**
+ * The state of a node. `killed` means that the node was crashed on purpose, as by `killNode`, and `stopped` that it was
+ * told to stop or ended with exit code 0. `exited` means that its process ended in any other way.
+ */
 export type NodeState = 'starting' | 'running' | 'stopping' | 'paused' | 'killed' | 'stopped' | 'exited';
 
 /** A node of a cluster on this machine, with its present state. */
 export interface ObservedNode extends Pick<ClusterNode, 'id' | 'pid' | 'roles' | 'http' | 'ports'> {
   readonly state: NodeState;
-  /** The exit code of a process that has ended by itself. Null: unknown, for example after a signal. */
+  /** The exit code of a node in the state `exited`. Null if the code is unknown, for example after a signal. */
   readonly exitCode?: number | null;
-  /** How many members it lists as alive. Missing if it did not respond. */
+  /** The number of members that the node lists as alive. Absent if the node did not return a member list. */
   readonly alive?: number;
 }
 
@@ -53,18 +69,21 @@ export interface ClusterDocument {
   readonly nodes: readonly ObservedNode[];
 }
 
-/** The document of `cluster status`. The state of a node comes from the system, and from the node itself if it runs. */
+/** Observes all nodes concurrently, and returns the result of `cluster status`. */
 export async function clusterDocument(dir: string, state: ClusterState): Promise<ClusterDocument> {
   const nodes = await Promise.all(state.nodes.map((node) => observe(dir, node)));
   return document('grp.cluster.status/1', { dir, startedAt: state.startedAt, nodes });
 }
 
-/** Returns the state of one node, within a second. */
+/**
+ * Returns the actual state of one node. The operating system tells whether the process is dead or paused. A running
+ * node is asked over HTTP, with a timeout of one second.
+ */
 export async function observe(dir: string, node: ClusterNode): Promise<ObservedNode> {
   const { id, pid, roles, http, ports } = node;
   const seen = { id, pid, roles, http, ports };
   const running = lookUp(pid);
-  if (running === undefined || !isAlive(node)) return { ...seen, ...(await ended(dir, node)) };
+  if (running === undefined || !isAlive(node)) return { ...seen, ...(await observeEnded(dir, node)) };
   if (isPaused(node)) return { ...seen, state: 'paused' };
   const client = NodeClient.local(http, 1_000);
   const [status, members] = await Promise.all([
@@ -72,21 +91,23 @@ export async function observe(dir: string, node: ClusterNode): Promise<ObservedN
     client.ask(swimApi.members, {}).catch(() => undefined),
   ]);
   if (status === undefined) return { ...seen, state: node.intended === 'stopped' ? 'stopping' : 'starting' };
-  // Without /proc, another process may have this id now, so the node itself is asked.
+  // Without /proc there is no start time to compare, so the pid may have been reused. Check that the node that
+  // responded is the expected one.
   if (running.startTicks === null && (status.pid !== pid || status.name !== id)) {
-    return { ...seen, ...(await ended(dir, node)) };
+    return { ...seen, ...(await observeEnded(dir, node)) };
   }
   const alive = members?.members.filter((member) => member.status === 'alive').length;
   return { ...seen, state: status.state, ...defined({ alive }) };
 }
 
-/** Without /proc, the system does not report it, so the last command counts. */
+/** Whether the process is paused. Without /proc the system does not report this, so we rely on `intended`. */
 function isPaused({ pid, intended }: ClusterNode): boolean {
   const running = lookUp(pid);
   return running !== undefined && (running.startTicks === null ? intended === 'paused' : running.paused);
 }
 
-async function ended(dir: string, node: ClusterNode): Promise<Pick<ObservedNode, 'state' | 'exitCode'>> {
+/** Returns the state of a node whose process is gone. An exit file from an earlier process is ignored. */
+async function observeEnded(dir: string, node: ClusterNode): Promise<Pick<ObservedNode, 'state' | 'exitCode'>> {
   if (node.intended === 'killed') return { state: 'killed' };
   const exit = await readJsonFile(nodeFiles(dir, node.id).exit);
   const code = exit?.['pid'] === node.pid && typeof exit['code'] === 'number' ? exit['code'] : null;
@@ -95,18 +116,19 @@ async function ended(dir: string, node: ClusterNode): Promise<Pick<ObservedNode,
 }
 
 /**
- * The limit for new objects in MiB. V8's default needs up to 96 MiB of memory, which is far more than a node otherwise
- * uses. Nodes need three times this value. A higher one means fewer garbage collections in busy nodes.
+ * The size in MiB of a semi-space of V8's young generation, which holds newly allocated objects. The young generation
+ * takes three times this value. With V8's default it grows to 96 MiB, which is far more than a node otherwise uses.
+ * Nodes with roles that allocate a lot (see `isBusy`) get a larger size, so that they collect garbage less often.
  */
 const youngMiB = { busy: 8, other: 2 };
 
 /**
- * Starts a node as a process that continues after this one has ended. Returns at once. The output of the node goes to
- * its log.
+ * Spawns a node process that outlives this process, with its output appended to the node's log. Does not wait until the
+ * node is ready; `untilReady` does that.
  */
 export async function launch(dir: string, id: string, spec: NodeSpec): Promise<ProcessMark> {
   const files = nodeFiles(dir, id);
-  // Other users of this machine must not read logs and options.
+  // Other users of this machine must not read the log or the options, so the folders and files are private.
   await makeFolder(files.folder);
   await makeFolder(dirname(files.log));
   await Promise.all([rm(files.ready, { force: true }), rm(files.exit, { force: true })]);
@@ -115,8 +137,8 @@ export async function launch(dir: string, id: string, spec: NodeSpec): Promise<P
   try {
     const youngSpace = `--max-semi-space-size=${youngMiB[isBusy(spec.options.roles) ? 'busy' : 'other']}`;
     const child = spawn(process.execPath, [youngSpace, ...nodeEntry(), files.options, files.exit], {
-      // The node has its own process group, so that Ctrl-C in the terminal only ends the command, which then stops the
-      // nodes.
+      // Give the node its own process group, so that Ctrl-C in the terminal reaches only the command, which then stops
+      // the nodes itself.
       detached: true,
       stdio: ['ignore', log, log],
       env: childEnvironment(),
@@ -135,15 +157,18 @@ export async function launch(dir: string, id: string, spec: NodeSpec): Promise<P
   }
 }
 
-/** The environment without the variables for this command. Nodes get all their options from a file. */
+/**
+ * Returns the environment for a node, without the variables meant for this command. A node gets all its options from
+ * its options file.
+ */
 function childEnvironment(): NodeJS.ProcessEnv {
   const kept = Object.entries(process.env).filter(([name]) => !name.startsWith('GRP_') && name !== 'NODE_OPTIONS');
   return { ...Object.fromEntries(kept), NO_COLOR: '1' };
 }
 
 /**
- * Waits until a launched node has written its ready file.
- * @throws GrpError CLUSTER_START_TIMEOUT, CLUSTER_START_FAILED, or the error with which the node has ended
+ * Waits until a launched node has written its ready file, and returns the file's content.
+ * @throws GrpError CLUSTER_START_TIMEOUT, CLUSTER_START_FAILED, or the error with which the node ended
  */
 export async function untilReady(
   dir: string,
@@ -165,19 +190,25 @@ export async function untilReady(
 
 const kinds = Object.keys(exitCodes) as ErrorKind[];
 
+/**
+ * Returns the error for a node that died while starting. If the node left an error in its exit file, that error is
+ * rebuilt, with the kind that corresponds to the exit code.
+ */
 async function startError(dir: string, id: string): Promise<GrpError> {
   const { exit, log } = nodeFiles(dir, id);
-  const left = await readJsonFile(exit);
-  const error = isRecord(left?.['error']) ? left['error'] : {};
+  const exitRecord = await readJsonFile(exit);
+  const error = isRecord(exitRecord?.['error']) ? exitRecord['error'] : {};
   if (typeof error['code'] !== 'string' || typeof error['message'] !== 'string') {
     const reason =
-      left === undefined ? 'its process died without a word.' : `it exited with code ${String(left['code'])}.`;
+      exitRecord === undefined
+        ? 'its process died without a word.'
+        : `it exited with code ${String(exitRecord['code'])}.`;
     return cliError('CLUSTER_START_FAILED', { context: { id, reason, log } });
   }
   return new GrpError({
     code: error['code'],
     message: `Node ${id}: ${error['message']}`,
-    kind: kinds.find((kind) => exitCodes[kind] === left?.['code']) ?? 'failure',
+    kind: kinds.find((kind) => exitCodes[kind] === exitRecord?.['code']) ?? 'failure',
     hint: typeof error['hint'] === 'string' ? error['hint'] : `Its log is ${log}`,
   });
 }
@@ -191,13 +222,16 @@ export interface DownOptions {
 }
 
 /**
- * Stops every node gracefully. Kills those that have not ended in time.
- * @throws GrpError CLUSTER_NONE
+ * Stops all nodes of a local cluster gracefully, and kills those that are still running after `timeoutMs`. Logs and
+ * data are kept. Returns the state of the cluster afterwards.
+ * @throws GrpError CLUSTER_NONE if no cluster was started in `dir`
  */
 export async function bringDown(options: DownOptions): Promise<ClusterDocument> {
   const { dir, timeoutMs } = checkOptions('bringDown', options, downChecks);
   const state = await requireState(dir);
   const running = state.nodes.filter((node) => isAlive(node));
+  // If no node is running, mark all nodes as stopped. Until then, `resolveNode` keeps directing commands to a cluster
+  // whose nodes were all killed.
   const stopping = new Set((running.length > 0 ? running : state.nodes).map(({ id }) => id));
   await updateState(dir, (current) =>
     (current?.nodes ?? []).map((node): ClusterNode =>
@@ -208,7 +242,10 @@ export async function bringDown(options: DownOptions): Promise<ClusterDocument> 
   return clusterDocument(dir, await requireState(dir));
 }
 
-/** Stops one process with SIGTERM (and SIGCONT, because it may be paused), then with SIGKILL. Resolves when it has ended. */
+/**
+ * Asks a process to stop with SIGTERM, and sends SIGKILL if it is still alive after `timeoutMs`. With a timeout of 0,
+ * it is killed immediately. The SIGCONT lets a paused process handle the SIGTERM.
+ */
 async function stopProcess(mark: ProcessMark, timeoutMs: number): Promise<void> {
   if (timeoutMs > 0) {
     sendSignal(mark, 'SIGTERM');
@@ -219,7 +256,7 @@ async function stopProcess(mark: ProcessMark, timeoutMs: number): Promise<void> 
   await waitFor(() => !isAlive(mark), { timeoutMs: 5_000 });
 }
 
-/** Kills the whole cluster at once, just before this process ends. */
+/** Sends SIGKILL to all nodes. This is synchronous, so that it can run just before this process exits. */
 export function killClusterNow(dir: string): void {
   for (const node of readStateNow(dir)?.nodes ?? []) sendSignal(node, 'SIGKILL');
 }
@@ -233,22 +270,28 @@ export async function killNode(dir: string, id: string): Promise<ObservedNode> {
 }
 
 /**
- * Pauses a node with SIGSTOP. To the others, it seems to have crashed.
+ * Pauses a node with SIGSTOP. To the other nodes, it seems to have crashed.
  * @throws GrpError CLUSTER_NODE_UNKNOWN, CLUSTER_NODE_STATE
  */
 export async function pauseNode(dir: string, id: string): Promise<ObservedNode> {
-  // Not every system tells whether a process is paused.
+  // Without /proc (`startTicks` is null), the system does not report a pause, so there is nothing to wait for.
   const isDone = ({ pid }: ProcessMark): boolean => lookUp(pid)?.paused !== false || lookUp(pid)?.startTicks === null;
   return signalNode(dir, id, 'paused', 'SIGSTOP', isDone);
 }
 
-/** Lets a paused node continue (SIGCONT). @throws GrpError CLUSTER_NODE_UNKNOWN, CLUSTER_NODE_STATE */
+/**
+ * Resumes a paused node with SIGCONT.
+ * @throws GrpError CLUSTER_NODE_UNKNOWN, CLUSTER_NODE_STATE
+ */
 export async function resumeNode(dir: string, id: string): Promise<ObservedNode> {
   const isDone = ({ pid }: ProcessMark): boolean => lookUp(pid)?.paused !== true;
   return signalNode(dir, id, 'up', 'SIGCONT', isDone);
 }
 
-/** @param isDone whether the signal has taken effect */
+/**
+ * Records the intended state, sends the signal, and waits up to 5 s for it to take effect. Returns the node's state.
+ * @param isDone whether the signal has taken effect
+ */
 async function signalNode(
   dir: string,
   id: string,
@@ -273,22 +316,25 @@ async function observeNow(dir: string, id: string): Promise<ObservedNode> {
   return observe(dir, requireNode(await requireState(dir), id));
 }
 
-/** Options of a restart. */
+/** Options of `restartNode`. */
 export interface RestartOptions {
-  /** Start without the data of the last process. */
+  /** Whether to delete the node's data directory before the node starts again. */
   readonly empty: boolean;
+  /** How long to wait for the new process to become ready. */
   readonly timeoutMs: number;
 }
 
 /**
- * Restarts a node with the same name and the same ports. If it still runs, it leaves first.
+ * Restarts a node with the same name and ports, and resolves when it is ready. If the node is still running, it is
+ * first stopped gracefully, or killed if that takes longer than `timeoutMs` or 10 s.
  * @throws GrpError CLUSTER_NODE_UNKNOWN, CLUSTER_START_FAILED, CLUSTER_START_TIMEOUT
  */
 export async function restartNode(dir: string, id: string, options: RestartOptions): Promise<ObservedNode> {
   checkValue('restartNode', 'id', id, is.string);
   const { empty, timeoutMs } = checkOptions('restartNode', options, restartChecks);
   const state = await requireState(dir);
-  // After a start with fewer nodes, the groups still wait for the others, and `top` advises to restart them.
+  // If a directory that had five nodes is started again with three, its Raft groups still include n4 and n5, and `grp
+  // top` advises restarting them. The state file no longer lists them, so explain how to get them back.
   const count = Number(/^n(\d+)$/.exec(id)?.[1]);
   if (count > 0 && !state.nodes.some((one) => one.id === id) && existsSync(nodeFiles(dir, id).data)) {
     const hint = `It is from a larger cluster. Stop this one, and start it again with --nodes ${count}.`;
@@ -307,7 +353,8 @@ export async function restartNode(dir: string, id: string, options: RestartOptio
     throw cliError('CLI_FILE_UNREADABLE', { context: { file: files.options, reason: 'missing' } });
   }
   const join = state.nodes.filter((other) => other.id !== id && isAlive(other)).map(({ bind }) => bind);
-  // A raft server without its log must be a new one. With the old id, it could vote twice.
+  // A Raft server that has lost its log must join its group as a new server. If it bootstrapped again under its old id,
+  // it could vote twice in one term.
   const bootstrap = empty ? false : spec.options.bootstrap;
   const record = spec.options.record === undefined ? undefined : await nextRecording(resolve(dir), id);
   const mark = await launch(dir, id, { ...spec, options: { ...spec.options, join, bootstrap, record } });
@@ -316,23 +363,24 @@ export async function restartNode(dir: string, id: string, options: RestartOptio
   return observeNow(dir, id);
 }
 
-/** The result of a partition. */
+/** The result of `partition`. */
 export interface PartitionResult {
   readonly sides: readonly (readonly string[])[];
-  /** Nodes that do not run, so they were not changed. */
+  /** The nodes that were not told of the change, because they are paused or not running. */
   readonly skipped: readonly string[];
 }
 
 /**
- * Splits the cluster. From now on, the sides cannot reach each other. Nodes in no side reach all others. Replaces an
- * earlier partition. A restart of a node ends the partition for this node.
- * @throws GrpError CLUSTER_NODE_UNKNOWN, and errors of the nodes
+ * Splits the cluster into sides that cannot reach each other, by telling each node to ignore the addresses of the other
+ * sides. A node that is on no side can still reach all nodes. Replaces any earlier partition. A node that restarts
+ * forgets which addresses to ignore.
+ * @throws GrpError CLUSTER_NODE_UNKNOWN, or the error of a request to a node
  */
 export async function partition(dir: string, sides: readonly (readonly string[])[]): Promise<PartitionResult> {
   checkValue('partition', 'sides', sides, is.listOf(is.listOf(is.string)));
   const state = await requireState(dir);
   const nodes = sides.map((side) => side.map((id) => requireNode(state, id)));
-  const skipped = await block(state, (id) => {
+  const skipped = await setBlocked(state, (id) => {
     const own = nodes.find((side) => side.some((node) => node.id === id));
     const others = own === undefined ? [] : nodes.filter((side) => side !== own).flat();
     return others.flatMap((node) => addressesOf(node));
@@ -340,12 +388,19 @@ export async function partition(dir: string, sides: readonly (readonly string[])
   return { sides, skipped };
 }
 
-/** Ends all partitions. */
+/** Ends the partition that `partition` has created. Nodes that are paused or not running are skipped. */
 export async function heal(dir: string): Promise<Pick<PartitionResult, 'skipped'>> {
-  return { skipped: await block(await requireState(dir), () => []) };
+  return { skipped: await setBlocked(await requireState(dir), () => []) };
 }
 
-async function block(state: ClusterState, addresses: (id: string) => readonly string[]): Promise<readonly string[]> {
+/**
+ * Replaces the list of addresses that each node ignores. Returns the ids of the nodes that were skipped because they
+ * are paused or dead.
+ */
+async function setBlocked(
+  state: ClusterState,
+  addresses: (id: string) => readonly string[],
+): Promise<readonly string[]> {
   const reachable = state.nodes.filter((node) => isAlive(node) && !isPaused(node));
   await Promise.all(
     reachable.map(({ id, http }) => NodeClient.local(http, 5_000).ask(nodeApi.changeFaults, { block: addresses(id) })),
@@ -354,7 +409,7 @@ async function block(state: ClusterState, addresses: (id: string) => readonly st
   return state.nodes.map(({ id }) => id).filter((id) => !notified.has(id));
 }
 
-/** All addresses that a node uses for other nodes, without those for clients. */
+/** Returns the addresses of a node that a partition blocks: all but those of the HTTP API, the web page and S3. */
 function addressesOf({ bind, ports }: ClusterNode): readonly string[] {
   const { host } = parseAddress(bind);
   return Object.entries(ports)

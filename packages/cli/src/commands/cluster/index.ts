@@ -1,3 +1,8 @@
+// The `grp cluster` commands, which run a cluster of node processes on this machine and inject faults into it.
+//
+// This file has the flags, the help texts and the output of the commands, and reads the nodes' logs. up.ts starts a
+// cluster and waits for it to converge, and control.ts acts on its processes. The commands find the cluster through the
+// state file in its directory (`--dir`), so they work from any terminal.
 import { open } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { existsSync } from 'node:fs';
@@ -40,7 +45,7 @@ import { ownRoleSpecs } from '../../roles/options.ts';
 import type { Interruption } from '../../frame/exit.ts';
 import { parseGroups } from '../../frame/values.ts';
 
-/** Nodes of a local cluster as a table. */
+/** Formats the nodes of a local cluster as a table. The SWIM columns are left out if no node runs SWIM. */
 export function clusterText({ nodes }: Pick<ClusterDocument, 'nodes'>, options: TableOptions): string {
   const hasSwim = nodes.some(({ ports }) => ports['swim'] !== undefined);
   const columns: readonly Column<ObservedNode>[] = [
@@ -62,9 +67,11 @@ export function clusterText({ nodes }: Pick<ClusterDocument, 'nodes'>, options: 
 
 const tailBytesMax = 16 * 1_024 * 1_024;
 const chunkBytes = 65_536;
+const newline = 0x0a;
 
 /**
- * The last lines of a log, but at most the last 16 MiB, and the offset at which new ones begin.
+ * Returns the last `count` complete lines of a log, reading at most its last 16 MiB. `end` is the byte offset after the
+ * last complete line, from which `followLog` can continue.
  * @throws GrpError CLI_FILE_UNREADABLE
  */
 export async function lastLines(
@@ -85,7 +92,7 @@ export async function lastLines(
   }
 }
 
-/** Returns complete lines from an offset on as they are written, until `signal`. */
+/** Like `tail -f`: calls `onLine` for each complete line from the byte offset `from`, until `signal` is aborted. */
 async function followLog(
   file: string,
   from: number,
@@ -101,7 +108,7 @@ async function followLog(
       const { bytesRead } = await handle.read(chunk, 0, chunk.length, offset);
       offset += bytesRead;
       rest = Buffer.concat([rest, chunk.subarray(0, bytesRead)]);
-      for (let end = rest.indexOf(10); end !== -1; end = rest.indexOf(10)) {
+      for (let end = rest.indexOf(newline); end !== -1; end = rest.indexOf(newline)) {
         onLine(rest.toString('utf8', 0, end));
         rest = rest.subarray(end + 1);
       }
@@ -133,7 +140,7 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
     detach: toggle('return when the cluster works, and leave it running'),
     record: toggle('record all nodes, for "lab replay" and "lab export"'),
     ...nodeFlags,
-    // Each node gets its own addresses for these.
+    // Leave out the flags for the web page and S3, because `bringUp` sets these up separately for each node.
     ...builtInRoleFlags(['web', 'web-files', 'web-behind-proxy', 's3', 's3-domain']),
   },
   oneNode: false,
@@ -177,42 +184,55 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
       if (flags.record) this.say(`Recording. See it at any time: ${invocation()} lab replay ${shellWord(dir)}`);
       if (flags.detach) {
         this.say(`Running in the background. Stop it with: ${invocation()} cluster down${dirHint(flags)}`);
-      } else await attend(this, dir, interruption, dirHint(flags));
+      } else await watchInForeground(this, dir, interruption, dirHint(flags));
     } catch (cause) {
       progress.close();
-      // After an interrupted start, everything has been stopped again.
+      // If Ctrl-C interrupted the start, `bringUp` has already stopped the nodes. That is the normal way to end the
+      // command in the foreground. With `--detach` it is a failure, because the caller expects a running cluster.
       if (!interruption.signal.aborted) throw cause;
       if (flags.detach) throw interruption.cutShort('the cluster has not started', 'Its nodes are stopped.');
     }
   },
 });
 
-/** The addresses of the console, of the web page, and for S3 clients. */
-function pagesText({ nodes }: ClusterDocument, hint: string, isByInvitation: boolean): string {
+/**
+ * Tells the user where to reach the first node's console, chat page and S3 endpoint.
+ * @param dirFlag the result of `dirHint`, which is appended to the suggested commands
+ */
+function pagesText({ nodes }: ClusterDocument, dirFlag: string, isByInvitation: boolean): string {
   const [first] = nodes;
   if (first === undefined) return '';
   const isBuilt = existsSync(join(consoleFolder(), 'index.html'));
   const { web, s3 } = first.ports;
-  // From sources, the pages are built when somebody opens the console for the first time.
-  const lines = [isBuilt ? `Console: ${first.http}/` : `Open the console with: ${invocation()} console${hint}`];
+  // When grp runs from its sources, the pages may not be built yet. `grp console` builds them.
+  const lines = [isBuilt ? `Console: ${first.http}/` : `Open the console with: ${invocation()} console${dirFlag}`];
   const chat = first.roles.includes('dfs') ? 'Chat and files' : 'Chat';
   if (web !== undefined && isBuilt) {
     lines.push(
       `${chat}: http://127.0.0.1:${web}/`,
-      `  Make an account first: ${invocation()} chat ${isByInvitation ? 'create-account' : 'register'} NAME${hint}`,
+      `  Make an account first: ${invocation()} chat ${isByInvitation ? 'create-account' : 'register'} NAME${dirFlag}`,
     );
   }
   if (s3 !== undefined) {
-    lines.push(`S3 clients: http://127.0.0.1:${s3}`, `  Make a key first: ${invocation()} dfs key NAME${hint}`);
+    lines.push(`S3 clients: http://127.0.0.1:${s3}`, `  Make a key first: ${invocation()} dfs key NAME${dirFlag}`);
   }
   return lines.join('\n');
 }
 
-/** Watches the cluster. Reports nodes that end by themselves, and stops all nodes when it is interrupted. */
-async function attend(grp: GrpCommand, dir: string, { signal }: Interruption, hint: string): Promise<void> {
+/**
+ * Keeps `cluster up` in the foreground. Reports each node that ends unexpectedly, and stops all nodes on Ctrl-C. Also
+ * returns when no node is left. A node that was killed on purpose still counts as present, because the user may restart
+ * it.
+ */
+async function watchInForeground(
+  grp: GrpCommand,
+  dir: string,
+  { signal }: Interruption,
+  dirFlag: string,
+): Promise<void> {
   const hasSwim = (await requireState(dir)).nodes.every(({ roles }) => roles.includes('swim'));
   const next = hasSwim ? 'swim members --watch' : 'cluster status';
-  grp.say(`Up. Ctrl-C stops it. In another terminal: ${invocation()} ${next}${hint}`);
+  grp.say(`Up. Ctrl-C stops it. In another terminal: ${invocation()} ${next}${dirFlag}`);
 
   const reported = new Set<number>();
   while (!signal.aborted) {
@@ -241,22 +261,22 @@ function progressWriter(progress: Progress): (event: UpProgress) => void {
   };
 }
 
-/** The flag for a hint, so that its command finds the same cluster. */
+/** Returns the `--dir` flag to append to a suggested command, so that the command finds the same cluster. */
 function dirHint({ dir }: GlobalFlags): string {
   return dir === undefined ? '' : ` --dir ${shellWord(dir)}`;
 }
 
-const node = { id: argument('id of the node: n1, n2, …') };
+const nodeArgs = { id: argument('id of the node: n1, n2, …') };
 
-/** A command that changes the process of one node. */
-function changing(
+/** Builds a command that applies `change` to one node and shows the resulting state: kill, pause or resume. */
+function signalCommand(
   schema: 'grp.cluster.kill/1' | 'grp.cluster.pause/1' | 'grp.cluster.resume/1',
   change: (dir: string, id: string) => Promise<ObservedNode>,
   texts: Pick<Parameters<typeof command>[1], 'summary' | 'description' | 'examples'>,
 ) {
   return command(GrpCommand, {
     ...texts,
-    args: node,
+    args: nodeArgs,
     oneNode: false,
     async run({ args, flags }) {
       const changed = await change(dirOf(flags), args.id);
@@ -305,17 +325,17 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
       );
     },
   }),
-  'cluster:kill': changing('grp.cluster.kill/1', killNode, {
+  'cluster:kill': signalCommand('grp.cluster.kill/1', killNode, {
     summary: 'Crash a node (SIGKILL)',
     description: 'Returns when the process has ended. "cluster restart" starts the node again.',
     examples: { 'Crash the third node': 'grp cluster kill n3', 'In a script': 'grp cluster kill n3 --json' },
   }),
-  'cluster:pause': changing('grp.cluster.pause/1', pauseNode, {
+  'cluster:pause': signalCommand('grp.cluster.pause/1', pauseNode, {
     summary: 'Pause a node (SIGSTOP)',
     description: 'The node does not respond, but keeps its memory. "cluster resume" continues it.',
     examples: { 'Pause the second node': 'grp cluster pause n2', 'In a script': 'grp cluster pause n2 --json' },
   }),
-  'cluster:resume': changing('grp.cluster.resume/1', resumeNode, {
+  'cluster:resume': signalCommand('grp.cluster.resume/1', resumeNode, {
     summary: 'Continue a paused node (SIGCONT)',
     description: 'If the others have declared the node down, it joins again by itself.',
     examples: { 'Continue the second node': 'grp cluster resume n2', 'In a script': 'grp cluster resume n2 --json' },
@@ -327,7 +347,7 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
       'Bring a killed node back': 'grp cluster restart n3',
       'With an empty data directory': 'grp cluster restart n3 --empty --json',
     },
-    args: node,
+    args: nodeArgs,
     flags: { empty: toggle('delete its data first') },
     oneNode: false,
     shared: { deletes: ['empty'] },
@@ -371,7 +391,7 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
       'The last hundred lines': 'grp cluster logs n3',
       'Follow it': 'grp cluster logs n3 --follow --lines 10',
     },
-    args: node,
+    args: nodeArgs,
     flags: {
       follow: toggle('show new lines until Ctrl-C'),
       lines: whole('number of lines (default: 100)', 0, 1_000_000),

@@ -1,3 +1,15 @@
+// Starts a local cluster: the node processes n1, n2, … on this machine. `bringUp` is the entry point, for `grp cluster
+// up`, the demo and users' tests. It takes these steps:
+//
+// 1. Choose a base port for each node. A node's other ports are at fixed offsets from its base port.
+// 2. Write the planned nodes to the state file and, if they run Raft, write the list of the first voters.
+// 3. Launch the processes (control.ts), and wait until each is ready.
+// 4. Wait until the cluster has converged, which means that the nodes agree on who is in it (`untilComplete`).
+//
+// If step 3 or 4 fails, all nodes are killed. The functions that wait also implement `grp cluster wait`.
+//
+// The role names used here are swim (membership), gms (the multicast group) and dfs (the file store). A node's "list"
+// is its SWIM member list, which is "complete" when it shows exactly the expected nodes as alive.
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -39,24 +51,27 @@ import {
 import type { NodeSpec, NodeTemplate, OwnRoleSpec } from '../node/run.ts';
 import { bringDown, launch, untilReady, clusterDocument, type ClusterDocument } from './control.ts';
 
-/** Ports that a node may use from its base port on: one for each role and one for HTTP. */
+/** The number of consecutive ports reserved for a node, from its base port. The last of them is for HTTP. */
 export const portsPerNode = 8;
 
-/** The web page for people has the base port + 2, which no role of a node uses. */
+/** The offset of the chat's web page from the base port. No built-in role uses this offset. */
 const pageAboveBase = 2;
-/** S3 clients use the port of the role tracker, unless the node has this role. */
+/** The offset of the S3 endpoint. The role tracker has the same offset, so a node with that role gets no S3. */
 const s3AboveBase = 3;
 
-/** The role kv uses the port after that of HTTP. */
+/** The offset of the role kv, which lies just beyond the eight ports that a node normally has. */
 const kvAboveBase = 8;
 
-/** The distance between the base ports of two nodes on one host: the next multiple of 8 that holds all ports of a node. */
+/**
+ * Returns the distance between the base ports of neighbouring nodes on one host. This is the smallest multiple of 8
+ * that covers all ports of a node: normally 8, and 16 with the role kv.
+ */
 export function portStep(roles: readonly string[], ownRoles: readonly Pick<OwnRoleSpec, 'portOffset'>[] = []): number {
   const highest = Math.max(roles.includes('kv') ? kvAboveBase : 0, ...ownRoles.map(({ portOffset = 0 }) => portOffset));
   return (Math.floor(highest / portsPerNode) + 1) * portsPerNode;
 }
 
-/** Whether a port can be bound here, by TCP and by UDP. */
+/** Whether the port can be bound for both TCP and UDP. */
 async function isPortFree(host: string, port: number): Promise<boolean> {
   const tcp = createServer();
   const udp = createSocket(host.includes(':') ? 'udp6' : 'udp4');
@@ -72,7 +87,7 @@ async function isPortFree(host: string, port: number): Promise<boolean> {
   }
 }
 
-/** The first port in use among `count` ports from `base` on. Undefined: all are free. */
+/** Returns the first port in use among the `count` ports that start at `base`, or undefined if all are free. */
 export async function takenPort(host: string, base: number, count = portsPerNode): Promise<number | undefined> {
   for (let port = base; port < base + count; port++) {
     if (!(await isPortFree(host, port))) return port;
@@ -81,8 +96,8 @@ export async function takenPort(host: string, base: number, count = portsPerNode
 }
 
 /**
- * Base ports with all their ports free. By default, they are below the range for outgoing connections (from 32,768 on
- * Linux), so that they are still free after a restart.
+ * Picks `count` random base ports, each of which starts a block of `step` free ports. The default range lies below the
+ * ephemeral ports (from 32,768 on Linux), so that no outgoing connection takes a node's port while it restarts.
  * @throws GrpError CLUSTER_NO_FREE_PORTS
  */
 export async function freeBasePorts(host: string, count: number, step = portsPerNode): Promise<readonly number[]> {
@@ -100,16 +115,16 @@ export async function freeBasePorts(host: string, count: number, step = portsPer
   return found;
 }
 
-type ListTarget = Pick<ClusterNode, 'id' | 'http' | 'roles' | 'hasOwnLog'>;
+type PolledNode = Pick<ClusterNode, 'id' | 'http' | 'roles' | 'hasOwnLog'>;
 
 interface GoalOptions {
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
-  /** Called with the number of complete lists after each change. */
+  /** Called with the number of nodes that have reached the goal, whenever that number changes. */
   readonly onProgress?: (complete: number) => void;
 }
 
-/** Whether a list has exactly these members alive and none suspected. */
+/** Whether exactly the members in `names` are alive in a member list, and no member is suspected. */
 export function isComplete({ members }: Pick<MembersDocument, 'members'>, names: ReadonlySet<string>): boolean {
   const alive = members.filter(({ status }) => status === 'alive').map(({ name }) => name);
   return (
@@ -120,22 +135,27 @@ export function isComplete({ members }: Pick<MembersDocument, 'members'>, names:
 }
 
 /**
- * Waits until each of these nodes lists exactly these nodes. If they have groups, the views must be complete, too, and
- * if they have file servers, the file store must have added them.
- * @throws GrpError CLUSTER_WAIT_TIMEOUT with the names of the nodes that were not ready
+ * Waits until the nodes have converged. Each node must meet the conditions for the roles that it has:
+ * - swim: its member list is complete.
+ * - gms: its view of the multicast group contains exactly the nodes with that role.
+ * - dfs: it is ready, and the file store lists the file servers of all nodes with that role as up.
+ * - A role with a Raft log: it knows a leader, unless it is still waiting to be added to its group.
+ * @throws GrpError CLUSTER_WAIT_TIMEOUT with the names of the nodes that did not converge
  */
-export async function untilComplete(nodes: readonly ListTarget[], options: GoalOptions): Promise<void> {
+export async function untilComplete(nodes: readonly PolledNode[], options: GoalOptions): Promise<void> {
   const namesOf = (role: string) => new Set(nodes.filter(({ roles }) => roles.includes(role)).map(({ id }) => id));
   const swim = namesOf('swim');
   const gms = namesOf('gms');
   const dfs = namesOf('dfs');
-  await until('converged', nodes, options, async (node) => {
+  await untilAllHold('converged', nodes, options, async (node) => {
     const { id, http } = node;
     const client = NodeClient.local(http, 2_000);
     if (swim.has(id) && !isComplete(await client.ask(swimApi.members, {}), swim)) return false;
-    if (gms.has(id) && !isWhole(await client.ask(gmsApi.view, {}), gms)) return false;
-    // After a restart, the log lists the file servers before they are ready.
-    if (dfs.has(id) && !(isServed(await client.ask(dfsApi.repair, {}), dfs) && (await client.ready()))) return false;
+    if (gms.has(id) && !isViewComplete(await client.ask(gmsApi.view, {}), gms)) return false;
+    // Check readiness as well, because after a restart the store's Raft log lists the file servers before they are
+    // ready.
+    if (dfs.has(id) && !(hasAllFileServers(await client.ask(dfsApi.repair, {}), dfs) && (await client.ready())))
+      return false;
     if (!hasRaft(node)) return true;
     const status = await raftStatus(http);
     return waitsToBeAdded(status) || status.leader !== null;
@@ -143,10 +163,11 @@ export async function untilComplete(nodes: readonly ListTarget[], options: GoalO
 }
 
 /**
- * Waits until all of these nodes with a group name the same leader, which must be one of them. Returns its name.
+ * Waits until the nodes agree on a leader that is one of them, and returns the leader's name. This is the Raft leader
+ * if any node runs Raft, and otherwise the leader of the multicast group.
  * @throws GrpError CLUSTER_WAIT_TIMEOUT, CLUSTER_NO_LEADER_ROLE
  */
-export async function untilLed(nodes: readonly ListTarget[], options: GoalOptions): Promise<string> {
+export async function untilLed(nodes: readonly PolledNode[], options: GoalOptions): Promise<string> {
   const servers = nodes.filter(hasRaft);
   const members = nodes.filter(({ roles }) => roles.includes('gms'));
   const [asked, leaderOf] = servers.length > 0 ? [servers, raftLeader] : [members, groupLeader];
@@ -158,15 +179,18 @@ export async function untilLed(nodes: readonly ListTarget[], options: GoalOption
   return leader;
 }
 
-/** The leader that all members name. Undefined: they do not agree yet. */
-async function groupLeader(members: readonly ListTarget[]): Promise<string | undefined> {
+/**
+ * Returns the leader of the multicast group, which is the first member of its view, or undefined if the members do not
+ * agree on one yet.
+ */
+async function groupLeader(members: readonly PolledNode[]): Promise<string | undefined> {
   const views = await Promise.all(members.map(({ http }) => NodeClient.local(http, 2_000).ask(gmsApi.view, {})));
   const named = new Set(views.map(({ view, status }) => (status === 'joined' ? view?.members[0]?.name : undefined)));
   return named.size === 1 ? members.find(({ id }) => named.has(id))?.id : undefined;
 }
 
-/** The leader that all servers name. Undefined: they do not agree yet. */
-async function raftLeader(servers: readonly ListTarget[]): Promise<string | undefined> {
+/** Returns the node name of the Raft leader, or undefined if the servers do not agree on one yet. */
+async function raftLeader(servers: readonly PolledNode[]): Promise<string | undefined> {
   const all = await Promise.all(servers.map(({ http }) => raftStatus(http)));
   const statuses = all.filter((status) => !waitsToBeAdded(status));
   const named = new Set(statuses.map((status) => status.leader));
@@ -178,8 +202,9 @@ function raftStatus(http: string): Promise<RaftStatusDocument> {
 }
 
 /**
- * Whether a server must first be added to its group, because its disk was emptied. Until then, it does not know the
- * leader. The metadata of dfs adds its servers itself, so this does not apply to it.
+ * Whether a Raft server is waiting for somebody to add it to its group, as it does after its data was deleted. It
+ * cannot know the leader until then, so callers do not wait for it. The metadata group of dfs is an exception, because
+ * it adds its servers automatically.
  */
 export function waitsToBeAdded({
   group,
@@ -189,47 +214,57 @@ export function waitsToBeAdded({
   return group !== filesGroup && voters.length === 0 && learners.length === 0;
 }
 
-/** Whether the file store uses the file servers of all these nodes. */
-function isServed({ servers }: RepairDocument, names: ReadonlySet<string>): boolean {
+/** Whether the file store lists a file server that is up for each of the named nodes. */
+function hasAllFileServers({ servers }: RepairDocument, names: ReadonlySet<string>): boolean {
   return [...names].every((name) => servers.some(({ node, up }) => node === name && up));
 }
 
-/** Whether a node is in a view of exactly these members. */
-function isWhole({ view, status }: ViewDocument, names: ReadonlySet<string>): boolean {
+/** Whether a node has joined the multicast group, and its view contains exactly the named members. */
+function isViewComplete({ view, status }: ViewDocument, names: ReadonlySet<string>): boolean {
   const members = view?.members ?? [];
   return status === 'joined' && members.length === names.size && members.every(({ name }) => names.has(name));
 }
 
-/** Waits until all of these nodes are ready. @throws GrpError CLUSTER_WAIT_TIMEOUT */
-export async function untilAllReady(nodes: readonly ListTarget[], options: GoalOptions): Promise<void> {
-  await until('ready', nodes, options, ({ http }) => NodeClient.local(http, 2_000).ready());
+/**
+ * Waits until all of these nodes are ready.
+ * @throws GrpError CLUSTER_WAIT_TIMEOUT
+ */
+export async function untilAllReady(nodes: readonly PolledNode[], options: GoalOptions): Promise<void> {
+  await untilAllHold('ready', nodes, options, ({ http }) => NodeClient.local(http, 2_000).ready());
 }
 
-/** What is wrong on the nodes that have not reached a goal. */
+/** For each goal, the reason that the timeout error gives. */
 const unmet = {
   ready: 'some roles still cannot work',
   converged: 'the lists still differ from the running nodes',
   leader: 'the leader is still not known',
 } as const;
 
-function unmetError(goal: keyof typeof unmet, timeoutMs: number, nodes: readonly ListTarget[]): Error {
+function unmetError(goal: keyof typeof unmet, timeoutMs: number, nodes: readonly PolledNode[]): Error {
   const reason = `${unmet[goal]} on ${nodes.map(({ id }) => id).join(', ')}`;
   return cliError('CLUSTER_WAIT_TIMEOUT', { context: { goal, timeoutMs, reason } });
 }
 
-/** The nodes share the CPU with these requests. So those of a larger cluster are asked in turns, until each has said yes. */
-const askedAtOnceMax = 5;
+/** The most nodes that one poll asks concurrently. The requests compete with the nodes for the CPU. */
+const nodesPerPollMax = 5;
 
-async function until(
+/**
+ * Polls until `holds` is true for all nodes. A failed request is treated as false.
+ *
+ * In a small cluster, each poll asks every node, so all nodes must pass in the same poll. In a cluster of more than
+ * `nodesPerPollMax` nodes, the nodes take turns: a node that fails goes to the back of the queue, and a node that
+ * passes is not asked again.
+ */
+async function untilAllHold(
   goal: keyof typeof unmet,
-  nodes: readonly ListTarget[],
+  nodes: readonly PolledNode[],
   { timeoutMs, signal, onProgress }: GoalOptions,
-  holds: (node: ListTarget) => Promise<boolean>,
+  holds: (node: PolledNode) => Promise<boolean>,
 ): Promise<void> {
   let missing = nodes;
   let reported = -1;
   const poll = async (): Promise<boolean> => {
-    const asked = nodes.length <= askedAtOnceMax ? nodes : missing.slice(0, askedAtOnceMax);
+    const asked = nodes.length <= nodesPerPollMax ? nodes : missing.slice(0, nodesPerPollMax);
     const done = await Promise.all(asked.map((node) => holds(node).catch(() => false)));
     const rest = missing.filter((node) => !asked.includes(node));
     missing = [...rest, ...asked.filter((_, index) => done[index] !== true)];
@@ -254,32 +289,42 @@ export interface UpOptions {
   readonly dir: string;
   /** The number of nodes. Their names are `n1`, `n2`, and so on. */
   readonly count: number;
-  /** The base port of the first node. 0: free ports. */
+  /** The base port of the first node. Pass 0 to have free ports chosen. */
   readonly basePort: number;
   /** The options of `createNode` that all nodes get. */
   readonly template: NodeTemplate;
-  /** Roles that do not belong to grp. Each node imports them. */
+  /** Roles of your own, in addition to the built-in roles in `template`. Each node imports them. */
   readonly ownRoles?: readonly OwnRoleSpec[] | undefined;
-  /** Each node records its messages and decisions in the directory. Recordings of an earlier cluster are deleted. */
+  /**
+   * Whether each node records its messages and decisions in `dir`. If true, the recordings of an earlier cluster are
+   * deleted.
+   */
   readonly record?: boolean | undefined;
   /** The format of the nodes' logs. */
   readonly logFormat: NodeSpec['logFormat'];
+  /** How long to wait for each node to become ready, and then for the nodes to know each other. */
   readonly timeoutMs: number;
+  /** Cancels the start. */
   readonly signal?: AbortSignal | undefined;
   /** Called for each step of the start. */
   readonly onProgress?: (progress: UpProgress) => void;
 }
 
-/** The progress of a start. */
+/**
+ * A step in the start of a cluster. Each node is first `launched` and then `ready`. After that, `lists` reports that
+ * `complete` of the `count` nodes know the whole cluster.
+ */
 export type UpProgress =
   | { readonly type: 'launched' | 'ready'; readonly id: string }
   | { readonly type: 'lists'; readonly complete: number; readonly count: number };
 
 /**
- * Starts a cluster on this machine and waits until all lists are complete. If this fails, all nodes are stopped. If another
- * process has taken one of the free ports meanwhile, tries others.
- * @throws GrpError CLUSTER_EXISTS, CLUSTER_PORT_IN_USE, CLUSTER_START_FAILED, CLUSTER_START_TIMEOUT,
- * CLUSTER_TOO_SMALL, CLUSTER_WAIT_TIMEOUT
+ * Starts a cluster on this machine, waits until all nodes know each other, and returns the state of the cluster. The
+ * nodes keep running after this process ends, so stop them with `bringDown`. If the start fails, all nodes are killed.
+ * @param tries with `basePort` 0, how many attempts to make if another process takes a chosen port before a node binds
+ * it
+ * @throws GrpError CLUSTER_EXISTS, CLUSTER_PORT_IN_USE, CLUSTER_START_FAILED, CLUSTER_START_TIMEOUT, CLUSTER_TOO_SMALL,
+ * CLUSTER_WAIT_TIMEOUT
  */
 export async function bringUp(given: UpOptions, tries = 3): Promise<ClusterDocument> {
   const { onProgress, ...checked } = checkOptions('bringUp', given, upChecks);
@@ -289,7 +334,7 @@ export async function bringUp(given: UpOptions, tries = 3): Promise<ClusterDocum
   const alive = running.filter((node) => isAlive(node)).length;
   if (alive > 0) throw cliError('CLUSTER_EXISTS', { context: { dir, running: alive, count: running.length } });
   const ports = await basePorts(options);
-  const planned = ports.map((port, index) => plan(options, `n${index + 1}`, port));
+  const planned = ports.map((port, index) => planNode(options, `n${index + 1}`, port));
   await updateState(dir, () => planned);
   if (planned.some(hasRaft)) await writeClusterConfig(dir, planned);
   if (options.record === true) await clearRecordings(dir);
@@ -311,16 +356,23 @@ export async function bringUp(given: UpOptions, tries = 3): Promise<ClusterDocum
   }
 }
 
-/** The voters that are left from a larger cluster in the same directory. */
+/**
+ * Raft voters that are not part of this cluster, because the directory was last used by a larger cluster. For example,
+ * if a cluster of five is started again with three nodes, its logs still list n4 and n5 as voters.
+ */
 interface AbsentVoters {
+  /** The names of the absent nodes, for a message: `n4, n5`. */
   readonly names: string;
-  /** A cluster of so many nodes has them all. */
+  /** The smallest cluster size that includes all of the absent voters. */
   readonly count: number;
-  /** A Raft group cannot work without them. */
+  /** Whether some Raft group has no majority without the absent voters. */
   readonly lacksMajority: boolean;
 }
 
-/** Asks the first of these running nodes for its voters. Undefined: all voters are among the nodes. */
+/**
+ * Asks the first node for the voters of its Raft groups, and returns those that are not among `nodes`. Returns
+ * undefined if there are none. The node is asked only if the directory has a folder for one more node.
+ */
 export async function absentVoters(
   dir: string,
   nodes: readonly Pick<ClusterNode, 'http' | 'roles'>[],
@@ -328,7 +380,8 @@ export async function absentVoters(
   const [first] = nodes;
   if (first === undefined || !existsSync(nodeFiles(dir, `n${nodes.length + 1}`).folder)) return undefined;
 
-  // The group of a role of the user's own has that role's name. A role without a group gives an error.
+  // A user-defined role's Raft group has the name of the role. For a role without a group, the request fails and is
+  // ignored.
   const client = NodeClient.local(first.http, 2_000);
   const asked = first.roles.map((role) => client.ask(raftApi.status, { group: groupOfRole(role) ?? role }));
   const statuses = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
@@ -355,7 +408,10 @@ async function basePorts({ dir, basePort, count, template, ownRoles }: UpOptions
   return ports;
 }
 
-/** The ports of the last cluster in this directory, if they are free. Its servers know each other by these ports. */
+/**
+ * Returns the base ports of the previous cluster in this directory, if it had as many nodes, and its ports are far
+ * enough apart and still free. We prefer these ports because the Raft servers know each other by them.
+ */
 async function formerPorts(dir: string, count: number, step: number): Promise<readonly number[] | undefined> {
   const nodes = (await readState(dir))?.nodes ?? [];
   const ports = nodes.map(({ bind }) => parseAddress(bind).port);
@@ -365,8 +421,9 @@ async function formerPorts(dir: string, count: number, step: number): Promise<re
   return ports;
 }
 
-function plan({ template, ownRoles = [] }: UpOptions, id: string, port: number): ClusterNode {
-  // The web page is for people with chat accounts.
+/** Returns the entry in the state file for a node that has not been launched yet. */
+function planNode({ template, ownRoles = [] }: UpOptions, id: string, port: number): ClusterNode {
+  // Only nodes with the role chat serve the web page, because its users log in with chat accounts.
   const page = template.roles.includes('chat') ? { web: port + pageAboveBase } : {};
   const hasS3 = template.roles.includes('dfs') && !template.roles.includes('tracker');
   const ports = { swim: port, http: port + portsPerNode - 1, ...page, ...(hasS3 && { s3: port + s3AboveBase }) };
@@ -386,9 +443,13 @@ function plan({ template, ownRoles = [] }: UpOptions, id: string, port: number):
 }
 
 /**
- * Starts the first node alone, because the others join through it. The other first voters start together, because they
- * wait for each other. Of the rest, one starts for each core but one: if they took all the CPU, the running nodes
- * would respond late and suspect each other, and that work would keep them late.
+ * Starts the nodes in three stages:
+ * 1. The first node starts alone, because the others join through it.
+ * 2. The rest of the first Raft voters start concurrently, because they wait for each other.
+ * 3. The remaining nodes start a few at a time, leaving one core free.
+ *
+ * If starting nodes took all of the CPU, the running nodes would respond late and suspect each other, and handling
+ * those suspicions would delay them further.
  */
 async function startAll(options: UpOptions, planned: readonly ClusterNode[]): Promise<void> {
   const [first] = planned;
@@ -398,11 +459,12 @@ async function startAll(options: UpOptions, planned: readonly ClusterNode[]): Pr
   await startEach(options, planned.slice(firstVotersMax), first, Math.max(1, availableParallelism() - 1));
 }
 
+/** Starts the nodes, at most `concurrency` at a time. They join the cluster through `seed`. */
 async function startEach(
   options: UpOptions,
   nodes: readonly ClusterNode[],
   seed: ClusterNode,
-  atOnce: number,
+  concurrency: number,
 ): Promise<void> {
   const waiting = [...nodes];
   const work = async (): Promise<void> => {
@@ -413,17 +475,19 @@ async function startEach(
     }
   };
 
-  const started = await Promise.allSettled(Array.from({ length: Math.min(atOnce, nodes.length) }, work));
-  // Checked only after all starts have ended, so that no new node appears while the others are stopped.
+  const started = await Promise.allSettled(Array.from({ length: Math.min(concurrency, nodes.length) }, work));
+  // Throw only after every start has settled. Otherwise, a node could be launched after the caller has stopped the
+  // cluster.
   const failure = started.find((result) => result.status === 'rejected');
   if (failure !== undefined) throw failure.reason;
 }
 
+/** Launches a node and waits until it is ready. Records its process, and then its actual ports, in the state file. */
 async function startOne(options: UpOptions, node: ClusterNode, join: readonly string[]): Promise<void> {
   const { dir, template, ownRoles, logFormat, timeoutMs, signal } = options;
   const { id, bind, http, roles } = node;
   const { web, s3 } = node.ports;
-  const folder = resolve(dir); // `cluster restart` may run in another directory
+  const folder = resolve(dir); // absolute, because `cluster restart` may run from another working directory
   const files = nodeFiles(folder, id);
   const mark = await launch(dir, id, {
     options: {
@@ -436,7 +500,8 @@ async function startOne(options: UpOptions, node: ClusterNode, join: readonly st
       startCommand: `grp cluster restart {name} --dir ${shellWord(folder)}`,
       record: options.record === true ? await nextRecording(folder, id) : undefined,
       ...(hasRaft(node) && { clusterConfig: clusterConfigFile(folder) }),
-      // Only this machine can reach the web page, and it shows nothing that the HTTP API does not show without a password.
+      // `webFiles` opens all files to anybody with a chat account. That is safe here, because only this machine can
+      // reach the page, and the HTTP API already offers the same files without a password.
       ...(web !== undefined && { web: formatAddress(host, web), webFiles: roles.includes('dfs') }),
       ...(s3 !== undefined && { s3: formatAddress(host, s3) }),
     },

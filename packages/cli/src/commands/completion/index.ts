@@ -4,6 +4,7 @@ import { Args } from '../../frame/oclif.ts';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { document } from '../../frame/output.ts';
 
+/** Where oclif's autocomplete plugin writes the script for each shell, relative to its `functions` directory. */
 const files = { bash: ['bash', 'grp.bash'], zsh: ['zsh', '_grp'], powershell: ['powershell', 'grp.ps1'] } as const;
 
 export const Completion = command(GrpCommand, {
@@ -23,7 +24,8 @@ PowerShell: grp completion powershell >> $PROFILE`,
   oneNode: false,
   async run({ args }) {
     const shell = args.shell as keyof typeof files;
-    // The plugin writes the scripts of all shells into the cache directory; its own command only explains where.
+    // oclif's autocomplete plugin writes the scripts for all shells into the cache directory. The plugin's own command
+    // only prints setup instructions, so we read the script from there and print it.
     await this.config.runCommand('autocomplete:create', []);
     const script = await readFile(join(this.config.cacheDir, 'autocomplete', 'functions', ...files[shell]), 'utf8');
     return this.show(document('grp.completion.script/1', { shell, script }), () => script.trimEnd());

@@ -1,4 +1,7 @@
-// `grp console`: finds the URL of the page, and starts a relay if no single node can serve it.
+// The command `grp console`, which opens the console, the web page that shows a running cluster.
+//
+// Normally a node serves the page, and the command only prints and opens its URL. If the user names several nodes, or
+// the node does not serve the page's files, the command runs a local proxy (relay.ts) until Ctrl-C.
 import { clusterApi, type nodeApi } from '@grp/node/api';
 import type { NodeClient, ResponseOf } from '../../client/http-client.ts';
 import { nodeStatus } from '../../client/node-status.ts';
@@ -14,11 +17,13 @@ import { builtConsole } from './page.ts';
 import { openRelay } from './relay.ts';
 
 /**
- * Whether the node serves the files of the page itself. A node inside a program may have only the routes with the data.
- * @throws GrpError CONSOLE_NOT_SERVED if it has neither
+ * Whether the node serves the files of the page. A node that is embedded in a user's program may serve only the API
+ * from which the page gets its data.
+ * @throws GrpError CONSOLE_NOT_SERVED if the node serves neither the files nor that API
  */
 async function servesPage(client: NodeClient): Promise<boolean> {
-  // `/v1` has the response of `nodeApi.api`, but is no entry of the table.
+  // `/v1` lists the routes of the node in the same format as `nodeApi.api`. It has no entry in `nodeApi`, so we cannot
+  // use `client.ask`.
   const { routes } = await client.get<ResponseOf<typeof nodeApi.api>>('/v1');
   const paths = routes.map(({ path }) => path);
   if (paths.includes('/')) return true;
@@ -26,7 +31,7 @@ async function servesPage(client: NodeClient): Promise<boolean> {
   throw cliError('CONSOLE_NOT_SERVED', { context: { url: client.url } });
 }
 
-/** The token is in the fragment, which a browser does not send. */
+/** Returns the URL of the page. The token goes into the fragment, which a browser does not send to the server. */
 function pageUrl(server: string, token: string | undefined): string {
   const fragment = token === undefined ? '/' : `token=${encodeURIComponent(token)}`;
   return `${server.replace(/\/$/, '')}/#${fragment}`;

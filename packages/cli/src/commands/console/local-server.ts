@@ -1,4 +1,5 @@
-// Serves a built page to the browser of this machine.
+// An HTTP server on the loopback address, and a handler that serves the files of a built web page. `grp console` and
+// the `lab` commands use them to show a page without a node that serves it.
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tryParseAddress } from '@grp/core';
@@ -11,7 +12,10 @@ export interface LocalServer {
   close(): Promise<void>;
 }
 
-/** @throws GrpError CLI_IO */
+/**
+ * Starts an HTTP server on 127.0.0.1, by default on a free port.
+ * @throws GrpError CLI_IO if it cannot listen
+ */
 export async function serveHere(listener: RequestListener, port = 0): Promise<LocalServer> {
   const { createServer } = process.getBuiltinModule('node:http');
   const server = createServer(listener);
@@ -36,7 +40,7 @@ const headers = {
   'x-content-type-options': 'nosniff',
 };
 
-/** Responds to requests for the files of a built page. */
+/** Returns a request handler that serves the files of the built page in `folder`. */
 export function pageOf(folder: string): RequestListener {
   const files = new PageFiles(folder);
   return (request, response) => void respond(files, request, response);
@@ -48,7 +52,8 @@ async function respond(
   response: ServerResponse,
 ): Promise<void> {
   const host = given.host === undefined ? undefined : tryParseAddress(given.host, 80)?.host.toLowerCase();
-  // Another host name means an attack by a web page (DNS rebinding).
+  // Prevent DNS rebinding, in which a foreign site points its own host name at 127.0.0.1 to read from this server. Such
+  // a request carries the foreign name in its Host header.
   if (host !== '127.0.0.1' && host !== 'localhost') return refuse(response, 403);
   if (method !== 'GET' && method !== 'HEAD') return refuse(response, 405);
   const path = url.split('?', 1)[0]?.slice(1);

@@ -1,4 +1,8 @@
-// Where the page of the console is, and how it is built while grp runs from its sources.
+// Finds the files of the console, the web page that shows a cluster, and builds them if necessary. The same build also
+// produces the chat's web page.
+//
+// The published command ships with the built files. When grp runs from a checkout, they are in packages/console/dist,
+// and this file runs Vite whenever they are missing or older than their sources.
 import { fileURLToPath } from 'node:url';
 import { execFile } from 'node:child_process';
 import { createRequire } from 'node:module';
@@ -10,20 +14,23 @@ import { cliError } from '../../frame/errors.ts';
 
 const fromSources = import.meta.url.endsWith('.ts');
 
-/** The package with the sources of the page. Undefined in the published command. */
+/** Returns the directory of the package with the sources of the page, or undefined in the published command. */
 function consolePackage(): string | undefined {
   return fromSources ? fileURLToPath(new URL('../../../../console/', import.meta.url)) : undefined;
 }
 
-/** The directory of the built page, even if it is not built yet. Nodes read it when a browser requests the page. */
+/**
+ * Returns the directory of the built page, which may not exist yet. A node reads from it only when a browser requests
+ * the page.
+ */
 export function consoleFolder(): string {
   return fileURLToPath(new URL(fromSources ? '../../../../console/dist' : './console', import.meta.url));
 }
 
 /**
- * The directory of the built page. If grp runs from sources, a missing or old page is built first, which takes about two
- * seconds. The published command contains the page.
- * @throws GrpError CONSOLE_BUILD_FAILED, CONSOLE_NONE
+ * Returns the directory of the built page. If grp runs from its sources, a missing or stale page is built first, which
+ * takes about two seconds.
+ * @throws GrpError CONSOLE_BUILD_FAILED, or CONSOLE_NONE if the published command lacks the page
  */
 export async function builtConsole(say: (text: string) => void = () => {}): Promise<string> {
   const folder = consoleFolder();
@@ -39,7 +46,10 @@ export async function builtConsole(say: (text: string) => void = () => {}): Prom
   return folder;
 }
 
-/** Builds the page for a node that serves it. Without the page, the node still does its other work. */
+/**
+ * Builds the page, if necessary, for a node that will serve it. A failure is only printed, because the node can do its
+ * other work without the page.
+ */
 export async function buildPage(grp: { readonly say: (text: string) => void }): Promise<void> {
   try {
     await builtConsole((text) => grp.say(text));
@@ -48,19 +58,21 @@ export async function buildPage(grp: { readonly say: (text: string) => void }): 
   }
 }
 
+/** Whether the page has been built since the last change to its sources or to a workspace package that it uses. */
 async function isFresh(sources: string, folder: string): Promise<boolean> {
   const built = await stat(join(folder, 'index.html')).catch(() => undefined);
   if (built === undefined) return false;
 
   const own = ['page', 'index.html', 'web.html', 'vite.config.ts', 'trace-page.ts'].map((name) => join(sources, name));
   const used = [...(await withDependencies(sources))].map((one) => join(one, 'src'));
-  const times = await Promise.all([...own, ...used].map(newest));
+  const times = await Promise.all([...own, ...used].map(newestMtimeMs));
   return Math.max(...times) <= built.mtimeMs;
 }
 
-/** The directories of a package, and of all packages of the workspace that it needs. */
+/** Returns the directories of a package and of all workspace packages that it depends on, directly or not. */
 async function withDependencies(folder: string): Promise<ReadonlySet<string>> {
   const found = new Set([folder]);
+  // Iterating over a Set also visits the elements that are added during the loop.
   for (const one of found) {
     const manifest = JSON.parse(await readFile(join(one, 'package.json'), 'utf8')) as {
       readonly dependencies?: object;
@@ -72,7 +84,8 @@ async function withDependencies(folder: string): Promise<ReadonlySet<string>> {
   return found;
 }
 
-async function newest(path: string): Promise<number> {
+/** Returns the modification time of a file, or of the newest file below a directory. Returns 0 if there is none. */
+async function newestMtimeMs(path: string): Promise<number> {
   const found = await stat(path).catch(() => undefined);
   if (found === undefined) return 0;
   if (!found.isDirectory()) return found.mtimeMs;
@@ -85,7 +98,9 @@ async function newest(path: string): Promise<number> {
   return Math.max(0, ...times);
 }
 
-/** Builds the page in another directory and then replaces the old one, so that a node never reads an incomplete page. */
+/**
+ * Builds the page in a temporary directory and then moves it into place, so that a node never serves a half-built page.
+ */
 async function build(sources: string, folder: string): Promise<void> {
   const part = `${folder}.${process.pid}`;
   try {
@@ -93,14 +108,14 @@ async function build(sources: string, folder: string): Promise<void> {
       dirname(createRequire(join(sources, 'package.json')).resolve('vite/package.json')),
       'bin/vite.js',
     );
-    // The caller, such as a test, may run in another mode. The page must always be the published one.
+    // Always make a production build, even if the caller, such as a test, runs with a different NODE_ENV.
     const env = { ...process.env, NODE_ENV: 'production' };
     const args = [vite, 'build', '--outDir', part, '--emptyOutDir'];
     await promisify(execFile)(process.execPath, args, { cwd: sources, env });
     await rm(folder, { recursive: true, force: true });
     await (await import('@grp/storage/node')).renameFile(part, folder);
   } catch (cause) {
-    // Several nodes start at once, and another one was faster.
+    // Several nodes that start concurrently may race to build the page. If another process has won, use its result.
     if (await isFresh(sources, folder)) return;
     const { stderr, message } = cause as Error & { readonly stderr?: string };
     const reason = (stderr ?? message).trim().split('\n').slice(-3).join(' ');

@@ -1,5 +1,8 @@
-// A reverse proxy on loopback for the console's page. It fails over among the nodes that the user has named.
-// It has no token of its own: it forwards the headers of the page, so the node checks the permissions.
+// The relay is a reverse proxy on the loopback address, which `grp console` puts between the browser and the nodes. It
+// fails over among the nodes that the user has named, so the console keeps working when one of them dies. It can also
+// serve the page's files, for nodes that serve only the API.
+//
+// The relay has no token of its own. It forwards the browser's headers, so the node still checks the permissions.
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { tryParseAddress } from '@grp/core';
 import { httpModule, readWhole } from '@grp/host/api';
@@ -11,19 +14,25 @@ interface RelayOptions {
   /** URLs of the nodes that the user named. */
   readonly urls: readonly string[];
   readonly tls: TlsMaterial;
-  /** The page, for nodes that do not serve it. */
+  /** Serves the page's files. Without it, requests for these files are forwarded like all others. */
   readonly page?: RequestListener | undefined;
-  /** Called when another node responds. */
+  /** Called with the URLs of both nodes when the relay fails over from one node to another. */
   readonly onMoved: (from: string, to: string) => void;
 }
 
-/** A node asks the others for 0.8 s; one that takes longer counts as unreachable. */
+/**
+ * How long to wait for a node's response headers before trying the next node. This leaves room for the 0.8 s that a
+ * node may itself spend waiting for the other nodes.
+ */
 const responseTimeoutMs = 3_000;
 const bodyBytesMax = 1_048_576;
 /** The paths of the page's own files. */
 const pagePaths = /^\/(?:$|[?]|assets\/)/;
 
-/** Starts the relay. Each request goes to the node that has responded last, and then to the following ones. */
+/**
+ * Starts the relay. Each request goes to the node that responded last. If that node does not respond, the others are
+ * tried in turn.
+ */
 export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Promise<LocalServer> {
   let [current = ''] = urls;
 
@@ -41,8 +50,9 @@ export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Pro
 
   async function relay(request: IncomingMessage, reply: ServerResponse): Promise<void> {
     const isOwn = isFromOwnPage(request, server.url);
+    // Buffer the body, because it may have to be sent to more than one node.
     const body = isOwn ? await readWhole(request.iterator({ destroyOnReturn: false }), bodyBytesMax) : undefined;
-    request.resume(); // the rest of a refused body would block the connection
+    request.resume(); // discard the unread part of a refused body, which would block the connection
     if (body === undefined) return refuse(reply, isOwn ? 413 : 403, 'The relay accepts only requests of its own page.');
     if (page !== undefined && pagePaths.test(request.url ?? '/')) return page(request, reply);
 
@@ -51,7 +61,8 @@ export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Pro
 
     reply.writeHead(response.statusCode ?? 502, response.headers);
     response.pipe(reply);
-    // An event stream ends with its node; the page then opens the next one.
+    // If the node dies during an event stream, close the stream to the browser too. The page then reconnects, and the
+    // relay picks another node.
     response.on('error', () => reply.destroy());
     reply.on('close', () => response.destroy());
   }
@@ -61,15 +72,19 @@ export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Pro
 }
 
 /**
- * The relay's security check. `forward` replaces `Host` and `Origin`, so the node cannot check them. Another host name
- * means DNS rebinding, and another origin means a request from a foreign web page.
+ * Whether a request may be relayed. `forward` rewrites `Host` and `Origin`, so the node cannot check them and the relay
+ * must. A different host name indicates DNS rebinding, and a different origin indicates a request from a foreign web
+ * page.
  */
 function isFromOwnPage({ headers: { host = '', origin } }: IncomingMessage, ownUrl: string): boolean {
   const isOwnHost = tryParseAddress(host, 80)?.host === '127.0.0.1';
   return isOwnHost && (origin === undefined || origin === ownUrl);
 }
 
-/** Sends a request to one node. Returns undefined if there is no response in time, so that another node can be asked. */
+/**
+ * Sends a request to one node. Returns undefined if the request fails or times out, so that the caller can try another
+ * node.
+ */
 function forward(
   url: string,
   request: IncomingMessage,
@@ -77,7 +92,7 @@ function forward(
   tls: TlsMaterial,
 ): Promise<IncomingMessage | undefined> {
   const target = new URL(request.url ?? '/', url);
-  // A path such as `//example.org/` names another host.
+  // A path such as `//example.org/` resolves to a different host, which must not receive the request.
   if (target.origin !== new URL(url).origin) return Promise.resolve(undefined);
 
   const { host: _host, connection: _connection, origin, ...kept } = request.headers;

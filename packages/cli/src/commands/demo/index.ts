@@ -1,3 +1,9 @@
+// The command `grp demo`, which starts five nodes in a temporary directory, crashes some of them under load, and checks
+// that grp's guarantees hold.
+//
+// story.ts runs the scenarios, which are called "acts", and stage.ts prints their progress. This file prints the final
+// report and removes the cluster, unless `--keep` is given. The report has "facts", which are plain measurements, and
+// "promises", which are measurements that are checked against a guarantee.
 import { builtConsole } from '../console/page.ts';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -61,17 +67,22 @@ export const Demo = command(GrpCommand, {
   },
 });
 
+/**
+ * Prints the summary, and returns the report for `--json`. A violated guarantee leads to exit code 8.
+ * @param keptDir the directory of the cluster, if it is left running
+ * @throws GrpError DEMO_PROMISE_BROKEN if a guarantee was violated, except with `--json`
+ */
 function conclude(
   grp: GrpCommand,
   { facts, promises, http }: Story,
   seconds: number,
-  kept: string | undefined,
+  keptDir: string | undefined,
 ): object | undefined {
   const broken = promises
     .filter((one) => !one.kept)
     .map(({ what, measured, promised }) => `${what}: ${measured}, guaranteed ${promised}`);
   grp.print(`\n${summaryText(grp, [...facts.map((fact) => ({ ...fact, promised: '', kept: true })), ...promises])}`);
-  if (kept !== undefined) grp.print(`\n${keptText(kept, http)}`);
+  if (keptDir !== undefined) grp.print(`\n${keptText(keptDir, http)}`);
   if (broken.length === 0) {
     grp.print(`\n${grp.colours.green(`All guarantees held, in ${Math.round(seconds)} s.`)}`);
     grp.print(
@@ -88,10 +99,10 @@ function conclude(
     seconds,
     facts,
     promises,
-    ...defined({ dir: kept }),
+    ...defined({ dir: keptDir }),
   });
   if (ok) return report;
-  // Prints the figures also after a failure, because they help to find the reason.
+  // With `--json`, return the report instead of throwing, because its measurements help to find the cause.
   if (grp.jsonEnabled()) {
     process.exitCode = 8;
     return report;
@@ -99,6 +110,7 @@ function conclude(
   throw cliError('DEMO_PROMISE_BROKEN', { context: { promises: broken.join('; ') } });
 }
 
+/** Formats the results as a table. A row with an empty `promised` is a fact, and gets no verdict. */
 function summaryText(grp: GrpCommand, rows: readonly Judgement[]): string {
   const { green, red } = grp.colours;
   return table<Judgement>(
@@ -117,6 +129,7 @@ function summaryText(grp: GrpCommand, rows: readonly Judgement[]): string {
   );
 }
 
+/** Tells the user how to explore and stop a cluster that `--keep` has left running. */
 function keptText(dir: string, http: string): string {
   const grp = invocation();
   return [

@@ -1,39 +1,49 @@
+// Helpers for the scenarios ("acts") of `grp demo`, which are in story.ts. The first half of this file turns
+// measurements into rows of the final report. The second half is the narrator, which tells the user what is happening
+// while the acts run.
 import { membersText, timeText, type MembersDocument, type Terminal } from '@grp/node/api';
 import type { GrpCommand } from '../../frame/base.ts';
 import { terminalOf, textWidth, type Progress } from '../../frame/output.ts';
 import { depthOf, swatch } from '../gms/wall/terminal.ts';
 
-/** A measured value without a promise. */
+/** A measurement that is only reported, because no guarantee applies to it. */
 export interface Fact {
   readonly what: string;
   readonly measured: string;
 }
 
-/** A measured value, compared with the promise for default settings on one host. */
+/** A measurement that is checked against a guarantee (a "promise") for the default settings on one host. */
 export interface Judgement extends Fact {
   readonly promised: string;
+  /** Whether the guarantee held. */
   readonly kept: boolean;
 }
 
-/** The time from the cause until the first and the last list had the change. Null: never. */
+/**
+ * How long a change, such as a crash, took to reach the first and the last node's member list. Null means that it never
+ * got that far.
+ */
 export interface Spread {
   readonly firstMs: number | null;
   readonly lastMs: number | null;
 }
 
-/** Calculates the spread over `expected` lists. `lastMs` is null unless all of them have the change. */
+/**
+ * Calculates the spread from the times at which the nodes saw a change that happened at `since`. `lastMs` is null if
+ * fewer than `expected` nodes saw it.
+ */
 export function spreadOf(arrivals: Iterable<number>, since: number, expected: number): Spread {
   const delays = [...arrivals].map((at) => Math.round(at - since)).toSorted((a, b) => a - b);
   return { firstMs: delays[0] ?? null, lastMs: delays.length < expected ? null : (delays.at(-1) ?? null) };
 }
 
-/** Checks that a time is within its limit. */
+/** Checks that a duration is at most `limitMs`. A duration of null means that the event never happened. */
 export function within(what: string, ms: number | null, limitMs: number): Judgement {
   const measured = ms === null ? 'never' : timeText(ms);
   return { what, measured, promised: `≤ ${limitMs / 1_000} s`, kept: ms !== null && ms <= limitMs };
 }
 
-/** Checks that there are none. */
+/** Checks that the list of problems `found` is empty. The report shows the first three problems. */
 export function none(what: string, found: readonly string[]): Judgement {
   const more = found.length > 3 ? `, and ${found.length - 3} more` : '';
   const measured = found.length === 0 ? 'none' : `${found.slice(0, 3).join(', ')}${more}`;
@@ -46,16 +56,18 @@ export function holds(what: string, isTrue: boolean): Judgement {
 }
 
 /**
- * The names of the acts of the demo, in order, without the first one. They are in their own file, so that help does not
- * load the acts.
+ * The names of the acts that `--act` can select, in the order in which they run. They are not in story.ts, so that
+ * showing the help does not load the acts.
  */
 export const actNames = ['group', 'job', 'chat', 'files', 'talk'] as const;
 
 const indent = '   ';
 
 /**
- * Breaks a text between words, so that it fits a terminal. Colours take no room. Without a width, as for a pipe, each
- * line stays whole.
+ * Wraps a text between words to fit `width` columns, not counting colour codes. If there is no width, as for a pipe,
+ * the text is not wrapped.
+ * @param first the prefix of the first line
+ * @param further the prefix of the other lines
  */
 export function fitted(text: string, width: number | undefined, first = '', further = first): string {
   const lines: string[] = [];
@@ -68,7 +80,10 @@ export function fitted(text: string, width: number | undefined, first = '', furt
   return lines.join('\n');
 }
 
-/** Shows the story as it happens. */
+/**
+ * Creates the narrator, which prints numbered headings ("chapters") with indented text and tables below them.
+ * `progress` shows a temporary status line, which the next output clears.
+ */
 export function narratorOf(grp: Pick<GrpCommand, 'colours' | 'terminal' | 'print'>, progress: Progress) {
   const { bold } = grp.colours;
   const depth = depthOf(process.stdout, !grp.colours.isColorSupported);
@@ -84,7 +99,7 @@ export function narratorOf(grp: Pick<GrpCommand, 'colours' | 'terminal' | 'print
     members: (list: MembersDocument) => {
       const { colours, width } = grp.terminal;
       const narrower = terminalOf({ colours, width: width && width - indent.length });
-      // The nodes of the demo have only the tags in which they tell each other their ports.
+      // Hide the tags, because the demo's nodes use them only to tell each other their ports.
       const table: Terminal['table'] = (rows, columns) =>
         narrower.table(
           rows,
@@ -92,7 +107,7 @@ export function narratorOf(grp: Pick<GrpCommand, 'colours' | 'terminal' | 'print
         );
       print(membersText(list, { ...narrower, table }).replaceAll(/^/gm, indent));
     },
-    /** One row for each node, with its last colours, oldest first. */
+    /** Prints one row for each node, with the node's latest colours, oldest first. */
     colours: (rows: readonly { readonly node: string; readonly colours: readonly string[] }[]) => {
       if (depth === 1) print('   (Two letters stand for one colour.)');
       for (const { node, colours } of rows) print(`   ${node} ${colours.map((hex) => swatch(hex, 2, depth)).join('')}`);

@@ -1,3 +1,17 @@
+// The scenarios of `grp demo`. `runStory` starts a local cluster and runs the scenarios, called "acts", one after the
+// other. Each act puts load on one part of grp, crashes a process, and checks the outcome:
+//
+// - group: all nodes multicast, and the group's leader crashes in the middle of a multicast.
+// - job: three programs compete for a lock, and the node of the lock holder crashes.
+// - chat: four clients write to a chat room, and two of the five Raft servers crash.
+// - files: a node that holds a replica of a file crashes.
+// - talk: three messenger processes exchange totally ordered messages, and one of them is killed.
+//
+// The acts share one cluster, so each act restarts the nodes that it has crashed. An act returns "facts", which are
+// plain measurements, and "promises", which are measurements checked against a guarantee (see stage.ts). A violated
+// guarantee is returned as a result. An act throws only if it cannot continue.
+//
+// The end-to-end tests reuse the exported load generators and checkers.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -18,18 +32,21 @@ import { repeat, waitFor } from '../../frame/wait.ts';
 import { cliEntry } from '../../entry.ts';
 import { type actNames, type Fact, holds, type Judgement, none, spreadOf, type Narrator, within } from './stage.ts';
 
-/** All roles. Each node runs them in one process. */
+/** The roles that every node of the demo runs, in one process. */
 const roles = ['swim', 'gms', 'kv', 'chat', 'dfs', 'tracker'] as const;
-/** Enough for five processes that start on one busy core. */
+/** The timeout for starting the cluster. It is long enough for five processes on one busy core. */
 const upTimeoutMs = 240_000;
-/** For a step that waits for nodes. */
+/** The timeout for a step of an act, such as restarting a node. */
 const stepTimeoutMs = 120_000;
 
 /** The cluster in which the acts run. */
 interface Stage {
   readonly dir: string;
   readonly nodes: readonly ObservedNode[];
-  /** When each node has reported a member as down, by the monotonic clock of this process. */
+  /**
+   * One entry for each time that a node (`observer`) declared a member down. `at` is the `performance.now()` at which
+   * the event reached this process. The array grows while the acts run.
+   */
   readonly downs: readonly { readonly observer: string; readonly member: string; readonly at: number }[];
   readonly signal: AbortSignal;
   readonly narrator: Narrator;
@@ -46,19 +63,22 @@ interface StoryOptions {
   readonly count: number;
   readonly signal: AbortSignal;
   readonly narrator: Narrator;
-  /** The names of the acts to run. Empty: all. */
+  /** The names of the acts to run. If it is empty, all acts run. */
   readonly only: readonly string[];
 }
 
 export interface Story extends Act {
-  /** The first node's HTTP API, and console. */
+  /** The URL of the first node's HTTP API, which also serves the console. */
   readonly http: string;
 }
 
-/** Runs the whole demo, act by act. @throws GrpError if the cluster cannot start, or a step takes too long */
+/**
+ * Starts the cluster, runs the acts, and returns their combined results. The caller must stop the cluster.
+ * @throws GrpError if the cluster cannot start, or a step takes too long
+ */
 export async function runStory(options: StoryOptions): Promise<Story> {
   const { only, signal } = options;
-  const { stage, facts } = await form(options);
+  const { stage, facts } = await startCluster(options);
   const acts: Readonly<Record<(typeof actNames)[number], (stage: Stage) => Promise<Act>>> = {
     group: groupAct,
     job: jobAct,
@@ -83,8 +103,11 @@ function secondsText(ms: number): string {
   return `${(ms / 1_000).toFixed(2)} s`;
 }
 
-/** Act one: the nodes find each other. @throws GrpError if the cluster cannot start */
-async function form({ dir, count, signal, narrator }: StoryOptions) {
+/**
+ * Starts the cluster, and subscribes to each node's `down` events to fill `Stage.downs`.
+ * @throws GrpError if the cluster cannot start
+ */
+async function startCluster({ dir, count, signal, narrator }: StoryOptions) {
   narrator.chapter(`Starting ${count} nodes on this machine, with the roles ${roles.join(', ')}.`);
   const began = performance.now();
   const { nodes } = await bringUp({
@@ -104,12 +127,12 @@ async function form({ dir, count, signal, narrator }: StoryOptions) {
   narrator.line(`The cluster was ready after ${formed}, including the start of the processes.`);
   narrator.line(`Every node knows all ${count} nodes, and the groups have leaders. This is the list of n1:`);
   const downs: { observer: string; member: string; at: number }[] = [];
-  const follow = async (observer: string, events: AsyncIterable<NodeEvent>): Promise<void> => {
+  const recordDowns = async (observer: string, events: AsyncIterable<NodeEvent>): Promise<void> => {
     for await (const { member } of events) downs.push({ observer, member: member?.name ?? '?', at: performance.now() });
   };
   for (const { id, http } of nodes) {
     const events = await NodeClient.local(http, 30_000).events({ kinds: ['down'], signal });
-    follow(id, events).catch(() => {}); // the node has ended, so its list no longer matters
+    recordDowns(id, events).catch(() => {}); // the stream breaks when an act crashes the node
   }
   narrator.members(await NodeClient.local(nodes[0]?.http ?? '', 30_000).ask(swimApi.members, {}));
   return {
@@ -118,12 +141,19 @@ async function form({ dir, count, signal, narrator }: StoryOptions) {
   };
 }
 
+/** How long the group runs under load before the crash, and again after it. */
 const groupPhaseMs = 1_500;
-// The leader crashes when some members have received its message and others have not.
+/**
+ * The leader crashes after this many more sends. It sends each multicast to the other four members one by one, so it
+ * stops when only some of them have received a message.
+ */
 const sendsBeforeCrash = 7;
 const coloursShown = 24;
 
-/** Act two: all nodes multicast, and the leader crashes while it sends a message. */
+/**
+ * All nodes multicast, and the leader crashes in the middle of a multicast. Each delivered message changes a node's
+ * colour, so nodes that deliver the same messages in the same order show the same colours.
+ */
 async function groupAct(stage: Stage): Promise<Act> {
   const { dir, nodes, downs, narrator, signal } = stage;
   narrator.chapter(
@@ -181,7 +211,10 @@ async function groupAct(stage: Stage): Promise<Act> {
   }
 }
 
-/** Measures how long the group pauses, and how soon the other nodes know of the crash. */
+/**
+ * Crashes the leader of the multicast group. Returns how long the other nodes took to declare it down (`crash`), and
+ * the longest pause in deliveries (`gapMs`).
+ */
 async function crashLeader({ nodes, downs, narrator, signal }: Stage, leader: string, record: GroupRecord) {
   const others = nodes.filter(({ id }) => id !== leader);
   const dead = nodes.find(({ id }) => id === leader);
@@ -214,24 +247,31 @@ async function crashLeader({ nodes, downs, narrator, signal }: Stage, leader: st
   return { crash, gapMs };
 }
 
-/** The member that leads the group, according to a node. */
+/** Returns the name of the multicast group's leader according to one node, or '' if the node has no view. */
 async function leaderAt({ http }: { readonly http: string }): Promise<string> {
   const { view } = await NodeClient.local(http, 30_000).ask(gmsApi.view, {});
   return view?.members[0]?.name ?? '';
 }
 
-/** What the members of a group have delivered, and what senders were told. All messages differ. */
+/**
+ * Collects what the members of a multicast group delivered and what the senders were told, and finds contradictions. It
+ * identifies a message by its payload, so all payloads must be distinct. A message's `sequence` is its position in the
+ * group's total order.
+ */
 export class GroupRecord {
-  /** By sequence, the first reported delivery. */
+  /** For each sequence number, the first delivery that any node reported. */
   readonly bySequence = new Map<number, { readonly payload: string; readonly at: number }>();
-  /** By payload, the sequence that its sender got. */
+  /** For each acknowledged payload, the sequence number that its sender was told. */
   readonly receipts = new Map<string, number>();
+  /** The number of deliveries reported by all nodes together. */
   deliveries = 0;
+  /** For each payload, the sequence number with which it was first delivered. */
   readonly #sequences = new Map<string, number>();
-  /** By node, its colour after each message, as `#rrggbb`. */
+  /** For each node and sequence number, the node's colour after that message, as `#rrggbb`. */
   readonly #colours = new Map<string, Map<number, string>>();
   readonly #problems: string[] = [];
 
+  /** Records a delivery, and notes a problem if it contradicts an earlier delivery. */
   delivered(node: string, sequence: number, payload: string, colour?: string): void {
     this.deliveries++;
     if (colour !== undefined) {
@@ -247,7 +287,7 @@ export class GroupRecord {
     else if (earlier !== sequence) this.#problems.push(`${payload} was delivered twice, as ${earlier} and ${sequence}`);
   }
 
-  /** For each of these nodes, the colours after the last messages that all of them have delivered. */
+  /** Returns each node's colours after the last `count` messages that all of these nodes have delivered. */
   commonColours(nodes: readonly string[], count: number) {
     const rows = nodes.map((node) => this.#colours.get(node) ?? new Map<number, string>());
     const common = [...this.bySequence.keys()].filter((sequence) => rows.every((row) => row.has(sequence)));
@@ -255,14 +295,21 @@ export class GroupRecord {
     return nodes.map((node, index) => ({ node, colours: last.map((one) => rows[index]?.get(one) as string) }));
   }
 
-  /** The longest time without a new delivery at any node, from `since` (of `performance.now()`) on. */
+  /**
+   * Returns the longest wait for the first delivery of a new message, starting at `since`, which is a value of
+   * `performance.now()`. The time after the last delivery is not included.
+   */
   longestGapMs(since: number): number {
     const delivered = Array.from(this.bySequence.values(), ({ at }) => at);
     const times = [since, ...delivered.filter((at) => at >= since)];
     return times.reduce((longest, at, index) => Math.max(longest, at - (times[index - 1] ?? since)), 0);
   }
 
-  /** What is wrong, once all has been delivered. A delivery may be missing in the record: then only its number is known. */
+  /**
+   * Returns the contradictions found. Call this after all messages have been delivered. The record can miss deliveries,
+   * for example while `follow` reconnects. An acknowledged message is therefore reported only if another payload has
+   * its sequence number, or if it was delivered with a different number.
+   */
   problems(): readonly string[] {
     const moved = [...this.receipts].filter(([payload, sequence]) => {
       const delivery = this.bySequence.get(sequence);
@@ -275,7 +322,7 @@ export class GroupRecord {
 
 type GroupNode = Pick<ObservedNode, 'id' | 'http'>;
 
-/** Follows one node's deliveries into the record, through its restarts, until `signal`. */
+/** Adds one node's deliveries to the record until `signal` is aborted. Reconnects if the node restarts. */
 export async function follow(record: GroupRecord, { id, http }: GroupNode, signal: AbortSignal): Promise<void> {
   const client = NodeClient.local(http, 5_000);
   const read = async (): Promise<void> => {
@@ -285,12 +332,12 @@ export async function follow(record: GroupRecord, { id, http }: GroupNode, signa
       }
     }
   };
-  await repeat(read, 50, signal); // the node may be killed or paused
+  await repeat(read, 50, signal); // retry, because the node may be killed or paused
 }
 
 /**
- * Multicasts through one node, one message after the other, until `signal`. A message whose result is unknown is never
- * sent again, because it may still be delivered. Returns how many were acknowledged.
+ * Multicasts one message after another through a node, until `signal` is aborted. Returns how many were acknowledged. A
+ * message whose outcome is unknown is not retried, because it may still be delivered and would then appear twice.
  */
 export async function multicastAlways(
   record: GroupRecord,
@@ -302,7 +349,7 @@ export async function multicastAlways(
   let acknowledged = 0;
   for (let number = 1; !signal.aborted; number++) {
     const payload = `${id}-${number}`;
-    // `ask` would replace the node's own time limit.
+    // Use `post`, because `ask` would send a timeout that overrides the node's own `multicastTimeoutMs`.
     const sent = await client
       .post<ResponseOf<typeof gmsApi.mcast>>(gmsApi.mcast.path, { payload })
       .catch(() => undefined);
@@ -315,7 +362,11 @@ export async function multicastAlways(
   return acknowledged;
 }
 
-/** The last delivery of each node, when all of them are equal. If this never happens, returns the last responses. */
+/**
+ * Waits until all nodes have joined the group and have the same "mark", and returns the marks. A mark is the sequence
+ * number of the last delivery plus a hash of all deliveries so far, so equal marks mean the same messages in the same
+ * order. After `timeoutMs`, returns the latest marks even if they differ.
+ */
 export async function settledMarks(nodes: readonly GroupNode[], timeoutMs: number) {
   let marks: Awaited<ReturnType<typeof fetchMark>>[] = [];
   const fetchMark = async ({ id, http }: GroupNode) => {
@@ -333,18 +384,21 @@ export async function settledMarks(nodes: readonly GroupNode[], timeoutMs: numbe
   return marks;
 }
 
-/** The job of a dead node is free after this time. */
+/** The lock on the job expires if its holder does not renew it for this long. */
 const leaseTtlMs = 2_000;
 const tickMs = 50;
 const jobPhaseMs = 1_000;
 
-/** One step of the job. */
+/** Records that the program on `node` was running the job at the time `at`. */
 interface Tick {
   readonly node: string;
   readonly at: number;
 }
 
-/** Act three: three programs want to run a job, one of them does, and its node crashes. */
+/**
+ * Three programs compete for a lock that lets one of them run a job, and then the holder's node crashes. The programs
+ * are simulated in this process, each with a client that can reach only its own node.
+ */
 async function jobAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   const hosts = nodes.slice(0, 3);
   narrator.chapter(
@@ -373,6 +427,7 @@ async function jobAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
       `${next.node} continues the job ${takenOver} later. A lock that is not renewed ends after ${leaseTtlMs / 1_000} s.`,
     );
     await sleep(jobPhaseMs, undefined, { signal });
+    // A tick of the old holder after the first tick of the new holder means that both ran the job concurrently.
     const late = ticks.filter(({ node, at }) => node === first.node && at > next.at).map(({ node }) => node);
     await restartNode(dir, first.node, { empty: false, timeoutMs: stepTimeoutMs });
     const afterLeaseMs = Math.max(0, next.at - killedAt - leaseTtlMs);
@@ -390,7 +445,10 @@ async function jobAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   }
 }
 
-/** The store for a program on a node's host. The program only uses this node, so it fails together with it. */
+/**
+ * Returns a key-value client that refuses to talk to any node but the one at `http`. Without that limit the client
+ * would fail over, and the program would keep its lock after its node has crashed.
+ */
 function storeOn(http: string): Kv {
   const own = new URL(http).host;
   const all = httpTransport();
@@ -405,6 +463,7 @@ function storeOn(http: string): Kv {
   return connectKv({ servers: [own], transport });
 }
 
+/** Competes for the lock until `end` is aborted, and records a tick every `tickMs` while it holds the lock. */
 function runJob(store: Kv, node: string, ticks: Tick[], end: AbortSignal): Promise<void> {
   const work = async ({ signal }: { readonly signal: AbortSignal }): Promise<void> => {
     while (!signal.aborted) {
@@ -415,14 +474,17 @@ function runJob(store: Kv, node: string, ticks: Tick[], end: AbortSignal): Promi
   return store.election('job').lead(node, work, { ttlMs: leaseTtlMs, signal: end });
 }
 
-/** A client of all servers of a local cluster, or of some. */
+/** Returns a chat client for the local cluster in `dir`. With `ids`, the client is given only those servers. */
 export async function chatClient(dir: string, token?: string, ids?: readonly string[]): Promise<ChatClient> {
   const all = parseClusterFile(await readFile(join(dir, 'cluster_config.json'), 'utf8'));
   const servers = ids === undefined ? all : all.filter(({ id }) => ids.includes(id));
   return new ChatClient({ servers: servers.map(({ client }) => client), token, logger: silentLogger });
 }
 
-/** Sends one message after the other until `signal`. `gapMs` is the longest time without a response. */
+/**
+ * Sends one chat message after another until `signal` is aborted. Returns the acknowledged messages, the failures, and
+ * `gapMs`, the longest time that one send took.
+ */
 export async function write(client: Pick<ChatClient, 'send'>, room: string, name: string, signal: AbortSignal) {
   const acknowledged: { text: string; sequence: number }[] = [];
   const failed: string[] = [];
@@ -442,7 +504,10 @@ export async function write(client: Pick<ChatClient, 'send'>, room: string, name
   return { acknowledged, failed, gapMs };
 }
 
-/** The errors in a history: acknowledged messages that are missing, moved or doubled. */
+/**
+ * Checks a room's history against what the writers were told. Returns a description of each problem: a gap in the
+ * sequence numbers, a duplicate, or an acknowledged message that is missing or has moved.
+ */
 export function judge(
   history: readonly { readonly text: string; readonly sequence: number }[],
   writers: readonly Pick<Awaited<ReturnType<typeof write>>, 'acknowledged'>[],
@@ -464,7 +529,7 @@ const room = 'general';
 const writerCount = 4;
 const chatPhaseMs = 1_500;
 
-/** Act four: people talk while two of five servers crash, including the leader. */
+/** Four clients write to a chat room while two of the five servers crash, including the Raft leader. */
 async function chatAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   const servers = nodes.map(({ id, http }) => ({ id, http, roles: ['chat'] }));
   const leader = await untilLed(servers, { timeoutMs: 60_000, signal });
@@ -523,12 +588,13 @@ async function chatAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   }
 }
 
+/** Returns one server's own copy of the room's history as JSON, for comparison with the other servers. */
 async function localCopy(dir: string, token: string, id: string): Promise<string> {
   const client = await chatClient(dir, token, [id]);
   try {
     return JSON.stringify(await client.history(room, { local: true, timeoutMs: 2_000 }));
   } catch (cause) {
-    return `${id}: ${String(cause)}`; // it does not respond yet
+    return `${id}: ${String(cause)}`; // differs from every other copy, so the caller polls again
   } finally {
     client.close();
   }
@@ -538,7 +604,7 @@ const fileName = 'demo/eight-mebibytes';
 const fileBytes = 8 * 1_048_576;
 const repairTimeoutMs = 180_000;
 
-/** Act five: a file survives the crash of one of its three holders, and gets a third replica again. */
+/** A file survives the crash of one of the three nodes that store it, and gets a third replica again. */
 async function filesAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   const clients = new Map(nodes.map(({ id, http }) => [id, NodeClient.local(http, 40_000)]));
   const all = [...clients.values()];
@@ -560,7 +626,8 @@ async function filesAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   const readMs = performance.now() - killedAt;
   narrator.progress('the lost replica exists on another node');
   const isUp = ({ servers }: RepairDocument): boolean => servers.some(({ node, up }) => node === dead && up);
-  // The replica only counts as missing after the log has declared its server lost.
+  // Also wait until the file store has declared the dead server lost. Before that, it does not consider the replica
+  // missing, and would report that there is nothing to repair.
   await untilRepaired(others, { timeoutMs: repairTimeoutMs, signal, also: (status) => !isUp(status) });
   const repairMs = performance.now() - killedAt;
   const after = await fetchStat(others, fileName);
@@ -587,19 +654,25 @@ const group = 'tea';
 const rounds = 20;
 const linesPerRound = 20;
 const linesEach = rounds * linesPerRound;
-// In this round, some earlier lines have been read and others are still on their way.
-const lastRound = 10;
+/**
+ * The round after which the messenger cid is killed. By then, some of its lines have been delivered and others are
+ * still in flight.
+ */
+const killRound = 10;
 
-/** Act six: three messengers in total order, of which one crashes. */
+/**
+ * Three messengers (ann, bob and cid) exchange messages in total order, and cid is killed while it sends. The two
+ * survivors must end up with identical transcripts.
+ */
 async function talkAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   narrator.chapter(
     'Three messengers send messages to each other, in the same order for all. One of them is killed while it sends.',
   );
   const home = nodes.at(-1) as ObservedNode;
   const tracker = formatAddress(new URL(home.http).hostname, home.ports['tracker'] as number);
-  const ann = talker('ann', tracker, dir);
-  const bob = talker('bob', tracker, dir);
-  const cid = talker('cid', tracker, dir);
+  const ann = startTalker('ann', tracker, dir);
+  const bob = startTalker('bob', tracker, dir);
+  const cid = startTalker('cid', tracker, dir);
   const survivors = [ann, bob];
   const all = [ann, bob, cid];
   try {
@@ -607,12 +680,12 @@ async function talkAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
     let killedAt = 0;
     const countOfCid = (): number => ann.transcript.filter((line) => line.startsWith('cid: ')).length;
     for (let round = 0; round < rounds; round++) {
-      if (round === lastRound) await untilTalker(ann, 'a message of cid', () => countOfCid() > 0, signal);
+      if (round === killRound) await untilTalker(ann, 'a message of cid', () => countOfCid() > 0, signal);
       for (const { nick, say } of all) {
         say(Array.from({ length: linesPerRound }, (_, index) => `${nick} ${round * linesPerRound + index + 1}`));
       }
       await sleep(20, undefined, { signal });
-      if (round !== lastRound) continue;
+      if (round !== killRound) continue;
       killedAt = performance.now();
       cid.kill();
     }
@@ -648,19 +721,23 @@ async function talkAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   }
 }
 
-type Talker = ReturnType<typeof talker>;
+type Talker = ReturnType<typeof startTalker>;
 
-/** Starts a process with `grp messenger --json`, connected by pipes. */
-function talker(nick: string, tracker: string, dir: string) {
+/**
+ * Starts `grp messenger --json` as a child process. The returned object types lines into the messenger, and tracks what
+ * it prints.
+ * @param tracker the address of the service through which the messengers find each other
+ */
+function startTalker(nick: string, tracker: string, dir: string) {
   const argv = ['messenger', '--tracker', tracker, '--nick', nick, '--group', group, '--order', 'total', '--json'];
-  argv.push('--data-dir', join(dir, 'messenger')); // not the keys in the user's home directory
+  argv.push('--data-dir', join(dir, 'messenger')); // avoid using the keys in the user's home directory
   const child = spawn(process.execPath, [...cliEntry(), ...argv], { stdio: ['pipe', 'pipe', 'ignore'] });
-  child.stdin.on('error', () => {}); // it was killed during a write
+  child.stdin.on('error', () => {}); // a write fails if the messenger has been killed
   const own = {
     nick,
-    /** All lines that it has read, in order: `ann: hello`. */
+    /** The messages that the messenger has delivered, in order, in the form `ann: hello`. */
     transcript: [] as string[],
-    /** How many members its view has. */
+    /** The number of members in the messenger's current view of the group. */
     members: 0,
     exitCode: undefined as number | undefined,
     ended: new Promise<number>((resolve) => {
@@ -670,7 +747,9 @@ function talker(nick: string, tracker: string, dir: string) {
     say: (lines: readonly string[]) => void child.stdin.write(lines.map((line) => `${line}\n`).join('')),
     kill: () => void child.kill('SIGKILL'),
   };
-  void own.ended.then((code) => (own.exitCode = code));
+  void own.ended.then((code) => {
+    own.exitCode = code;
+  });
   createInterface({ input: child.stdout }).on('line', (text) => {
     const { type, from, text: said, members } = JSON.parse(text) as Record<string, string | readonly string[]>;
     if (type === 'message') own.transcript.push(`${String(from)}: ${String(said)}`);
@@ -679,7 +758,11 @@ function talker(nick: string, tracker: string, dir: string) {
   return own;
 }
 
-/** @throws GrpError DEMO_FAILED if the process ends before, or after the timeout */
+/**
+ * Waits until `holds` returns true.
+ * @param what describes the condition, for the error message
+ * @throws GrpError DEMO_FAILED if the messenger exits first, or after `stepTimeoutMs`
+ */
 async function untilTalker(one: Talker, what: string, holds: () => boolean, signal: AbortSignal): Promise<void> {
   await waitFor(() => holds() || one.exitCode !== undefined, { timeoutMs: stepTimeoutMs, everyMs: 10, signal });
   if (holds()) return;
