@@ -1,3 +1,10 @@
+// The `grp kv` commands, which use the replicated key-value store (@grp/kv) through the nodes' HTTP API.
+//
+// Most commands are thin wrappers around one call of the store's client. They extend `KvCommand`, as the `grp job`
+// commands do. It finds the servers, opens the client and, if the store is unavailable, tries to tell the user why.
+//
+// `kv lock` and `kv elect` do more: they take a lock, run a child process while they hold it, and stop that process if
+// the lock is lost. See `HoldingCommand` and `runHeld`.
 import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
 import { hostname } from 'node:os';
@@ -32,7 +39,7 @@ import { entryText, localTime, document } from '../../frame/output.ts';
 import { outputClosed } from '../../frame/pipes.ts';
 import { firstResponse } from '../../client/group-client.ts';
 
-/** The id of a lease as the commands print it. @throws GrpError CLI_VALUE */
+/** Parses a lease id in the hexadecimal form in which the commands print it. @throws GrpError CLI_VALUE */
 function parseLeaseId(text: string): bigint {
   if (/^[0-9a-f]{1,16}$/i.test(text)) return BigInt(`0x${text}`);
   throw valueError(`"${text}" is not a lease id: it has up to 16 hexadecimal digits.`);
@@ -47,21 +54,22 @@ function parseSeconds(text: string): number {
 
 const conditionKeys = ['key', 'exists', 'value', 'revision', 'createdRevision', 'version'];
 
-/** A transaction from its JSON. @throws GrpError CLI_VALUE */
+/** Parses and validates the JSON argument of `kv txn`. @throws GrpError CLI_VALUE */
 export function parseTransaction(text: string): KvTransaction {
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (cause) {
-    throw wrong(`it is not JSON (${sanitizeText(causeText(cause))})`);
+    throw invalidTransaction(`it is not JSON (${sanitizeText(causeText(cause))})`);
   }
-  if (!isRecord(value)) throw wrong('it is not an object');
+  if (!isRecord(value)) throw invalidTransaction('it is not an object');
   const unknown = Object.keys(value).find((key) => !['if', 'do', 'else'].includes(key));
-  if (unknown !== undefined) throw wrong(`"${unknown}" is unknown; use if, do and else`);
+  if (unknown !== undefined) throw invalidTransaction(`"${unknown}" is unknown; use if, do and else`);
   for (const [key, list] of Object.entries(value)) {
-    if (!Array.isArray(list)) throw wrong(`"${key}" is not a list`);
+    if (!Array.isArray(list)) throw invalidTransaction(`"${key}" is not a list`);
     const bad = list.find((one) => !(key === 'if' ? isCondition(one) : isStep(one)));
-    if (bad !== undefined) throw wrong(`${JSON.stringify(bad)} is no ${key === 'if' ? 'condition' : 'step'}`);
+    if (bad !== undefined)
+      throw invalidTransaction(`${JSON.stringify(bad)} is no ${key === 'if' ? 'condition' : 'step'}`);
   }
   return value;
 }
@@ -76,6 +84,7 @@ function isCondition(value: unknown): boolean {
   );
 }
 
+/** A step is `{ put: KEY, value: TEXT }`, `{ get: KEYS }` or `{ delete: KEYS }`. */
 function isStep(value: unknown): boolean {
   if (!isRecord(value)) return false;
   const { put, value: text, get, delete: removed, ...others } = value;
@@ -84,16 +93,17 @@ function isStep(value: unknown): boolean {
   return text === undefined && (get === undefined) !== (removed === undefined) && isKeys(get ?? removed);
 }
 
+/** Returns whether `value` selects keys: it is either a single key or `{ prefix: TEXT }`. */
 function isKeys(value: unknown): boolean {
   if (typeof value === 'string') return true;
   return isRecord(value) && Object.keys(value).length === 1 && typeof value['prefix'] === 'string';
 }
 
-function wrong(problem: string): Error {
+function invalidTransaction(problem: string): Error {
   return valueError(`The transaction is invalid: ${problem}.`);
 }
 
-/** The flags for the servers. */
+/** The flags that every `KvCommand` accepts in addition to the global flags. */
 export const kvFlags = connectionFlags({
   servers: deprecated(list('the same as --node', 'HOST:PORT')),
 });
@@ -103,24 +113,31 @@ interface KvFlagValues extends GlobalFlags {
 }
 
 const timeoutMsDefault = 10_000;
-/** A running server responds to a status request within a few milliseconds. */
+/** The timeout for probing a server with a status request. A running server needs only a few milliseconds. */
 const responseTimeoutMs = 2_000;
 
 type Status = ResponseOf<typeof kvApi.status>;
-/** `kv members --json` promises each field of this type. */
+/** Every field of this type becomes part of the documented output of `kv members --json`. */
 type Server = Omit<Status['servers'][number], 'name' | 'address'>;
+/** A node's report on the store. Older nodes omit `notReady` and `alive`. */
 type StatusDocument = Omit<WithOptional<Status, 'notReady'>, 'servers'> & {
   readonly servers: readonly WithOptional<Server, 'alive'>[];
 };
 
-/** This names the path itself, because the entry would load the tables of all roles whenever a command fails. */
+/**
+ * Asks one node for the status of the store. The path is spelled out instead of taken from `kvApi`, because importing
+ * `@grp/node/api` would load the route tables of all roles just to explain why a command has failed.
+ */
 function storeStatus(client: NodeClient): Promise<StatusDocument> {
   return client.get('/v1/kv/status');
 }
 
-/** The base of the kv commands. It finds the servers. */
+/** The base class of the commands that use the store. */
 export abstract class KvCommand extends GrpCommand {
-  /** Runs `work` with a client, and closes it. */
+  /**
+   * Opens a client of the store, runs `work` with it, and closes it. If `work` fails with KV_UNAVAILABLE, probes the
+   * servers in order to give the error a more specific message and hint.
+   */
   async withKv<Value>(flags: KvFlagValues, work: (kv: Kv) => Promise<Value>): Promise<Value> {
     const { connectKv, httpTransport } = await import('@grp/kv/api');
     const tls = await readTls(flags);
@@ -128,6 +145,8 @@ export abstract class KvCommand extends GrpCommand {
     const isSecure = Object.keys(tls).length > 0 || urls.some((url) => url.startsWith('https:'));
     const tokenFile = flags['token-file'];
     const { token } = (await openTokenFile(tokenFile)) ?? {};
+    // Pass a regular file by name, so that the transport can read it again if a node rejects the token. A pipe can be
+    // read only once, so pass its content instead.
     const login = tokenFile !== undefined && (await isPlainFile(tokenFile)) ? { tokenFile } : { token };
     const servers = urls.map((url) => new URL(url).host);
     const timeoutMs = flags.timeout ?? timeoutMsDefault;
@@ -151,13 +170,16 @@ export abstract class KvCommand extends GrpCommand {
     return firstResponse(await this.#clients(flags), storeStatus);
   }
 
-  /** For the nodes that flags name, or all living nodes of the local cluster with the role, or the default port. */
+  /**
+   * Returns an HTTP client for each node that `--servers` or `--node` names. Without these flags, it uses the running
+   * nodes of the local cluster that have the role kv or, if there are none, the default address.
+   */
   async #clients(flags: KvFlagValues): ReturnType<GrpCommand['namedClients']> {
     const node = flags.servers?.join(',') ?? flags.node;
     return this.servingClients({ ...flags, node }, ({ roles }) => roles.includes('kv'));
   }
 
-  /** Whether the server at this address responds now; undefined: its address is not known. */
+  /** Returns whether the server at the address `http` responds right now, or undefined if its address is unknown. */
   async answers(flags: KvFlagValues, http: string | null): Promise<boolean | undefined> {
     if (http === null) return undefined;
     const client = await this.client({ ...flags, node: http, timeout: responseTimeoutMs });
@@ -168,7 +190,13 @@ export abstract class KvCommand extends GrpCommand {
   }
 }
 
-/** The client of the store has one error for all reasons. Undefined: the servers know no better one. */
+/**
+ * Finds out why the store is unavailable, by asking every server for its status. The store's client reports
+ * KV_UNAVAILABLE whatever the cause, be it a missing majority, a stopped node or a TLS problem.
+ *
+ * Returns an error that describes the cause, or undefined if some server responds and none reports being unready.
+ * @param mayHaveSent whether the failed command ever had a connection, so that its request may have reached a server
+ */
 async function explainFailure(
   urls: readonly string[],
   flags: KvFlagValues,
@@ -184,20 +212,22 @@ async function explainFailure(
     return (await import('@grp/kv/api')).kvError('KV_UNAVAILABLE', { context: { problem: entryText(problem) } });
   }
   if (failures.length < urls.length) return undefined;
-  // A node that runs says more than one that is down.
+  // Every probe has failed. Prefer a TLS problem, an error response or a timeout, which tell the user more than a
+  // failed connection does. Only the errors of failed connections and TLS problems have a `reason`.
   const failure =
     failures.find(({ context }) => context['isTls'] === true || context['reason'] === undefined) ?? failures[0];
   if (failure?.kind !== 'unreachable' || failure.context['isTls'] === true) return failure;
   const isRefused = failure.context['reason'] === 'connection refused';
   const apiHint = isRefused ? await missingApiHint(String(failure.context['url'])) : undefined;
   const advice = apiHint === undefined ? failure.hint : `${apiHint} ${failure.hint}`;
-  // A node that is down now may have received the request before.
+  // A node that is down now may have received the request before it went down.
   const hint = mayHaveSent ? `${advice} A write without a response may still take effect.` : advice;
   if (failure.code !== 'CLI_NODE_TIMEOUT') return reworded(failure, { hint });
+  // Report the timeout of the command, not that of the probe.
   return cliError('CLI_NODE_TIMEOUT', { context: { ...failure.context, timeoutMs }, hint });
 }
 
-/** An entry for documents. It has `valueBase64` if the value is no text. */
+/** Converts an entry for `--json`. A value that is not valid UTF-8 appears as `valueBase64` instead of `value`. */
 function entryFields({ key, value, bytes, revision, createdRevision, version, lease }: KvEntry) {
   const isText = Buffer.from(value).equals(Buffer.from(bytes));
   return {
@@ -210,21 +240,31 @@ function entryFields({ key, value, bytes, revision, createdRevision, version, le
   };
 }
 
-/** A lock counts as lost a tenth of its time before another process can have it. The command has half of that to end by itself. */
+/**
+ * The time between SIGTERM and SIGKILL after a lock is lost, as a fraction of the lock's TTL. The holder considers its
+ * lock lost a tenth of the TTL before the servers can give it to another process. The child gets half of that margin to
+ * exit by itself: 500 ms with a TTL of 10 s.
+ */
 const graceShare = 0.05;
-const stopping: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT'];
-const forwarded: readonly NodeJS.Signals[] = [...stopping, 'SIGHUP', 'SIGUSR1', 'SIGUSR2'];
+const stopSignals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT'];
+const forwardedSignals: readonly NodeJS.Signals[] = [...stopSignals, 'SIGHUP', 'SIGUSR1', 'SIGUSR2'];
 
 interface HeldOptions {
-  /** Called when the command is asked to stop. */
+  /** Called when this process receives one of the `stopSignals`, before the signal is passed on to the command. */
   readonly onStop?: () => void;
-  /** True: signals leave the daemons of the command alone. A lost lock stops them in any case. */
+  /**
+   * If true, forwarded signals do not reach daemons that the command has started. If the lock is lost, the daemons are
+   * stopped regardless.
+   */
   readonly sparesDaemons?: boolean;
 }
 
 /**
- * Runs a command while the lock is held. The command gets the fencing token in `GRP_LOCK_TOKEN`. Returns its exit code,
- * or at least 128 if a signal has ended it.
+ * Runs a command as a child process under a lock that the caller holds. Forwards signals to the command, and stops it
+ * if the lock is lost. The command finds the lock's name in `GRP_LOCK_NAME` and its fencing token in `GRP_LOCK_TOKEN`.
+ *
+ * Returns the command's exit code, or 128 plus the signal's number if a signal ended it.
+ * @param ttl the lock's TTL in seconds
  * @throws GrpError KV_LOCK_LOST, after the command has been stopped
  */
 export async function runHeld(
@@ -234,25 +274,26 @@ export async function runHeld(
   { onStop, sparesDaemons = false }: HeldOptions = {},
 ): Promise<number> {
   const env = { GRP_LOCK_NAME: lock.name, GRP_LOCK_TOKEN: String(lock.token) };
-  let isWaiting = false;
+  let isWaitingForDescendants = false;
   const { kill, stop, exitCode } = startGuarded(command, {
     env,
     keepsTerminal: process.stdin.isTTY,
     stdio: ['inherit', 'inherit', 'inherit'],
     sparesDaemons: () => sparesDaemons && !lock.signal.aborted,
     onLeftBehind(pids) {
-      isWaiting = true;
+      isWaitingForDescendants = true;
       process.stderr.write(
         `grp: Waiting for the processes of the command: ${pids.join(' ')}. Ctrl-C or SIGTERM kills them.\n`,
       );
     },
   });
   const forward = (name: NodeJS.Signals): void => {
-    if (!stopping.includes(name)) return kill(name);
+    if (!stopSignals.includes(name)) return kill(name);
     onStop?.();
-    stop(isWaiting && name !== 'SIGQUIT' ? 'SIGKILL' : name);
+    // Once the user has been told that we are waiting for leftover processes, SIGINT or SIGTERM kills them.
+    stop(isWaitingForDescendants && name !== 'SIGQUIT' ? 'SIGKILL' : name);
   };
-  for (const name of forwarded) process.on(name, forward);
+  for (const name of forwardedSignals) process.on(name, forward);
   const onLost = (): void => stop('SIGTERM', ttl * 1_000 * graceShare);
   lock.signal.addEventListener('abort', onLost, { once: true });
   if (lock.signal.aborted) onLost();
@@ -263,11 +304,11 @@ export async function runHeld(
     return code;
   } finally {
     lock.signal.removeEventListener('abort', onLost);
-    for (const name of forwarded) process.off(name, forward);
+    for (const name of forwardedSignals) process.off(name, forward);
   }
 }
 
-/** The flags for the time limits of a lock. */
+/** The flags that `kv lock` and `kv elect` have in common. */
 const holdingFlags = {
   ...kvFlags,
   ttl: duration('how long the lock stays after this host has failed (default: 10s)'),
@@ -278,8 +319,13 @@ type HoldingFlags = KvFlagValues & { readonly [name in 'ttl' | 'wait' | 'once']?
 
 const ttlMsDefault = 10_000;
 
-/** The base of `kv lock` and `kv elect`, which run a command while they hold a lock or lead. */
+/** The base class of `kv lock` and `kv elect`. An election is simply a lock whose holder is the leader. */
 abstract class HoldingCommand extends KvCommand {
+  /**
+   * Takes the lock `name`, runs `command`, and releases the lock. The command's exit code becomes that of this process.
+   * If `command` is empty, prints the lock's key and fencing token, and holds the lock until interrupted.
+   * @param value the text that others see for the lock's holder
+   */
   async hold(
     flags: HoldingFlags,
     name: string,
@@ -295,18 +341,22 @@ abstract class HoldingCommand extends KvCommand {
       await this.withKv(flags, async (kv) => {
         if (flags.wait === undefined) await refuseOwnLock(kv, name);
         let wasStopped = false;
+        const noteStop = (): void => {
+          wasStopped = true;
+        };
         const work = async (lock: KvLock): Promise<void> => {
           if (command.length > 0) {
             signal.throwIfAborted();
-            const running = runHeld(lock, command, ttl, { onStop: () => (wasStopped = true), sparesDaemons });
-            interruption.disarm(); // from now on the command gets the signals
+            const running = runHeld(lock, command, ttl, { onStop: noteStop, sparesDaemons });
+            interruption.disarm(); // From now on, `runHeld` forwards signals to the command.
             process.exitCode = await running;
             return;
           }
           this.print(`${lock.key} ${lock.token}`);
-          // If the reader has ended, nobody knows of the lock, so nobody would release it.
+          // Also give the lock up if stdout is closed. The program that should have read the line above would not know
+          // that the lock is held, so it would never end this process.
           const lost = lock.signal.aborted ? undefined : once(lock.signal, 'abort');
-          await Promise.race([interruption.wait(), lost, outputClosed.then(() => (wasStopped = true))]);
+          await Promise.race([interruption.wait(), lost, outputClosed.then(noteStop)]);
           if (!signal.aborted) lock.check();
         };
         if (flags.once === undefined) {
@@ -317,10 +367,13 @@ abstract class HoldingCommand extends KvCommand {
             await lock.close();
           }
         }
+        // With the deprecated `--once`, skip the command if any host has run it successfully within that period.
+        // `kv.once` records the last successful run in the key `NAME.done`.
         const every = Math.max(1, Math.ceil(flags.once / 1_000));
         const hasRun = await kv.once(name, { ...options, every }, async (lock) => {
           await work(lock);
-          // Many programs tidy up at SIGTERM and end with 0. Their work is not done.
+          // A run that was stopped is not a success, even with exit code 0. Many programs handle SIGTERM by cleaning up
+          // and exiting with 0, although their work is unfinished.
           return !wasStopped && (process.exitCode === undefined || process.exitCode === 0);
         });
         if (hasRun || wasStopped || process.exitCode) return;
@@ -335,7 +388,9 @@ abstract class HoldingCommand extends KvCommand {
 }
 
 /**
- * Refuses to wait for a lock of the command that has started this one, because that command waits for this one.
+ * Prevents the deadlock of `grp kv lock a -- grp kv lock a -- …`, in which the inner process waits for a lock that the
+ * outer process releases only after the inner one has exited. The inner process recognizes this case by the variables
+ * that `runHeld` sets. A fencing token is the revision at which the holder's key was created.
  * @throws GrpError KV_NAME_HELD
  */
 async function refuseOwnLock(kv: Kv, name: string): Promise<void> {
@@ -350,7 +405,10 @@ async function refuseOwnLock(kv: Kv, name: string): Promise<void> {
   });
 }
 
-/** @param at when the last run started; NaN: unknown */
+/**
+ * Tells the user why `--once` has skipped the command.
+ * @param at when the last run started, or NaN if that is unknown
+ */
 function lastRunText(name: string, at: Millis, everyMs: Millis): string {
   if (Number.isNaN(at)) return `${name} has already run.`;
   return `${name} has already run, at ${localTime(at)}.\n  With --once, it can run again from ${localTime(at + everyMs)}.`;
@@ -362,6 +420,7 @@ const readFlags = {
   limit: whole('at most this many keys', 1, 1_000_000),
 };
 
+/** Defines `kv rm`, or its hidden alias `kv del`. */
 function removeCommand(verb: 'rm' | 'del') {
   return command(KvCommand, {
     summary: 'Delete a key, or all keys with a prefix',
@@ -468,7 +527,8 @@ export const kvCommands = {
       const over = new AbortController();
       const signal = anySignal([interrupted, over.signal]);
       let failure: unknown;
-      // A watch waits for its servers in silence, so a read finds out why it does not begin.
+      // A watch retries silently while the store is unavailable, so a read runs alongside it to detect that case. If
+      // the read fails, the command ends only if `--timeout` was given. Otherwise it warns and keeps watching.
       const checked = this.withKv(flags, (kv) => kv.list(keys, { limit: 1, keysOnly: true, signal })).catch(
         (cause: Error) => {
           if (signal.aborted) return;
@@ -650,7 +710,8 @@ ${scanLimitText('GRP_LOCK_TOKEN')}`,
     oneNode: false,
     async run({ flags }) {
       const { servers, revision, keys, notReady } = await this.askStatus(flags);
-      // The leader notices a stopped follower only when it is needed, so each server is asked.
+      // Probe each server directly. The reported `alive` may be stale, because the leader notices a stopped follower
+      // only when it needs that follower.
       const responses = await Promise.all(servers.map(({ http }) => this.answers(flags, http)));
       const lines = servers.map(({ id, voter, leader, http, alive }, index) => {
         const role = leader ? 'leader' : voter ? 'follower' : 'learner';
@@ -680,7 +741,8 @@ If you ask from another host, servers whose HTTP API listens on loopback are lef
         endpoints = servers.flatMap(({ etcd }) => etcd ?? []);
         return servers.length > 0 && endpoints.length === servers.length;
       };
-      // A node that has just started asks the other servers for their addresses once a second.
+      // A node that has just started may not have learned the other servers' addresses yet, so give it a moment. If the
+      // list is still incomplete after that, print the addresses that are known.
       await waitFor(knowsAll, { timeoutMs: 3_000, everyMs: 100 });
       if (endpoints.length === 0) {
         const { kvError } = await import('@grp/kv/api');

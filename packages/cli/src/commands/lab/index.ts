@@ -1,3 +1,12 @@
+// The `grp lab` commands, which teach distributed protocols by simulating them and drawing the messages they exchange.
+//
+// A "lesson" simulates a multicast group in which something fails. It can run under several "levels": the textbook
+// protocols gms1 to gms4, and `full`, which is grp's real protocol. A "study" is a lesson that compares other rules,
+// such as FIFO and causal order, and `--level` then selects the rule. Runs are deterministic, so the same lesson, level
+// and seed give the same events.
+//
+// This file defines the commands and their flags. Most of the work happens in lessons.ts, which is imported on demand
+// so that other commands don't have to load the simulator.
 import type { Lesson } from '@grp/lab';
 import { Args, Flags } from '../../frame/oclif.ts';
 import { GrpCommand, command } from '../../frame/base.ts';
@@ -7,15 +16,19 @@ import type { LessonRun, Replay, LessonTextOptions } from './lessons.ts';
 import { cliError } from '../../frame/errors.ts';
 import { parsePath } from '../../frame/values.ts';
 
-/** Always the same, because a browser keeps the answers of a student for each port. */
+/**
+ * The default port of `lab open`. It is fixed because the browser stores a student's answers per origin, so they would
+ * not appear on another port.
+ */
 const labPort = 7940;
 
-/** The flags that choose a run of a lesson. */
+/** The flags that select the level and seed with which a lesson runs. */
 const choiceFlags = {
   level: text('gms1, gms2, gms3, gms4 or full, or the rule of a study (default: the main one)', 'LEVEL'),
   seed: whole('seed for delays and changes (default: that of the lesson)', 0, 4_294_967_295),
 };
 
+/** Defines a required argument that takes one or more paths. */
 const someFiles = (description: string) =>
   Args.string({
     description,
@@ -25,38 +38,42 @@ const someFiles = (description: string) =>
     parse: async (path) => parsePath(path),
   });
 
-/** The flags for the output of a lesson. */
+/** The flags that control how a run is displayed. */
 const lessonFlags = {
   rows: whole('most rows of the diagram (default: 60)', 5, 100_000),
   ascii: toggle('use only ASCII characters'),
   events: toggle('with --json: also print all events'),
 };
 
-interface Shown {
+interface DisplayFlags {
   readonly rows: number | undefined;
   readonly ascii: boolean;
   readonly events: boolean;
 }
 
-/** The base of `lab run` and `lab replay`. It shows a lesson and sets the exit code. */
+/** The base class of `lab run` and `lab replay`. */
 abstract class LessonCommand extends GrpCommand {
-  async conclude(run: LessonRun, schema: 'grp.lab.run/1' | 'grp.lab.replay/1', shown: Shown) {
+  /** Shows the run of a lesson, and fails the command if the run violated a check that its level should pass. */
+  async conclude(run: LessonRun, schema: 'grp.lab.run/1' | 'grp.lab.replay/1', display: DisplayFlags) {
     const { lessonDocument, lessonError, lessonText } = await import('./lessons.ts');
-    const result = this.show(lessonDocument(schema, run, { events: shown.events }), () =>
-      lessonText(run, this.textOptions(shown)),
+    const result = this.show(lessonDocument(schema, run, { events: display.events }), () =>
+      lessonText(run, this.textOptions(display)),
     );
     return this.endWith(result, lessonError(run));
   }
 
-  /** Returns the result of the command. If a check has failed, the command exits with 8. */
+  /**
+   * Returns `result`, and makes the command fail with exit code 8 if there is an `error`. With `--json`, the error is
+   * not thrown, so that the result is still printed and can help to find the cause.
+   */
   endWith<Result>(result: Result, error: Error | undefined): Result {
     if (error === undefined) return result;
     if (!this.jsonEnabled()) throw error;
-    process.exitCode = 8; // the document is still printed, because it helps to find the reason
+    process.exitCode = 8;
     return result;
   }
 
-  textOptions({ rows, ascii }: Shown): LessonTextOptions {
+  textOptions({ rows, ascii }: DisplayFlags): LessonTextOptions {
     const terminal = process.env['TERM'];
     return {
       colours: this.colours,
@@ -128,6 +145,8 @@ Exit code 8: a check failed that this level should pass.`,
         this.say(`Port ${labPort} is in use. On another port, the browser does not show your earlier answers.`);
         return serveHere(pageOf(folder));
       });
+      // Link to a specific run if the user has chosen anything, or if `--json` will report a run. Otherwise link to the
+      // list of lessons.
       const isChosen =
         this.jsonEnabled() || [args.scenario, flags.level, flags.seed].some((value) => value !== undefined);
       const url = `${page.url}/#/lab${isChosen ? `/${name}?level=${level}&seed=${seed}` : ''}`;
@@ -171,7 +190,7 @@ Exit code 8: a check failed that this level should pass.`,
         const [only] = listed;
         return only === undefined
           ? ''
-          : `${only.name}: fails under ${fails(only).join(', ') || 'nothing'}.\n${wrap(only.question, Math.min(width ?? 100, 100))}`;
+          : `${only.name}: fails under ${failingLevels(only).join(', ') || 'nothing'}.\n${wrap(only.question, Math.min(width ?? 100, 100))}`;
       });
     },
   }),
@@ -276,6 +295,7 @@ Reads and writes Maelstrom's messages on stdin and stdout. The log goes to stder
   }),
 };
 
-function fails({ expect }: Lesson): readonly string[] {
+/** Returns the levels that are expected to violate at least one check in this lesson. */
+function failingLevels({ expect }: Lesson): readonly string[] {
   return Object.keys(expect).filter((level) => expect[level]?.length !== 0);
 }

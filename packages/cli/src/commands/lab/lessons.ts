@@ -1,3 +1,16 @@
+// Does the work of the `grp lab` commands: runs lessons, replays recorded runs, and formats the results as text or
+// JSON. index.ts defines the commands, and explains lessons, studies and levels.
+//
+// A "plan" is the script of multicasts and faults that a lesson follows. A "trace" is the list of events of a run,
+// which is drawn as a space-time diagram. `lab replay` and `lab export` get a trace from three kinds of files:
+// - `lab run --out` saves a lesson's name, level, seed and plan. The lesson is run again.
+// - `sim run --trace` saves the simulator's parameters in the file's first line. The simulation is run again.
+// - `node start --record` saves the events of a real node. They cannot be reproduced, so they are only read, and merged
+//   with those of other nodes.
+//
+// The first two kinds also contain a hash of the trace, which shows whether the replay has produced the same events.
+//
+// The end of the file connects `lab maelstrom` to stdin and stdout.
 import { writeFile, readFile } from 'node:fs/promises';
 import { normalize, join } from 'node:path';
 import { once } from 'node:events';
@@ -45,18 +58,21 @@ import { swatch } from '../gms/wall/terminal.ts';
 import { replayCommand } from '../sim/runs.ts';
 
 /**
- * `kept`: no check was violated. `expected`: a check was violated, as the lesson says. `unshown`: this level breaks a
- * guarantee in this lesson, but not with this seed. `violated`: a check was violated that must hold.
+ * How a run compares with what its level is expected to do:
+ * - `kept`: no check was violated.
+ * - `expected`: a check was violated, and the level is allowed to fail in this run.
+ * - `unshown`: no check was violated with this seed, although the level fails with the lesson's default seed.
+ * - `violated`: a check was violated although the level should pass, which indicates a bug in grp.
  */
 type Verdict = 'kept' | 'expected' | 'unshown' | 'violated';
 
-/** The recording of a run. A study without its own plan has none. */
+/** Everything that is needed to repeat a run. For a study, `plan` may be missing. */
 type Recording = Omit<LabRecording, 'plan'> & { readonly plan?: Plan };
 
-/** A run of a lesson. */
+/** The inputs and the outcome of one run of a lesson. */
 export interface LessonRun {
   readonly recording: Recording;
-  /** Undefined for a plan that belongs to no lesson. */
+  /** Undefined if the recording names no known lesson, or has changed the plan of a lesson other than a study. */
   readonly lesson: Lesson | undefined;
   readonly report: LessonReport;
   readonly verdict: Verdict;
@@ -69,33 +85,50 @@ export function requireLesson(name: string): Lesson {
   return lesson;
 }
 
-/** Runs a lesson, by default under the level and from the seed for which it was made. @throws GrpError LAB_LEVEL */
+/** Runs a lesson, by default with the level and seed that it was designed for. @throws GrpError LAB_LEVEL */
 export async function runLesson(lesson: Lesson, level = lesson.variant, seed = lesson.seed): Promise<LessonRun> {
   if (!Object.hasOwn(lesson.variants, level)) {
     throw cliError('LAB_LEVEL', { context: { level, levels: Object.keys(lesson.variants).join(', ') } });
   }
   const { name: scenario, plan, kind } = lesson;
-  return run({ schema: 'grp.lab.recording/1', scenario, level, seed, ...(kind === 'group' && plan && { plan }) });
+  return runRecording({
+    schema: 'grp.lab.recording/1',
+    scenario,
+    level,
+    seed,
+    ...(kind === 'group' && plan && { plan }),
+  });
 }
 
-/** Runs the recording in a file again. @throws GrpError LAB_RECORDING_INVALID, LAB_HASH_DIFFERS */
+/**
+ * Repeats a run that `lab run --out` has saved. `value` is the parsed content of `file`.
+ * @throws GrpError LAB_RECORDING_INVALID, LAB_HASH_DIFFERS
+ */
 async function replayLesson(file: string, value: unknown, replay: Replay): Promise<LessonRun> {
   const recording = parseStudy(value) ?? parseRecording(value);
   if (typeof recording === 'string') throw cliError('LAB_RECORDING_INVALID', { context: { file, problem: recording } });
-  const again = await run(recording);
+  const again = await runRecording(recording);
   requireHash(again.report, value as Recorded, replay);
   return again;
 }
 
-/** The release of grp that repeats a run, and where it says that another one has recorded it. */
+/** What a replay needs in order to handle a trace hash that differs from the recorded hash. */
 export interface Replay {
+  /** The version of grp that is running. */
   readonly release: string;
+  /** Prints a note for the user. */
   readonly say: (words: string) => void;
 }
 
+/** The unvalidated fields of a saved run. */
 type Recorded = Readonly<Record<string, unknown>>;
 
-/** Only one release guarantees the same hash. Files of early releases do not name theirs. */
+/**
+ * Checks that a replay has produced the hash that was recorded in the file, if there is one. A seed is only guaranteed
+ * to give the same events within one release. A mismatch is therefore an error if this release wrote the file, and
+ * otherwise just causes a note. Files of early releases have no `release` field.
+ * @throws GrpError LAB_HASH_DIFFERS
+ */
 function requireHash({ traceHash: hash }: { readonly traceHash: string }, file: Recorded, replay: Replay): void {
   const { traceHash: recorded, release } = file;
   if (typeof recorded !== 'string' || recorded === hash) return;
@@ -107,28 +140,32 @@ function requireHash({ traceHash: hash }: { readonly traceHash: string }, file: 
 
 export function writeRecording(file: string, { recording }: LessonRun, release: string): Promise<void> {
   const { plan, ...head } = recording;
-  // The plan is last, so that people can delete the hash before it without a comma left over.
+  // Users who edit the plan have to delete the line with `traceHash`. That line is not the last field, so deleting it
+  // leaves no trailing comma.
   return writeText(file, `${JSON.stringify({ ...head, release, plan }, undefined, 2)}\n`, 'LAB_RECORDING_UNWRITABLE');
 }
 
-async function run(recording: Recording): Promise<LessonRun> {
+/** Runs the simulation that `recording` describes, and decides on the verdict. */
+async function runRecording(recording: Recording): Promise<LessonRun> {
   const { scenario, level, seed, plan } = recording;
   const named = labLessons.find(({ name }) => name === scenario);
-  const isOwn = plan === undefined || isDeepStrictEqual(named?.plan, plan);
-  // After a change of its plan, a group's run no longer belongs to the lesson.
-  const lesson = named?.kind === 'study' || isOwn ? named : undefined;
+  const hasOriginalPlan = plan === undefined || isDeepStrictEqual(named?.plan, plan);
+  // If the user has edited the plan, the lesson's question and expectations no longer apply. A study is the exception,
+  // because only the study's own code can run its plan.
+  const lesson = named?.kind === 'study' || hasOriginalPlan ? named : undefined;
   const report =
     lesson === undefined
       ? await runGroupPlan(scenario, level, seed, plan as Plan)
       : await lesson.run(level, seed, plan);
-  // With a changed plan, the simple levels may fail. The real protocol must keep its guarantees with any plan.
+  // Without a lesson's expectations, any textbook level may fail. The real protocol must keep its guarantees under
+  // every plan.
   const mayFail = lesson === undefined ? level !== 'full' : lesson.expect[level]?.length !== 0;
   const isBroken = report.violations.length > 0;
-  const verdict = isBroken ? (mayFail ? 'expected' : 'violated') : mayFail && isOwn ? 'unshown' : 'kept';
+  const verdict = isBroken ? (mayFail ? 'expected' : 'violated') : mayFail && hasOriginalPlan ? 'unshown' : 'kept';
   return { recording: { ...recording, traceHash: report.traceHash }, lesson, report, verdict };
 }
 
-/** The recording of a study. Undefined: it is another one. */
+/** Returns `value` as the recording of a study, or undefined if it is not a valid recording of a study. */
 function parseStudy(value: unknown): Recording | undefined {
   const { schema, scenario, level, seed, plan, traceHash } = (value ?? {}) as Readonly<Record<string, unknown>>;
   const study = labLessons.find(({ name, kind }) => name === scenario && kind === 'study');
@@ -148,8 +185,9 @@ function parseStudy(value: unknown): Recording | undefined {
 }
 
 /**
- * The document of `lab run` and `lab replay`; `events` adds the events of the diagram. `expected` has the checkers that fail
- * under this level with the scenario's own seed, and `facts` the measurements of a study.
+ * Returns the `--json` output of `lab run`, or of `lab replay` for a lesson. Its field `expected` lists the checkers
+ * that fail under this level with the lesson's default seed, and `facts` holds the measurements of a study. The option
+ * `events` adds the events of the trace.
  */
 export function lessonDocument(
   schema: 'grp.lab.run/1' | 'grp.lab.replay/1',
@@ -187,7 +225,7 @@ export function lessonDocument(
   });
 }
 
-/** The error of a run that has violated a check that must hold. Undefined: there is none. */
+/** Returns an error if the run has violated a check that its level should pass, and otherwise undefined. */
 export function lessonError({ recording, report, verdict }: LessonRun): Error | undefined {
   const [first] = report.violations;
   if (verdict !== 'violated' || first === undefined) return undefined;
@@ -199,44 +237,49 @@ export function lessonError({ recording, report, verdict }: LessonRun): Error | 
 
 export interface LessonTextOptions {
   readonly colours: Colours;
-  /** The width of the terminal. Undefined for a pipe. */
+  /** The width of the terminal, or undefined if the output goes to a pipe. */
   readonly width: number | undefined;
+  /** The maximum number of rows in a diagram. */
   readonly rowsMax: number;
   readonly ascii: boolean;
 }
 
-/** The width without a terminal. */
+/** The width to use if the output does not go to a terminal. */
 const pipeWidth = 100;
-/** The greatest width of running text. */
+/** Paragraphs wrap at this width even on a wider terminal. */
 const proseMax = 100;
 
-/** A lesson for people: the question, the diagram, the final states, the violations, and the answer. */
+/** Formats a run as text: the question, the diagram, the final states, the violations, and the answer. */
 export function lessonText(run: LessonRun, options: LessonTextOptions): string {
   const { recording, report, lesson } = run;
   const { colours } = options;
   const width = Math.min(options.width ?? pipeWidth, proseMax);
-  const say = (title: string, prose: string): string => `${colours.bold(title)}\n${wrap(prose, width)}`;
+  const section = (title: string, prose: string): string => `${colours.bold(title)}\n${wrap(prose, width)}`;
   const about = lesson?.variants[recording.level] ?? levels[recording.level]?.about ?? '';
   const { facts, group, trace } = report;
   const columns = [
     { title: 'WHAT', text: ({ what }: StudyFact) => what },
     { title: 'SEEN', text: ({ value }: StudyFact) => value },
   ];
+  // Unless the lesson has its own rule, highlight the deliveries at which the members first diverged.
   const isKey: Lesson['isKey'] = ({ mark, label }) =>
     mark === 'deliver' && group?.divergence?.messages.includes(label) === true;
   return [
     wrap(`${recording.scenario} under ${recording.level} (${about}), seed ${recording.seed}.`, width),
-    ...(lesson === undefined ? [] : [say('Question', lesson.question)]),
+    ...(lesson === undefined ? [] : [section('Question', lesson.question)]),
     traceDiagram(trace, options, { hidden: lesson?.hidden, isKey: lesson?.isKey ?? isKey }),
     ...(group === undefined ? [] : [workersText(group, options)]),
     ...(facts.length === 0 ? [] : [table(facts, columns, { colours, width: options.width })]),
-    ...(group?.divergence === undefined ? [] : [say('First difference', group.divergence.sentence)]),
+    ...(group?.divergence === undefined ? [] : [section('First difference', group.divergence.sentence)]),
     wrap(verdictText(run, colours), width),
-    ...(lesson === undefined ? [] : [say('Answer', lesson.explanation), othersText(run, lesson, colours)]),
+    ...(lesson === undefined ? [] : [section('Answer', lesson.explanation), othersText(run, lesson, colours)]),
   ].join('\n\n');
 }
 
-/** Any trace as a diagram with its legend. */
+/**
+ * Draws a trace as a space-time diagram with a legend. `hidden` lists the kinds of messages to leave out. `isKey`
+ * selects the important events, which are kept when the diagram has to omit rows.
+ */
 function traceDiagram(
   { events, lanes }: LabTrace,
   { colours, width = pipeWidth, rowsMax, ascii }: LessonTextOptions,
@@ -252,7 +295,7 @@ function traceDiagram(
   return `${painted.join('\n')}\n\n${colours.dim(wrap(spaceTimeLegend(!ascii), prose, ' · '))}`;
 }
 
-/** The colours of the pieces of a diagram. */
+/** The terminal colour for each tone. `drawSpaceTime` gives every piece of text a tone, which says what it depicts. */
 const toneColours = {
   faint: 'dim',
   arrow: 'cyan',
@@ -268,6 +311,10 @@ function paint(tone: Tone, text: string, colours: Colours): string {
   return tone === 'plain' ? text : colours[toneColours[tone]](text);
 }
 
+/**
+ * Formats the final state of the group's members ("workers") as a table. Every message that a worker delivers changes
+ * its colour, so workers that have delivered the same sequence have the same colour.
+ */
 function workersText({ workers, divergence }: LabReport, { colours, width }: LessonTextOptions): string {
   const columns = [
     { title: 'WORKER', text: ({ node }: WorkerReport) => node },
@@ -285,11 +332,11 @@ function workersText({ workers, divergence }: LabReport, { colours, width }: Les
         colours.isColorSupported ? `${cell} ${swatch(colour, 4, 24)}` : cell,
     },
   ];
-  const lamp =
+  const conclusion =
     divergence === undefined
       ? colours.green('All living workers delivered the same changes.')
       : colours.red('The living workers delivered different changes.');
-  return `${table(workers, columns, { colours, width })}\n${lamp}`;
+  return `${table(workers, columns, { colours, width })}\n${conclusion}`;
 }
 
 /** Names each failed check once, for example `accuracy (13 times), liveness`. */
@@ -313,21 +360,22 @@ function verdictText({ recording: { level }, report, verdict, lesson }: LessonRu
   }
 }
 
+/** Lists the other levels that pass this lesson, and suggests a command to compare with. */
 function othersText(
   { recording: { level, scenario } }: LessonRun,
   { variants, expect }: Lesson,
   colours: Colours,
 ): string {
   const others = Object.keys(variants).filter((name) => name !== level);
-  const right = others.filter((name) => expect[name]?.length === 0);
-  const next = right[0] ?? others[0];
-  const kept = right.length === 0 ? 'No other level keeps' : `These levels keep`;
+  const passing = others.filter((name) => expect[name]?.length === 0);
+  const next = passing[0] ?? others[0];
+  const kept = passing.length === 0 ? 'No other level keeps' : `These levels keep`;
   return colours.dim(
-    `${kept} every guarantee here${right.length === 0 ? '' : `: ${right.join(', ')}`}.\nCompare: ${invocation()} lab run ${scenario} --level ${next}`,
+    `${kept} every guarantee here${passing.length === 0 ? '' : `: ${passing.join(', ')}`}.\nCompare: ${invocation()} lab run ${scenario} --level ${next}`,
   );
 }
 
-/** A seed of the simulator, run again. */
+/** The replay of a simulation that `sim run --trace` has saved. */
 interface SeedRun {
   readonly protocol: string;
   readonly scenario: string;
@@ -338,18 +386,20 @@ interface SeedRun {
   readonly trace: LabTrace;
 }
 
-/** The content of the given files. */
+/** What `openSource` has found: a lesson, a simulation (`seed`), or the recordings of real nodes (`recording`). */
 type Source = { readonly trace: LabTrace } & (
   | { readonly type: 'lesson'; readonly run: LessonRun }
   | { readonly type: 'seed'; readonly run: SeedRun }
   | { readonly type: 'recording'; readonly nodes: readonly NodeRecording[] }
 );
 
+/** The maximum number of events that are kept in the trace of a replayed simulation. */
 const simEventsMax = 1_000_000;
 
 /**
- * Reads files of `lab run --out`, `sim run --trace` and `node start --record`. The first two are run again, and must
- * have the same hash. Several files, or a directory, are the recordings of several nodes.
+ * Reads files written by `lab run --out`, `sim run --trace` or `node start --record`, and tells them apart by the first
+ * line of the first file. The first two kinds are run again and their hash is checked. Only recordings of nodes can be
+ * combined from several files. A directory stands for the recordings in it.
  * @throws GrpError CLI_FILE_UNREADABLE, LAB_RECORDING_INVALID, LAB_HASH_DIFFERS
  */
 export async function openSource(sources: readonly string[], replay: Replay): Promise<Source> {
@@ -357,7 +407,7 @@ export async function openSource(sources: readonly string[], replay: Replay): Pr
   const text = await readFile(file, 'utf8').catch(unreadable(file));
   const head: Readonly<Record<string, unknown>> = parseRecord(text.split('\n', 1)[0] ?? '') ?? {};
   const { schema } = head;
-  if (schema === 'grp.node.recording/1') return recordings([file, ...more]);
+  if (schema === 'grp.node.recording/1') return readNodeRecordings([file, ...more]);
   if (more.length > 0) {
     throw cliError('LAB_RECORDING_INVALID', { context: { file, problem: 'only recordings of nodes go together' } });
   }
@@ -365,11 +415,11 @@ export async function openSource(sources: readonly string[], replay: Replay): Pr
     const run = replaySeed(file, head, replay);
     return { type: 'seed', run, trace: run.trace };
   }
-  const run = await replayLesson(file, wholeJson(file, text), replay);
+  const run = await replayLesson(file, parseJsonFile(file, text), replay);
   return { type: 'lesson', run, trace: run.report.trace };
 }
 
-/** The list of files, each one once. Directories are replaced by the recordings in them. */
+/** Replaces each directory in `sources` with the recordings in it, and removes duplicates. */
 async function listFiles(sources: readonly string[]): Promise<readonly string[]> {
   const files = new Set<string>();
   for (const source of sources) {
@@ -386,7 +436,7 @@ async function listFiles(sources: readonly string[]): Promise<readonly string[]>
   return [...files];
 }
 
-async function recordings(files: readonly string[]): Promise<Source> {
+async function readNodeRecordings(files: readonly string[]): Promise<Source> {
   const nodes: NodeRecording[] = [];
   for (const file of files) {
     const parsed = parseRecordingFile(await readFile(file, 'utf8').catch(unreadable(file)));
@@ -396,13 +446,14 @@ async function recordings(files: readonly string[]): Promise<Source> {
   return { type: 'recording', nodes, trace: mergeRecordings(nodes) };
 }
 
-/** Runs the simulation that the head of a trace describes, and compares the hash. */
+/** Runs the simulation that `head`, the first line of a trace file, describes, and checks the hash. */
 function replaySeed(file: string, head: Recorded, replay: Replay): SeedRun {
   const { protocol, scenario, seed, nodes, loss, durationMs } = head;
   const known = Object.hasOwn(simProtocols, String(protocol)) ? simProtocols[String(protocol)] : undefined;
   const what = { protocol: String(protocol), scenario: String(scenario), seed: Number(seed) };
-  const isRight = known?.scenarios.includes(what.scenario) === true && [seed, nodes, loss, durationMs].every(isNumber);
-  if (!isRight) {
+  const isValid =
+    known?.scenarios.includes(what.scenario) === true && [seed, nodes, loss, durationMs].every(isNonNegativeNumber);
+  if (!isValid) {
     throw cliError('LAB_RECORDING_INVALID', {
       context: { file, problem: 'its first line names no run of this version' },
     });
@@ -416,12 +467,12 @@ function replaySeed(file: string, head: Recorded, replay: Replay): SeedRun {
   return { ...what, command, report, trace: { ...trace, operations: report.operations ?? [] } };
 }
 
-function isNumber(value: unknown): boolean {
+function isNonNegativeNumber(value: unknown): boolean {
   return typeof value === 'number' && Number.isFinite(value) && value >= 0;
 }
 
-/** @throws GrpError LAB_RECORDING_INVALID with the line of the mistake */
-function wholeJson(file: string, text: string): unknown {
+/** @throws GrpError LAB_RECORDING_INVALID, which quotes the parser's description of the syntax error */
+function parseJsonFile(file: string, text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (cause) {
@@ -430,8 +481,8 @@ function wholeJson(file: string, text: string): unknown {
   }
 }
 
-/** The numbers of events and lanes in a trace. */
-function counted({ events, lanes, omittedCount }: LabTrace) {
+/** Returns the summary figures of a trace. A message is considered lost if the trace has no arrival for it. */
+function summarizeTrace({ events, lanes, omittedCount }: LabTrace) {
   const arrived = new Set(events.flatMap((event) => (event.type === 'arrival' ? [event.serial] : [])));
   const sent = events.filter((event) => event.type === 'departure');
   return {
@@ -444,7 +495,7 @@ function counted({ events, lanes, omittedCount }: LabTrace) {
   };
 }
 
-/** `grp.lab.replay/1` of recordings of nodes. */
+/** Returns the `--json` output of `lab replay` for the recordings of real nodes. */
 export function recordingDocument(nodes: readonly NodeRecording[], trace: LabTrace, events: boolean) {
   return document('grp.lab.replay/1', {
     kind: 'recording',
@@ -455,12 +506,12 @@ export function recordingDocument(nodes: readonly NodeRecording[], trace: LabTra
       events: own.length,
       omitted: omittedCount,
     })),
-    ...counted(trace),
+    ...summarizeTrace(trace),
     ...(events && { events: trace.events }),
   });
 }
 
-/** `grp.lab.replay/1` of a seed of the simulator. */
+/** Returns the `--json` output of `lab replay` for a simulation. */
 export function seedDocument({ protocol, scenario, seed, report, trace }: SeedRun, events: boolean) {
   return document('grp.lab.replay/1', {
     kind: 'simulation',
@@ -470,12 +521,12 @@ export function seedDocument({ protocol, scenario, seed, report, trace }: SeedRu
     traceHash: report.traceHash,
     violations: report.violations.map(({ checker, at, message }) => ({ checker, atMs: Math.round(at), message })),
     figures: report.figures,
-    ...counted(trace),
+    ...summarizeTrace(trace),
     ...(events && { events: trace.events }),
   });
 }
 
-/** A seed of the simulator for people: its diagram, and then the first violation of each check that has failed. */
+/** Formats a replayed simulation as text: its diagram, and then the first violation of each failed check. */
 export function seedText({ report, trace }: SeedRun, options: LessonTextOptions): string {
   const { violations, traceHash } = report;
   const { colours } = options;
@@ -491,16 +542,16 @@ export function seedText({ report, trace }: SeedRun, options: LessonTextOptions)
   return `${diagram}\n\n${lines.map((line) => wrap(line, width)).join('\n')}`;
 }
 
-/** The error of a seed that has failed a check, or undefined if all checks have passed. */
+/** Returns an error if a replayed simulation has failed a check, and otherwise undefined. */
 export function seedError({ report: { violations }, command }: SeedRun): Error | undefined {
   if (violations.length === 0) return undefined;
   return cliError('SIM_VIOLATED', { context: { count: violations.length, command } });
 }
 
-/** A trace for people: a summary and its diagram. */
+/** Formats a trace as text: its title followed by `lines`, a table of summary figures, and the diagram. */
 export function traceText(trace: LabTrace, lines: readonly string[], options: LessonTextOptions): string {
   const { colours } = options;
-  const { processes, durationMs, messages, lost, deliveries, omitted } = counted(trace);
+  const { processes, durationMs, messages, lost, deliveries, omitted } = summarizeTrace(trace);
   const rows = [
     ['processes', processes.join(', ')],
     ['time', `${(durationMs / 1_000).toFixed(3)} s`],
@@ -523,8 +574,9 @@ export function traceText(trace: LabTrace, lines: readonly string[], options: Le
 }
 
 /**
- * The trace from these files, or of a lesson or study with this name.
- * @throws GrpError as `openSource`; LAB_SCENARIO
+ * Returns the trace for `lab export`. If `sources` is just the name of a lesson, and no file has that name, runs the
+ * lesson. Otherwise reads the files.
+ * @throws GrpError LAB_LEVEL, and the errors of `openSource`
  */
 export async function traceToExport(
   sources: readonly string[],
@@ -538,8 +590,9 @@ export async function traceToExport(
 }
 
 /**
- * The text of the exported file.
- * @throws GrpError LAB_NO_OPERATIONS: Porcupine checks operations of clients, and this trace has none; CONSOLE_NONE
+ * Converts a trace to `format`. The format `html` embeds the trace in a page from the web console's build.
+ * @throws GrpError LAB_NO_OPERATIONS if the format is `porcupine`, which checks client operations, and the trace has
+ * none; CONSOLE_NONE if the format is `html` and the console is not available
  */
 export async function exportText(trace: LabTrace, format: ExportFormat, say?: (text: string) => void): Promise<string> {
   if (format === 'porcupine' && trace.operations.length === 0) {
@@ -549,7 +602,7 @@ export async function exportText(trace: LabTrace, format: ExportFormat, say?: (t
   return exportTrace(trace, format, await readFile(join(await builtConsole(say), 'trace.html'), 'utf8'));
 }
 
-/** @throws GrpError with this code */
+/** @throws GrpError with the given `code` if the file cannot be written */
 export async function writeText(
   file: string,
   text: string,
@@ -563,9 +616,9 @@ export async function writeText(
 type MaelstromFlags = Required<Pick<MaelstromNodeOptions, 'workload' | 'preset'>>;
 
 /**
- * Runs one node on stdin and stdout until stdin ends or `signal` is aborted. Returns the number of received and sent
- * lines.
- * @throws the error of a bug in the node
+ * Runs one Maelstrom node on stdin and stdout until stdin ends or `signal` is aborted. Returns how many messages the
+ * node has received, sent and dropped.
+ * @throws the cause of a fatal error in the node, which indicates a bug
  */
 export async function runMaelstromNode(
   flags: MaelstromFlags,
@@ -597,7 +650,7 @@ export async function runMaelstromNode(
   });
   await once(lines, 'close');
   node.stop();
-  process.stdin.destroy(); // an open pipe would keep this process alive
+  process.stdin.destroy(); // An open pipe would keep this process alive.
   if (bug !== undefined) throw bug.cause;
   return { received, sent, dropped: node.droppedCount };
 }

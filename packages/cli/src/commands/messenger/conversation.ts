@@ -1,3 +1,14 @@
+// The logic of a chat session in `grp messenger`, independent of where lines come from and how output is displayed.
+// run.ts supplies both.
+//
+// Each input line is either a text, which is sent to the current group, or a command such as `!j tea` (see
+// `commandTable`). A `Conversation` executes it with the `Messenger`, or with a request to the tracker, the server that
+// keeps each group's members, roles and topic. The results, and the messenger's own events, become `Output` values for
+// a `Screen`. The user interface calls a group a "channel".
+//
+// A text should neither get lost silently nor reach the wrong group. Texts that were not sent, or may not have been
+// delivered, are therefore quoted back to the user and counted. And if a switch to another group fails, the texts that
+// were already queued behind it do not go to the previous group (see `#intendedGroup`).
 import { setTimeout as sleep } from 'node:timers/promises';
 import type {
   ChatMessage,
@@ -16,11 +27,14 @@ import { isLoopback } from '@grp/core/edge';
 import { usageError } from '../../frame/errors.ts';
 import type { Entry } from '../../frame/line-editor.ts';
 
-/** An output of the client: a line of JSON or a text. */
+/** Something to show to the user. A `Screen` formats it as text or as a line of JSON. */
 export type Output =
   | ChatMessage
   | Extract<MessengerEvent, { type: 'view' }>
-  /** Other events. `code` is for programs, `text` for people. `line` is an own text that may not have arrived. */
+  /**
+   * Any other event. `code` identifies it for programs, and `text` describes it for people. `line` quotes a text of the
+   * user that was not sent or may not have been delivered.
+   */
   | {
       readonly type: 'notice';
       readonly code: string;
@@ -52,49 +66,59 @@ export type Output =
       readonly error: { readonly code: string; readonly message: string; readonly hint?: string };
     };
 
-/** Shows outputs. */
+/** Where a conversation's output goes. run.ts has implementations for a terminal, plain text and JSON. */
 export interface Screen {
   show(output: Output): void;
-  /** The prompt may have changed. */
+  /** Redraws the prompt. Called whenever the state that the prompt shows may have changed. */
   refresh?(): void;
 }
 
 const roles = ['owner', 'moderator', 'voice', 'member'] as const;
-/** The pause before a message is sent again when the queue was full. */
+/** How long to wait before retrying a message that the messenger has refused because its send queue was full. */
 const busyMs = 2;
+/** `!lm` fetches at most this many pages of a member list from the tracker. */
 const membersPagesMax = 10;
-/** How long a command waits for the tracker if it can also do without. */
+/** The timeout for a request to the tracker if the command can also succeed without the response. */
 const trackerTimeoutMs = 2_000;
-/** How long a person who leaves waits for the acknowledgements of the last lines. */
+/** How long to wait for the user's last messages to be acknowledged before leaving a group or quitting. */
 export const drainMs = 2_000;
 
 interface ConversationOptions {
   readonly messenger: Messenger;
   readonly screen: Screen;
-  /** For groups that this person creates. Undefined: no order was asked for, so they get `fifo`. */
+  /** The message order of groups that the user creates. If undefined, they get `fifo`. */
   readonly order: JoinOptions['order'];
-  /** Events from before the conversation. */
+  /** Events that the messenger emitted before the conversation existed. `begin` shows them. */
   readonly early?: readonly MessengerEvent[] | undefined;
-  /** The groups to join at the start. Lines go to the first one. */
+  /** The groups that `begin` joins. The first becomes the current group. */
   readonly groups: readonly string[];
+  /** The password for joining `groups`. */
   readonly key?: string | undefined;
-  /** How long `!e` waits for the next acknowledgement (default `drainMs`). */
+  /** Before `!e` leaves a group, it waits up to this long for each further acknowledgement (default `drainMs`). */
   readonly progressMs?: number | undefined;
   /** Parses a line (default `parseLine`). */
   readonly parse?: ((line: string) => Typed) | undefined;
 }
 
-/** Executes the lines that a person or a program writes. */
+/** Executes the lines that a user or a script enters, and shows the messenger's events on the screen. */
 export class Conversation {
-  /** The group that lines go to. Only a command changes it: after a kick, lines are refused and go nowhere else. */
+  /**
+   * The group to which texts are sent. Only the user's commands change it. If the user is kicked out of this group,
+   * further texts are refused instead of going to some other group.
+   */
   current: string | undefined;
-  /** Set after a command to quit. */
+  /** Set by `!q`. The caller should then stop passing lines, and close the messenger with these options. */
   quit: StopOptions | undefined;
-  /** How many texts were not sent, or possibly not delivered. */
+  /** How many texts were not sent or may not have been delivered. */
   unsaidCount = 0;
-  /** The group of a `!j` or `!w` that has failed. Lines that were typed ahead or come from a pipe are meant for it. */
-  #meant: string | undefined;
+  /**
+   * The group that a failed `!j` or `!w` tried to switch to. Texts that were typed ahead or come from a pipe were
+   * written for that group, so they are addressed to it (and normally refused) instead of going to `current`. It is
+   * cleared by a successful switch, by `!e` for that group, and by a line that the user types after seeing the error.
+   */
+  #intendedGroup: string | undefined;
   readonly #options: ConversationOptions;
+  /** The ignored nicks, normalized with `foldName`. */
   readonly #ignored = new Set<string>();
 
   constructor(options: ConversationOptions) {
@@ -103,13 +127,16 @@ export class Conversation {
       const output = outputOf(event);
       if (output !== undefined) this.#show(output);
       if (event.type === 'trouble') {
-        for (const line of event.messages ?? []) this.#name('possibly-not-delivered', line, event.group);
+        for (const line of event.messages ?? []) this.#reportUnsaid('possibly-not-delivered', line, event.group);
       }
       options.screen.refresh?.();
     });
   }
 
-  /** Tells a person how to begin. If no group was named, also lists the groups. @throws GrpError TRACKER_* */
+  /**
+   * Shows the welcome message. If there are no groups to join at the start, also lists the available groups.
+   * @throws GrpError TRACKER_*
+   */
   async greet(): Promise<void> {
     const { messenger, groups } = this.#options;
     const first = groups.length === 0 ? '!j NAME joins or creates a channel, and ' : '';
@@ -117,49 +144,57 @@ export class Conversation {
     if (groups.length === 0) await this.#commands.groups();
   }
 
-  /** @throws GrpError TRACKER_*, MESSENGER_* */
+  /** Shows the early events, and joins the initial groups. @throws GrpError TRACKER_*, MESSENGER_* */
   async begin(): Promise<void> {
     const { groups, early = [] } = this.#options;
     for (const output of early.map(outputOf)) if (output !== undefined) this.#show(output);
     for (const group of groups) await this.#join(group, this.#options.key);
-    if (groups[0] !== undefined) this.#write(groups[0]);
+    if (groups[0] !== undefined) this.#switchTo(groups[0]);
   }
 
-  /** Executes one line. Never rejects, but shows errors. */
+  /**
+   * Executes one line. A `GrpError` is shown on the screen instead of being thrown.
+   * @param entry how the line was entered on a terminal, or undefined for a line from a pipe
+   */
   async line(text: string, entry?: Entry): Promise<void> {
     const typed = this.#options.parse?.(text) ?? parseLine(text, entry);
-    if (entry?.isAhead === false) this.#meant = undefined;
+    if (entry?.isAhead === false) this.#intendedGroup = undefined;
     try {
-      await this.#line(typed);
+      await this.#execute(typed);
     } catch (cause) {
       if (!(cause instanceof GrpError)) throw cause;
       this.#show({ type: 'error', error: cause.toJSON() });
       if (typed.type === 'text') this.drop(typed.text);
       else if (typed.type === 'command' && (typed.name === 'join' || typed.name === 'write')) {
-        [this.#meant] = typed.words;
+        [this.#intendedGroup] = typed.words;
       }
     }
     this.#options.screen.refresh?.();
   }
 
-  /** Names a line that is not sent. */
+  /** Tells the user that a line was not sent, and adds it to `unsaidCount`. Ignores blank lines. */
   drop(line: string): void {
-    if (line.trim() !== '') this.#name('not-sent', line);
+    if (line.trim() !== '') this.#reportUnsaid('not-sent', line);
   }
 
-  #name(code: 'not-sent' | 'possibly-not-delivered', line: string, group = ''): void {
+  #reportUnsaid(code: 'not-sent' | 'possibly-not-delivered', line: string, group = ''): void {
     this.unsaidCount++;
     this.#show({ ...notice(code, group, `${code.replaceAll('-', ' ')}: ${line}`), line });
   }
 
-  /** How many own texts not all members have acknowledged, in one group or in all. */
+  /**
+   * Returns how many of the user's texts still lack a member's acknowledgement, in the group `only` or in all groups.
+   */
   unsettledCount(only?: string): number {
     const { messenger } = this.#options;
     const states = messenger.groups().filter(({ group }) => group === (only ?? group));
     return states.reduce((sum, { group }) => sum + messenger.group(group).unsettled, 0);
   }
 
-  /** Waits for the acknowledgements of the own texts, as long as one arrives within `progressMs`. */
+  /**
+   * Waits until all of the user's texts are acknowledged, in the group `only` or in all groups. Gives up when the
+   * number of unacknowledged texts has not changed for `progressMs`.
+   */
   async settled(progressMs: number, only?: string): Promise<void> {
     let [count, since] = [this.unsettledCount(only), performance.now()];
     while (count > 0 && performance.now() - since < progressMs) {
@@ -169,22 +204,22 @@ export class Conversation {
     }
   }
 
-  async #line(typed: Typed): Promise<void> {
+  async #execute(typed: Typed): Promise<void> {
     if (typed.type === 'nothing') return;
     if (typed.type === 'unknown') {
       const what = `There is no command !${typed.word.slice(0, 40)}.`;
       const near = typed.nearest && `Did you mean !${commandTable[typed.nearest].short}?`;
       throw usageError(what, near ?? 'See them with !h.');
     }
-    if (typed.type === 'text') await this.#say(typed.text);
+    if (typed.type === 'text') await this.#send(typed.text);
     else await this.#commands[typed.name](...typed.words);
   }
 
-  /** If the outbox is full, the writer must wait, and nothing is lost. */
-  async #say(text: string): Promise<void> {
+  /** Sends a text. While the send queue is full, it retries, which applies backpressure to the input. */
+  async #send(text: string): Promise<void> {
     for (;;) {
       try {
-        return this.#options.messenger.send(this.#group(this.#meant), text);
+        return this.#options.messenger.send(this.#group(this.#intendedGroup), text);
       } catch (cause) {
         if (!(cause instanceof GrpError) || cause.code !== 'MESSENGER_BUSY') throw cause;
         await sleep(busyMs);
@@ -192,6 +227,7 @@ export class Conversation {
     }
   }
 
+  /** The handler of each command in `commandTable`. Its arguments are the words that follow the command's name. */
   readonly #commands: Readonly<Record<CommandName, (first?: string, ...others: readonly string[]) => unknown>> = {
     help: () =>
       this.#show({
@@ -213,7 +249,7 @@ export class Conversation {
         return infos;
       };
       const known = this.#tracker.groups().map(({ info, view }) => ({ ...info, members: view.members.length }));
-      const infos = await this.#orKnown(
+      const infos = await this.#askOrFallBack(
         ask,
         known.length === 0 ? undefined : known,
         'these are only your own channels',
@@ -242,8 +278,9 @@ export class Conversation {
         return members;
       };
       const known = this.#tracker.group(group)?.view.members;
-      const listed = await this.#orKnown(ask, known, 'this is your own list');
-      // A member on the tracker's host gives a loopback address. The messenger knows where it is.
+      const listed = await this.#askOrFallBack(ask, known, 'this is your own list');
+      // A member on the tracker's host may have registered a loopback address, which is useless on other hosts. Show
+      // the address at which our messenger reaches that member instead.
       const peers = this.#tracker.group(group) === undefined ? [] : this.#options.messenger.group(group).peers;
       const members = listed.map((member) => {
         const peer = isLoopback(tryParseAddress(member.address ?? '')?.host ?? '')
@@ -254,9 +291,11 @@ export class Conversation {
       this.#show({ type: 'members', group, members });
     },
     join: async (group, key) => {
-      await this.#join(need(group, 'join'), key);
-      this.#write(need(group, 'join'));
-      const { info, view } = this.#tracker.group(need(group, 'join')) ?? {};
+      await this.#join(requireArgument(group, 'join'), key);
+      this.#switchTo(requireArgument(group, 'join'));
+      const { info, view } = this.#tracker.group(requireArgument(group, 'join')) ?? {};
+      // A user who types `!j green tea` may not expect to create the group `green` with the password `tea`. Point that
+      // out if the user is the only member.
       if (key !== undefined && info?.access === 'key' && view?.members.length === 1) {
         this.#note(
           'locked',
@@ -265,12 +304,13 @@ export class Conversation {
         );
       }
     },
-    write: (group) => this.#write(need(group, 'write')),
+    write: (group) => this.#switchTo(requireArgument(group, 'write')),
     exit: async (group, ...reason) => {
       const { messenger } = this.#options;
       const wanted = this.#group(group);
-      if (wanted === this.#meant) this.#meant = undefined;
-      if (wanted === this.current && this.#tracker.group(wanted) === undefined) return this.#leaveCurrent(); // removed before
+      if (wanted === this.#intendedGroup) this.#intendedGroup = undefined;
+      // If the user has already been removed from the current group, all that remains is to switch away from it.
+      if (wanted === this.current && this.#tracker.group(wanted) === undefined) return this.#switchToAnotherGroup();
 
       const name = messenger.group(wanted).state.group;
       await this.settled(this.#options.progressMs ?? drainMs, name);
@@ -278,13 +318,16 @@ export class Conversation {
       await messenger
         .leave(name, reason.length === 0 ? undefined : reason.join(' '), { timeoutMs })
         .catch((cause: unknown) => {
-          if (!isUnreachable(cause)) throw cause; // otherwise, the client tells the tracker when it is back
+          // An unreachable tracker is not an error here, because the client tells it once it is back.
+          if (!isUnreachable(cause)) throw cause;
         });
       this.#note('you-left', 'you have left', name);
-      if (name === this.current) this.#leaveCurrent();
+      if (name === this.current) this.#switchToAnotherGroup();
     },
     quit: (...words) => {
       const groups = this.#options.messenger.groups();
+      // The user may type `!q tea` in order to leave only that group, which is what `!e` does. Refuse if quitting would
+      // also leave other groups. Otherwise quit, but don't announce the group's name as the reason.
       const [word = ''] = words;
       const named = words.length === 1 ? this.#tracker.group(word)?.info.group : undefined;
       if (named !== undefined && groups.length > 1) {
@@ -301,6 +344,7 @@ export class Conversation {
           ignored.size === 0 ? 'you ignore nobody' : `you ignore ${[...ignored].join(', ')}`,
         );
       }
+      // The command toggles: a nick that was ignored is shown again.
       const isIgnored = !ignored.delete(foldName(nick));
       if (isIgnored) ignored.add(foldName(nick));
       this.#options.messenger.ignore(nick, isIgnored);
@@ -335,25 +379,25 @@ export class Conversation {
     },
     role: async (word, wanted) => {
       const group = this.#group();
-      const nick = need(word, 'role');
-      const role = roles.find((one) => one === wanted) ?? missing('role');
+      const nick = requireArgument(word, 'role');
+      const role = roles.find((one) => one === wanted) ?? throwMissingArgument('role');
       await this.#tracker.request('role', { group, nick, role });
       this.#note('role', `${nick} is ${role} now`, group);
     },
     invite: async (word) => {
       const group = this.#group();
-      const nick = need(word, 'invite');
+      const nick = requireArgument(word, 'invite');
       const { isHere } = await this.#tracker.request('invite', { group, nick });
       this.#note('invited', isHere ? `${nick} has been told` : `${nick} may join when it comes`, group);
     },
     uninvite: async (word) => {
-      const [group, nick] = [this.#group(), need(word, 'uninvite')];
+      const [group, nick] = [this.#group(), requireArgument(word, 'uninvite')];
       await this.#tracker.request('uninvite', { group, nick });
       this.#note('uninvited', `${nick} is no longer invited`, group);
     },
-    kick: (nick, ...reason) => this.#tracker.request('kick', this.#removal('kick', nick, reason)),
+    kick: (nick, ...reason) => this.#tracker.request('kick', this.#removalRequest('kick', nick, reason)),
     ban: async (word, ...reason) => {
-      const removal = this.#removal('ban', word, reason);
+      const removal = this.#removalRequest('ban', word, reason);
       const { host, others } = await this.#tracker.request('ban', removal);
       const parts = [
         `${removal.nick} is banned`,
@@ -372,6 +416,8 @@ export class Conversation {
       let page = await this.#tracker.request('policy', { group });
       if (page.bans === undefined) return this.#note('bans', 'only moderators see the bans', group);
       const bans = [...page.bans];
+      // The policy's lists are paged together, so `next` can also mean that only another list continues. In that case
+      // it is greater than the number of bans.
       while (page.next === bans.length) {
         page = await this.#tracker.request('policy', { group, after: page.next });
         bans.push(...(page.bans ?? []));
@@ -384,12 +430,20 @@ export class Conversation {
     return this.#options.messenger.tracker;
   }
 
-  #removal(name: 'kick' | 'ban', word: string | undefined, reason: readonly string[]) {
-    return { group: this.#group(), nick: need(word, name), ...(reason.length > 0 && { reason: reason.join(' ') }) };
+  #removalRequest(name: 'kick' | 'ban', word: string | undefined, reason: readonly string[]) {
+    return {
+      group: this.#group(),
+      nick: requireArgument(word, name),
+      ...(reason.length > 0 && { reason: reason.join(' ') }),
+    };
   }
 
-  /** Asks the tracker. If it does not respond, takes what this member knows, and says so. */
-  async #orKnown<Result>(
+  /**
+   * Returns the result of `ask`, which queries the tracker. If the tracker is unreachable, returns `known`, this
+   * member's local knowledge, and shows a notice that ends with `what`. If `known` is undefined, there is no fallback,
+   * so the request gets its normal timeout and its errors are thrown.
+   */
+  async #askOrFallBack<Result>(
     ask: (wait: WaitOptions) => Promise<Result>,
     known: Result | undefined,
     what: string,
@@ -412,18 +466,23 @@ export class Conversation {
     this.#note('you-joined', `you are in; order ${order}${other}${topic === '' ? '' : `; the topic: ${topic}`}`, name);
   }
 
-  #write(group: string): void {
-    if (this.current !== undefined) this.#markRead(this.current); // its messages were shown, so they count as read
+  /** Makes `group` the current group. Throws if the user is not a member of it. */
+  #switchTo(group: string): void {
+    // The user has seen the messages that arrived in the previous group while it was current.
+    if (this.current !== undefined) this.#markRead(this.current);
     this.current = this.#options.messenger.group(group).state.group;
-    this.#meant = undefined;
+    this.#intendedGroup = undefined;
     this.#markRead(this.current);
   }
 
-  #leaveCurrent(): void {
+  #switchToAnotherGroup(): void {
     this.current = this.#options.messenger.groups().find(({ group }) => group !== this.current)?.group;
   }
 
-  /** @throws GrpError CLI_USAGE */
+  /**
+   * Returns the group that the user has named, or else the current group.
+   * @throws GrpError CLI_USAGE if there is neither
+   */
   #group(word?: string): string {
     const group = word ?? this.current;
     if (group !== undefined) return group;
@@ -451,15 +510,16 @@ function isUnreachable(cause: unknown): boolean {
 }
 
 /** @throws GrpError CLI_USAGE */
-function need(word: string | undefined, name: CommandName): string {
-  return word ?? missing(name);
+function requireArgument(word: string | undefined, name: CommandName): string {
+  return word ?? throwMissingArgument(name);
 }
 
-function missing(name: CommandName): never {
+function throwMissingArgument(name: CommandName): never {
   const { short, takes } = commandTable[name];
   throw usageError('Something is missing.', `Write: !${short} ${takes}`);
 }
 
+/** Describes each reason for which another member can leave a group. The text follows that member's nick. */
 const reasons: Readonly<Record<string, string>> = {
   leave: 'left',
   quit: 'has quit',
@@ -470,7 +530,7 @@ const reasons: Readonly<Record<string, string>> = {
   agreed: 'does not respond; the others continue without it',
 };
 
-/** The same reasons, told to the person who is gone. */
+/** The same reasons, worded for the case that the user is the member who was removed. */
 const ownReasons: typeof reasons = {
   leave: 'you have left',
   quit: 'you have quit',
@@ -481,6 +541,7 @@ const ownReasons: typeof reasons = {
   agreed: 'the others could not reach you',
 };
 
+/** The function that converts each type of messenger event to an output. Other events are not shown. */
 const outputs: {
   readonly [Type in MessengerEvent['type']]?: (
     event: Extract<MessengerEvent, { readonly type: Type }>,
@@ -489,7 +550,7 @@ const outputs: {
   message: (event) => event,
   view: (event) => event,
   joined: ({ group, nick, isBack }) => notice('joined', group, `${nick} ${isBack ? 'is back' : 'has joined'}`),
-  left: ({ group, nick, reason, text }) => notice('left', group, `${nick} ${gone(reason, text)}`),
+  left: ({ group, nick, reason, text }) => notice('left', group, `${nick} ${departureText(reason, text)}`),
   topic({ group, by, text }) {
     if (by === '') return notice('topic', group, topicText(text));
     return notice('topic', group, text === '' ? `${by} has removed the topic` : `${by} sets the topic: ${text}`);
@@ -500,12 +561,13 @@ const outputs: {
   },
   invite: ({ group, by }) => notice('invite', group, `${by} invites you: !j ${group}`),
   removed: ({ group, reason, text }) =>
-    notice('removed', group, `you are no longer in the channel: ${gone(reason, text, ownReasons)}`),
+    notice('removed', group, `you are no longer in the channel: ${departureText(reason, text, ownReasons)}`),
   status({ group, status }) {
     const text = 'blocked: the tracker does not respond, and only a minority of the channel does';
     return status === 'blocked' ? notice('blocked', group, text) : undefined;
   },
-  // The prompt shows members without a path. Members that do not return are removed from the view.
+  // Only a change to the relay gets a notice. If a member has no path at all and does not return, it is removed from
+  // the group, which gets its own notice.
   path: ({ group, nick, path }) =>
     path === 'relay' ? notice('path', group, `${nick} can be reached only through the tracker`) : undefined,
   motd: ({ text }) => notice('motd', '', text),
@@ -520,7 +582,7 @@ const outputs: {
   trouble: ({ code, group, text }) => notice(code, group, text),
 };
 
-/** Converts an event of the messenger to output. Undefined: it is not shown. */
+/** Converts an event of the messenger to an output. Returns undefined if the event is not shown. */
 export function outputOf(event: MessengerEvent): Output | undefined {
   return (outputs[event.type] as ((event: MessengerEvent) => Output | undefined) | undefined)?.(event);
 }
@@ -533,19 +595,22 @@ function topicText(topic: string): string {
   return topic === '' ? 'there is no topic' : `the topic: ${topic}`;
 }
 
-function gone(reason: string, text: string, texts = reasons): string {
+function departureText(reason: string, text: string, texts = reasons): string {
   const said = texts[reason] ?? reason;
   return text === '' ? said : `${said} (${text})`;
 }
 
-/** A parsed line. `rest` is the text after the words, as typed. */
+/**
+ * A parsed line: a text to send, a blank line, a command with its arguments, or an unknown command. `nearest` is a
+ * command whose name starts with the unknown word.
+ */
 type Typed =
   | { readonly type: 'text'; readonly text: string }
   | { readonly type: 'nothing' }
   | { readonly type: 'command'; readonly name: CommandName; readonly words: readonly string[] }
   | { readonly type: 'unknown'; readonly word: string; readonly nearest: CommandName | undefined };
 
-/** All commands, with their short name, other names, arguments and meaning. */
+/** All commands by their long name, each with its abbreviation, its arguments and its description for `!h`. */
 export const commandTable = {
   groups: { short: 'g', takes: '', does: 'channels (groups) of this tracker' },
   members: { short: 'lm', takes: '[CHANNEL]', does: 'members of a channel' },
@@ -572,6 +637,7 @@ export const commandTable = {
 type CommandName = keyof typeof commandTable;
 
 const names = Object.keys(commandTable) as CommandName[];
+/** Finds a command by its long name, its abbreviation, or one of the aliases that are added below. */
 const byWord = new Map<string, CommandName>(
   names.flatMap((name) => [
     [name, name],
@@ -580,12 +646,13 @@ const byWord = new Map<string, CommandName>(
 );
 byWord.set('part', 'exit').set('nick-ignore', 'ignore').set('list', 'groups').set('stats', 'statistics');
 
-/** Which lines are commands: those after `!` and `/`, those after `!`, or none. */
+/** Which prefixes start a command in piped input: both `!` and `/` (`all`), only `!` (`bang`), or none. */
 export type CommandSigns = 'all' | 'bang' | 'none';
 
 /**
- * Parses a line of a pipe. It is text unless it has `!` and a known command: `/usr/bin/backup: ok`, `!important` and
- * `!!` are sent unchanged. To send a text that would be a command, write another `!` before it, which is removed.
+ * Parses a line from a pipe. Such input is often a program's output, so by default a line is a command only if it
+ * starts with `!` and the name of a known command. `/usr/bin/backup: ok`, `!important` and `!!` are all sent unchanged.
+ * To send a text that looks like a command, double the `!`: the line `!!q` sends `!q`.
  */
 export function parsePipedLine(line: string, signs: CommandSigns = 'bang'): Typed {
   if (line.trim() === '') return { type: 'nothing' };
@@ -598,8 +665,9 @@ export function parsePipedLine(line: string, signs: CommandSigns = 'bang'): Type
 }
 
 /**
- * Parses a typed line. `!j tea` and `/join tea` are commands. A text that starts with `!` or `/` needs this sign twice.
- * A line with `!` and no letter after it, such as `!?`, is a text. So is a pasted line.
+ * Parses a line that was typed on a terminal. `!j tea` and `/join tea` are commands. To send a text that starts with
+ * `!` or `/`, double that character. A line is also a text if no letter follows the prefix, as in `!?`, or if it was
+ * pasted.
  */
 export function parseLine(line: string, entry?: Entry): Typed {
   const trimmed = line.trim();

@@ -1,3 +1,9 @@
+// The command `grp messenger`, a chat client whose members send their messages to each other instead of through a chat
+// server. They find each other through a "tracker", which keeps the member list of each group, and relays messages when
+// two members have no direct path. The user interface calls a group a "channel".
+//
+// This file defines the flags, finds the tracker and connects to it. It then hands over to run.ts, which reads lines
+// from a terminal or a pipe and prints the output. conversation.ts executes each line.
 import { fstatSync } from 'node:fs';
 import { formatAddress, GrpError, parseAddress } from '@grp/core';
 import type { JoinOptions, MessengerEvent, OpenedMessenger } from '@grp/messenger';
@@ -52,7 +58,7 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
     tls: toggle('use TLS for the tracker; checks its certificate with --tls-ca or the CAs known to Node.js'),
   },
   oneNode: false,
-  // A conversation first sends the lines of a pipe or file.
+  // If stdin is a pipe or a file, its lines must still be sent after stdout has been closed.
   onlyPrints: () => process.stdin.isTTY,
   shared: {
     sets: [
@@ -85,7 +91,7 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
     const tracker = await findTracker(this, flags);
     const { key, ...given } = await run.messengerInput({ ...flags, tracker });
     const timeoutMs = flags.timeout ?? 10_000;
-    /** The events of the start, such as the message of the day. */
+    /** Events that arrive while connecting, such as the message of the day. They are shown once there is a screen. */
     const early: MessengerEvent[] = [];
     const connect = async (nick: string): Promise<OpenedMessenger> => {
       const identity = await run.loadIdentity(nick, flags['data-dir'], (warning) =>
@@ -95,7 +101,9 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
         throw usageError('--reserve needs a key that outlasts this run.', 'Give --data-dir.');
       }
       const opened = await openMessenger({ ...given, ...identity, nick, reserve: flags.reserve });
-      const cancel = opened.on((event) => (event.type === 'motd' || event.type === 'trouble') && early.push(event));
+      const unsubscribe = opened.on(
+        (event) => (event.type === 'motd' || event.type === 'trouble') && early.push(event),
+      );
       const wait = { what: 'a tracker', servers: [given.tracker], timeoutMs };
       try {
         await withWaitingNote(opened.messenger.start({ timeoutMs, signal }), wait, (note) => this.say(note));
@@ -103,7 +111,7 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
         await opened.close();
         throw await withReason(cause, [given.tracker], { protocol: 'tracker', tls: given.tls, timeoutMs });
       }
-      cancel();
+      unsubscribe();
       return opened;
     };
     let opened: OpenedMessenger | undefined;
@@ -119,29 +127,38 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       const options = this.terminal;
       const screen = await lineScreen(this, options);
       const { commands: signs = 'bang', stay } = flags;
+      // The number of lines that were not sent or may not have been delivered. Only a script fails because of them.
       let unsaidCount = 0;
       if (isTerminal) await run.converseOnTerminal({ ...common, text: options });
       else unsaidCount = await run.converse({ ...common, screen, input: process.stdin, stay, signs });
       const metrics = messenger.metrics();
       if (flags['metrics-out'] !== undefined) await run.writeMetrics(flags['metrics-out'], metrics);
-      // In a pipe, stdout has only messages and the responses to commands.
+      // In plain mode the final metrics go to stderr, so that stdout has only messages and responses to commands.
       if (isTerminal || this.jsonEnabled()) screen.show({ type: 'metrics', ...metrics });
       else process.stderr.write(`${run.outputText({ type: 'metrics', ...metrics }, options)}\n`);
       if (unsaidCount > 0) throw cliError('MESSENGER_UNSAID', { context: { count: unsaidCount } });
     } catch (cause) {
       if (!signal.aborted) throw cause;
-      // A terminal and /dev/null have no lines that wait.
+      // An interrupt is a failure if stdin is a pipe or a file, whose lines may not all have been delivered. With a
+      // character device (a terminal or /dev/null), it is a normal way to quit.
       if (!fstatSync(0).isCharacterDevice()) throw cutShort('some lines may not be delivered', 'Send them again.');
     } finally {
       await opened?.close();
-      process.stdin.destroy(); // an open pipe would keep this process alive
+      process.stdin.destroy(); // An open pipe would keep this process alive.
     }
   },
 });
 
 const trackerDefault = '127.0.0.1:7949';
 
-/** The tracker of `--tracker`, of `--node`, of the local cluster, at the default address, or of the node on this host. */
+/**
+ * Returns the address of the tracker. The first of these that applies wins:
+ * - `--tracker`.
+ * - The tracker of the node that `--node` names.
+ * - The tracker of a running node of the local cluster.
+ * - The tracker of the default node on this host, if no node was named and nothing listens at `trackerDefault`.
+ * - `trackerDefault`.
+ */
 async function findTracker(
   grp: GrpCommand,
   flags: GlobalFlags & { readonly tracker?: string | undefined },
@@ -149,17 +166,19 @@ async function findTracker(
   if (flags.tracker !== undefined) return flags.tracker;
   const askNode = async (): Promise<string> => serviceAddress('tracker', await grp.client(flags), flags.node);
   if (grp.isTyped('node')) return askNode();
-  // A node in a variable or a file may be meant for other commands, and have no tracker.
+  // A node that comes from a variable or a config file may be meant for other commands and have no tracker. Unlike with
+  // a typed `--node`, a failure therefore just continues the search.
   const named = flags.node === undefined ? undefined : await askNode().catch(() => undefined);
   if (named !== undefined) return named;
 
   const local = (await readState(dirOf(flags)))?.nodes.find((one) => 'tracker' in one.ports && isAlive(one));
   if (local !== undefined) return formatAddress(parseAddress(local.bind).host, local.ports['tracker'] as number);
-  const mayBeBound = flags.node === undefined && (await isClosed(parseAddress(trackerDefault)));
-  return mayBeBound ? askNode().catch(() => trackerDefault) : trackerDefault;
+  // A node on this host may have bound its tracker to another address, which the node's HTTP API can tell us.
+  const mayListenElsewhere = flags.node === undefined && (await isClosed(parseAddress(trackerDefault)));
+  return mayListenElsewhere ? askNode().catch(() => trackerDefault) : trackerDefault;
 }
 
-/** Asks for names until the tracker accepts one. Undefined: the person has given up. */
+/** Prompts for a nick until the tracker accepts one. Returns undefined if the user gives up. */
 async function connectAsking(
   grp: GrpCommand,
   ask: () => Promise<string | undefined>,
@@ -176,6 +195,7 @@ async function connectAsking(
   return undefined;
 }
 
+/** Returns a screen without a line editor, which prints JSON with `--json` and plain text otherwise. */
 async function lineScreen(grp: GrpCommand, options: GrpCommand['terminal']) {
   const { jsonScreen, plainScreen } = await import('./run.ts');
   const out = (line: string): void => void process.stdout.write(line);

@@ -1,3 +1,11 @@
+// The input and output of `grp messenger`. index.ts connects to the tracker, and then calls one of two main loops:
+// - `converseOnTerminal` is for a person. It has a line editor, tab completion and a prompt that shows the status.
+// - `converse` is for scripts. It reads lines from stdin, waits until they are acknowledged, and reports how many of
+//   them may not have arrived.
+//
+// Both pass each line to a `Conversation` (conversation.ts), which sends it or executes it as a command such as `!j`.
+// The conversation reports results and incoming messages as `Output` values to a `Screen`. The first part of this file
+// formats these values and implements the three screens: terminal, plain text and JSON.
 import { createInterface } from 'node:readline';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -40,6 +48,7 @@ import { cliError } from '../../frame/errors.ts';
 const right = { align: 'right' } as const;
 type Printer = Terminal & TableOptions;
 
+/** The function that formats each type of output as text. */
 const texts: {
   readonly [Type in Output['type']]: (output: Extract<Output, { readonly type: Type }>, printer: Printer) => string;
 } = {
@@ -115,7 +124,7 @@ const texts: {
   },
 };
 
-/** Converts an output to text for people. Texts from others pass `sanitizeText` again here. */
+/** Formats an output as text. Strings from other members are sanitized, so that they cannot control the terminal. */
 export function outputText(output: Output, printer: Printer): string {
   return (texts[output.type] as (output: Output, printer: Printer) => string)(output, printer);
 }
@@ -144,25 +153,25 @@ function safe(text: string): string {
   return sanitizeText(text, { lengthMax: 8_192 });
 }
 
-/** A terminal with a line editor. Messages are written above the typed line. */
+/** Returns a screen with a line editor. Output appears above the line that the user is typing. */
 export function terminalScreen(options: LineEditorOptions & { readonly text: Printer }): Screen & { close(): void } {
   const { print, refresh, close } = openLineEditor(options);
   return { show: (output) => print(outputText(output, options.text)), refresh, close };
 }
 
-/** One event per line of JSON. */
+/** Returns a screen that writes each output as one line of JSON. */
 export function jsonScreen(write: (text: string) => void): Screen {
   return { show: (output) => write(`${jsonText({ schema: `grp.messenger.${output.type}/1`, ...output })}\n`) };
 }
 
-// All others are data: messages and responses.
+/** The outputs that only report status. All other outputs are data: messages and responses to commands. */
 const notices: readonly Output['type'][] = ['view', 'notice', 'error'];
 
-/** Lines of text: messages and responses on `out`, notices on `talk`. */
-export function plainScreen(out: (text: string) => void, talk: (text: string) => void, options: Printer): Screen {
+/** Returns a screen that writes plain text: data goes to `out`, and `notices` go to `err`. */
+export function plainScreen(out: (text: string) => void, err: (text: string) => void, options: Printer): Screen {
   return {
     show(output) {
-      const write = notices.includes(output.type) ? talk : out;
+      const write = notices.includes(output.type) ? err : out;
       write(`${outputText(output, options)}\n`);
     },
   };
@@ -174,11 +183,12 @@ type MessengerFlags = { readonly tls: boolean; readonly tracker: string } & Part
 
 interface MessengerInput extends Omit<OpenMessengerOptions, 'nick' | 'tls'> {
   readonly tls: TlsMaterial | undefined;
+  /** The password for joining groups (`--group-key-file`). In contrast, `keys` encrypt messages (`--key-file`). */
   readonly key: string | undefined;
 }
 
 /**
- * Converts flags to options, and reads their files.
+ * Converts the flags to options for the messenger, and reads the files that they name.
  * @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, NODE_KEY_INVALID, NODE_FILE_PERMISSIONS
  */
 export async function messengerInput(flags: MessengerFlags): Promise<MessengerInput> {
@@ -193,8 +203,12 @@ export async function messengerInput(flags: MessengerFlags): Promise<MessengerIn
 }
 
 /**
- * The key of a nick, which is the same at each start. A second window with this nick is refused while the first is open.
- * If the default directory cannot be used, as in some containers, the key is new, and `warn` says so.
+ * Loads or creates the secret key (`seed`) of a nick. The tracker ties roles to this key, so it is stored on disk and
+ * reused. `yields` makes the tracker refuse a second client with the same nick and key, instead of letting it take over
+ * from the first.
+ *
+ * If `dataDir` is not given and the default directory is unusable, as in some containers, calls `warn` and returns no
+ * key. The messenger then uses a new key for this run only.
  * @throws GrpError TRACKER_NICK_INVALID, TRACKER_SEED_FILE
  */
 export async function loadIdentity(
@@ -215,13 +229,14 @@ export async function loadIdentity(
 }
 
 /**
- * At the end of the input, the client waits for acknowledgements, as long as one arrives within this time. It is longer
- * than the 8 s in which the tracker removes a crashed member, who would never acknowledge.
+ * At the end of the input, `converse` waits for outstanding acknowledgements until none has arrived for this long. A
+ * crashed member never acknowledges, so this must be longer than the tracker takes to remove such a member (its setting
+ * `lostMs`, 7 s by default).
  */
 const progressMs = 12_000;
-/** How often the prompt counts the lines that wait for acknowledgements. */
+/** How often the terminal counts the unacknowledged messages for its prompt. */
 const unsettledEveryMs = 500;
-/** How long a line may take to follow a `!q`. */
+/** How long to keep reading after `!q`, in order to report the remaining lines as not sent. */
 const afterQuitMs = 10;
 const lineBytesMax = messengerConfig.table.textBytesMax.default;
 
@@ -237,15 +252,16 @@ interface RunOptions {
 interface PlainOptions extends RunOptions {
   readonly screen: Screen;
   readonly input: AsyncIterable<Uint8Array>;
-  /** Continue after the end of the input, until a signal. */
+  /** Whether to keep showing messages after the input has ended, until an interrupt or until stdout is closed. */
   readonly stay: boolean;
   /** Which lines are commands. */
   readonly signs: CommandSigns;
 }
 
 /**
- * Reads lines until `!q`, the end of the input or the signal, and closes the messenger. Returns how many texts were not
- * sent, or possibly not delivered. Input that the signal has left unread counts as one.
+ * Executes the lines of `input` until `!q`, the end of the input or an abort of `signal`, and then closes the
+ * messenger. Returns how many lines were not sent or may not have been delivered. If the abort has left input
+ * unprocessed, that adds 1, however many lines it had.
  * @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG
  */
 export async function converse(options: PlainOptions): Promise<number> {
@@ -254,10 +270,14 @@ export async function converse(options: PlainOptions): Promise<number> {
   await conversation.begin();
 
   const aborted = once(signal, 'abort');
+  /** Whether input has been read that the conversation has not processed yet. */
   let hasBacklog = false;
+  const onBacklog = (value: boolean): void => {
+    hasBacklog = value;
+  };
   try {
     signal.throwIfAborted();
-    await Promise.race([aborted, readLines(options, conversation, (value) => (hasBacklog = value))]);
+    await Promise.race([aborted, readLines(options, conversation, onBacklog)]);
     if (stay && conversation.quit === undefined) await Promise.race([aborted, outputClosed]);
     if (!signal.aborted) await Promise.race([aborted, conversation.settled(progressMs)]);
   } finally {
@@ -271,6 +291,7 @@ async function readLines(
   conversation: Conversation,
   onBacklog: (hasBacklog: boolean) => void,
 ): Promise<void> {
+  // `pipedLines` reads ahead to validate lines before any is sent. After `!q`, it should not wait for more.
   const isLast = (text: string): boolean => {
     const typed = parsePipedLine(text, signs);
     return typed.type === 'command' && typed.name === 'quit';
@@ -282,7 +303,10 @@ async function readLines(
   }
 }
 
-/** Names the lines that follow `!q` at once. Their number is limited, because a pipe may never end. */
+/**
+ * Reports the lines that immediately follow `!q` as not sent. Both the time and the number of lines are limited,
+ * because a pipe may never end.
+ */
 async function dropRest(lines: ReturnType<typeof pipedLines>, conversation: Conversation): Promise<void> {
   const late = sleep(afterQuitMs);
   for (let count = 0; count < linesWaitingMax; count++) {
@@ -292,7 +316,10 @@ async function dropRest(lines: ReturnType<typeof pipedLines>, conversation: Conv
   }
 }
 
-/** Asks for a name on the terminal. An empty answer takes the name of the account. Undefined: Ctrl-C or Ctrl-D. */
+/**
+ * Prompts for a nick on the terminal. An empty answer selects the user's login name. Returns undefined on Ctrl-C or
+ * Ctrl-D.
+ */
 export function askName(signal: AbortSignal): Promise<string | undefined> {
   const usual = process.env['USER'] ?? process.env['USERNAME'] ?? '';
   const editor = createInterface({ input: process.stdin, output: process.stdout, signal });
@@ -305,7 +332,10 @@ export function askName(signal: AbortSignal): Promise<string | undefined> {
   });
 }
 
-/** Runs a conversation with a line editor, until `!q`, Ctrl-C, Ctrl-D or the signal, and closes the messenger. */
+/**
+ * Runs a conversation with a line editor until `!q`, Ctrl-C, Ctrl-D or an abort of `signal`, and then closes the
+ * messenger.
+ */
 export async function converseOnTerminal({
   messenger,
   signal,
@@ -314,15 +344,19 @@ export async function converseOnTerminal({
 }: RunOptions & { readonly text: Printer }): Promise<void> {
   const { promise: ended, resolve: end } = withResolvers<void>();
   signal.addEventListener('abort', () => end(), { once: true });
-  const begun = withResolvers<void>(); // lines that are typed before the groups are joined must wait
-  let conversation: Conversation | undefined; // the screen may need the group before the conversation exists
-  let [counted, overdue] = [0, 0];
+  // Lines that are typed before the initial groups have been joined wait for this promise.
+  const begun = withResolvers<void>();
+  // The screen and the conversation need each other. The screen draws its first prompt while this is still undefined.
+  let conversation: Conversation | undefined;
+  let previousCount = 0;
+  let overdue = 0;
   const screen = terminalScreen({
     input: process.stdin,
     output: process.stdout,
     text,
     prompt: () => promptText(messenger, conversation?.current, overdue, text),
     complete: (line) => complete(messenger, conversation?.current, line),
+    // Keep commands on the screen. A chat line is erased, because it appears again when it is delivered.
     stays: (line, entry) => ['command', 'unknown'].includes(parseLine(line, entry).type),
     async onLine(line, entry) {
       await begun.promise;
@@ -334,11 +368,13 @@ export async function converseOnTerminal({
   });
   conversation = new Conversation({ messenger, screen, ...rest });
 
-  // A line is overdue at its second count, so that the prompt does not flicker with each line.
+  // The prompt shows how many messages are overdue for acknowledgement. Every message is unacknowledged for a moment,
+  // so use the smaller of two consecutive counts. Otherwise the prompt would flicker with each line.
   const counting = setInterval(() => {
     const count = conversation.unsettledCount();
-    if (Math.min(counted, count) !== overdue) screen.refresh?.();
-    [counted, overdue] = [count, Math.min(counted, count)];
+    if (Math.min(previousCount, count) !== overdue) screen.refresh?.();
+    overdue = Math.min(previousCount, count);
+    previousCount = count;
   }, unsettledEveryMs);
 
   try {
@@ -354,8 +390,9 @@ export async function converseOnTerminal({
 }
 
 /**
- * The prompt, such as `tea>`. Before it are the numbers of unread messages and of own lines without acknowledgement, and
- * while the tracker is lost, the number of members with a path.
+ * Returns the prompt, which names the current group, such as `tea>`. Anything that needs attention precedes it in
+ * brackets. For example, `[tracker lost, peers 2/3; 1 not acknowledged; coffee 4] tea>` also says that two of the three
+ * other members are reachable, and that the group `coffee` has four unread messages.
  */
 function promptText(messenger: Messenger, current: string | undefined, overdue: number, { colours }: Printer): string {
   const states = messenger.groups();
@@ -373,7 +410,7 @@ function promptText(messenger: Messenger, current: string | undefined, overdue: 
   return `${note}${colours.bold(current ?? messenger.nick)}> `;
 }
 
-/** Completes commands after `!` or `/`, otherwise nicks and groups. */
+/** The tab completer for readline. Completes a command after a leading `!` or `/`, and otherwise a nick or a group. */
 function complete(messenger: Messenger, current: string | undefined, line: string): [string[], string] {
   const word = line.slice(line.lastIndexOf(' ') + 1);
   if (word === line && /^[!/]/.test(line)) {

@@ -1,8 +1,11 @@
+// The commands `grp metrics rules` and `grp metrics dashboard`, which print alerting rules for Prometheus and a
+// dashboard for Grafana. Neither contacts a node. They convert the static definitions in
+// packages/console-server/src/history/charts.ts, from which grp's web console also draws its charts.
 import { alerts, charts, histograms, type ChartDefinition, type HistogramDefinition } from '@grp/node/api';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { document } from '../../frame/output.ts';
 
-/** The rules file of Prometheus. */
+/** Returns the content of a Prometheus rules file with all of the alerts. */
 export function prometheusRules(): object {
   const rules = alerts.map(({ name, expr, for: lasting, severity, summary, action: description }) => ({
     alert: name,
@@ -14,6 +17,7 @@ export function prometheusRules(): object {
   return { groups: [{ name: 'grp', rules }] };
 }
 
+/** Maps the unit of a chart to Grafana's id for that unit. */
 const units: Readonly<Record<ChartDefinition['unit'], string>> = {
   'per second': 'ops',
   bytes: 'bytes',
@@ -23,21 +27,29 @@ const units: Readonly<Record<ChartDefinition['unit'], string>> = {
 };
 const panelHeight = 8;
 
-/** The query of a chart. `$job` is chosen in the dashboard. Prometheus renames a label that the target has, too. */
+/**
+ * Returns the PromQL query of a chart. `$job` is the dashboard variable that selects the cluster. A metric that
+ * describes the whole cluster (`isShared`) is reduced to its maximum over all nodes.
+ */
 export function chartQuery({ metric, label, isRate, isShared }: ChartDefinition): string {
   const series = `${metric}{job="$job"}`;
-  // Positions of a log are gauges, but only grow.
+  // `rate` is meant for counters, but it also works for log positions, which are gauges that only grow.
   const value = isRate ? `rate(${series}[$__rate_interval])` : series;
   if (!isShared) return value;
+  // If the scrape target has a label of the same name, such as `group`, Prometheus renames the metric's label to
+  // `exported_group`. Grouping by both names works in either case.
   return label === undefined ? `max(${value})` : `max by (${label}, exported_${label}) (${value})`;
 }
 
-/** The query of a histogram: how many durations of all nodes fall into each bucket. */
+/** Returns the PromQL query of a histogram: the increase of each bucket's count, summed over all nodes. */
 export function histogramQuery({ metric }: HistogramDefinition): string {
   return `sum by (le) (increase(${metric}_bucket{job="$job"}[$__rate_interval]))`;
 }
 
-/** A dashboard for Grafana with the charts of the console, and the alerts that are firing. */
+/**
+ * Returns a Grafana dashboard with two columns of panels: first the charts, then a table of the alerts that are firing,
+ * and then a heatmap for each histogram.
+ */
 export function grafanaDashboard(): object {
   const datasource = { type: 'prometheus', uid: '${datasource}' };
   const gridPosition = (index: number) => ({
@@ -67,6 +79,7 @@ export function grafanaDashboard(): object {
       },
     ],
   }));
+  // Panel ids start at 1 and grid positions at 0. Both skip one place here for the table of alerts.
   const heatmaps = histograms.map((histogram, index) => ({
     id: charts.length + index + 2,
     type: 'heatmap',
