@@ -1,4 +1,9 @@
-// Checks a backup of a cluster, and fills a data directory from it.
+// Checks a backup of a cluster, and restores it into the data directory of a new cluster's first node.
+//
+// A backup has one file, called a "part", for each Raft group, and one for the file store (`filesGroup`). `grp restore`
+// calls `checkCluster` or `restoreCluster`, and `grp backup` calls `checkCluster` on every backup that it writes. Only
+// the Raft groups are restored here. The stored files need a running cluster, so the user restores them afterwards with
+// `grp dfs restore`.
 import { join } from 'node:path';
 import { filesGroup } from '@grp/core/judgement';
 import { listGroups } from '@grp/host/raft';
@@ -22,7 +27,10 @@ interface FirstNode {
   readonly name: string;
 }
 
-/** Reads files of a backup with progress. After Ctrl-C, the next progress report ends the work. */
+/**
+ * Runs `read` with a progress bar. `read` reports the total number of bytes that it has read so far. After Ctrl-C, the
+ * next report throws, which stops even a reader that takes no signal.
+ */
 async function withProgress(
   grp: GrpCommand,
   { group, bytes }: Pick<SavedPart, 'group' | 'bytes'>,
@@ -41,14 +49,15 @@ async function withProgress(
   });
 }
 
-/** A group of which only the checksums were compared. */
+/** A group whose checksums are correct, but whose state could not be test-loaded on this host. */
 export interface NotLoaded {
   readonly group: string;
   readonly reason: SkipReason;
 }
 
 /**
- * Reads every byte, compares all checksums, and loads each state with the code that a restore uses.
+ * Verifies the checksums of every part, and test-loads the state of each Raft group with the code that a restore uses.
+ * Returns the groups for which the test load had to be skipped.
  * @throws GrpError for the first file that is corrupt or does not load
  */
 export async function checkCluster(
@@ -65,6 +74,7 @@ export async function checkCluster(
   return notLoaded;
 }
 
+/** Checks one part. Returns the reason if its test load was skipped. */
 async function checkPart(
   file: string,
   { group, bytes }: SavedPart,
@@ -72,9 +82,12 @@ async function checkPart(
   signal: AbortSignal,
 ): Promise<SkipReason | undefined> {
   if (group === filesGroup) {
-    // Files are restored one by one, so their reader needs little memory.
+    // The file store is restored one file at a time, so there is no large state to test-load in a child process.
     let done = 0;
-    await checkStoreBackup(file, (count) => onProgress((done += count)));
+    await checkStoreBackup(file, (count) => {
+      done += count;
+      onProgress(done);
+    });
     return undefined;
   }
   await checkBackup(file, onProgress);
@@ -82,20 +95,24 @@ async function checkPart(
 }
 
 /**
- * Makes the Raft groups of a backup new groups of one node. The directory gets all of them at once, or none.
- * @throws GrpError RESTORE_DIRECTORY_TAKEN, and as `restoreGroup`
+ * Writes the Raft groups of a backup into a data directory, as new groups whose only server is `node`. Either all
+ * groups are restored, or none.
+ * @throws GrpError RESTORE_DIRECTORY_TAKEN if the directory already has a group, and the errors of `restoreGroup`
  */
 export async function restoreCluster(grp: GrpCommand, { path, parts }: Backup, node: FirstNode): Promise<void> {
   const { dataDir } = node;
-  const there = await listGroups(dataDir);
-  if (there.length > 0) throw cliError('RESTORE_DIRECTORY_TAKEN', { context: { dataDir, groups: there.join(', ') } });
+  const found = await listGroups(dataDir);
+  if (found.length > 0) throw cliError('RESTORE_DIRECTORY_TAKEN', { context: { dataDir, groups: found.join(', ') } });
 
   const groups = parts.filter(({ group }) => group !== filesGroup);
+  // The "restoring" mark prevents a later `grp backup` from deleting this backup. If the backup includes the file
+  // store, the mark must outlast this command, until `grp dfs restore` has read the files.
   const isLastStep = groups.length === parts.length;
-  if (!isLastStep) await markRestoring(path); // until `grp dfs restore` has read the files
+  if (!isLastStep) await markRestoring(path);
   if (groups.length > 0) await whileRestoring(path, () => writeGroups(grp, path, groups, node), { isLastStep });
 }
 
+/** Restores the groups, with a single progress bar for all of them. */
 async function writeGroups(grp: GrpCommand, path: string, groups: readonly SavedPart[], node: FirstNode) {
   const bytesOf = (parts: readonly SavedPart[]): number => parts.reduce((sum, { bytes }) => sum + bytes, 0);
   const all = { group: groups.map(({ group }) => group).join(', '), bytes: bytesOf(groups) };

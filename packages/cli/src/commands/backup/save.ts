@@ -1,4 +1,11 @@
-// Saves Raft groups and files of a running cluster.
+// Backs up a running cluster, for `grp backup`. `saveCluster` takes these steps:
+// 1. Ask the nodes which Raft groups exist, and work out which of them cannot be reached (survey.ts).
+// 2. Download each group, and finally the file store, into a temporary subdirectory. Each file is called a "part".
+// 3. Check that the parts are intact and can be loaded (restore.ts).
+// 4. Write the manifest and give the subdirectory its final name. It is now a finished "run" (directory.ts).
+// 5. Delete the older runs that are no longer needed (runs.ts).
+//
+// `grp raft backup` uses `saveGroup` to save a single group.
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { defined, GrpError } from '@grp/core';
@@ -16,9 +23,10 @@ import { checkCluster } from './restore.ts';
 import { compareOrigins, newestOf, type SavedNode, type SavedPart } from './runs.ts';
 import { coverageOf, groupStatus, survey, type AskedNode } from './survey.ts';
 
-/** The server gets this share of the timeout, so that it can report the reason of a timeout. */
+/** The server is given this fraction of the timeout. It therefore gives up before the client does, and can say why. */
 const serverShare = 0.9;
 
+/** The message and the hint to show after Ctrl-C. */
 const leftover = () => ['no backup was written', 'Earlier backups are unchanged. Run the command again.'] as const;
 
 function throwIfInterrupted({ interruption }: GrpCommand): void {
@@ -27,23 +35,27 @@ function throwIfInterrupted({ interruption }: GrpCommand): void {
 
 interface GroupBackup {
   readonly client: NodeClient;
-  /** Undefined: the first one of the node. */
+  /** The Raft group to save. If it is undefined, the node's first group is saved. */
   readonly group: string | undefined;
-  /** `-`: stdout. */
+  /** The file to write, or `-` for stdout. */
   readonly file: string;
   readonly timeoutMs: number;
 }
 
-/** @throws GrpError CLI_NODE_UNREACHABLE if the connection breaks */
+/**
+ * Yields the chunks of a response.
+ * @throws GrpError CLI_NODE_UNREACHABLE if the connection breaks
+ */
 async function* readBody({ url }: NodeClient, response: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   try {
     yield* response;
   } catch (cause) {
-    throw cause instanceof GrpError ? cause : unreachable(url, cause as Error, true);
+    const isConnected = true;
+    throw cause instanceof GrpError ? cause : unreachable(url, cause as Error, isConnected);
   }
 }
 
-/** Writes the backup of one Raft group, and checks it while it arrives. */
+/** Downloads the backup of one Raft group, and verifies it as it arrives. Returns the backup's header and its path. */
 export async function saveGroup(grp: GrpCommand, { client, group, file, timeoutMs }: GroupBackup) {
   const { result: facts, path } = await transfer(
     grp,
@@ -53,6 +65,7 @@ export async function saveGroup(grp: GrpCommand, { client, group, file, timeoutM
       const response = await client.download(withQuery('/v1/raft/backup', query), { signal });
       let found: ReturnType<typeof raftFactsOf> | undefined;
       const checked = checkedBackup(readBody(client, response), file, (part) => {
+        // The first piece of the stream is the header, which gives the total size.
         found ??= raftFactsOf(file, part);
         progress.total = found.bytes;
       });
@@ -63,8 +76,12 @@ export async function saveGroup(grp: GrpCommand, { client, group, file, timeoutM
   return { ...facts, path };
 }
 
-/** Any server of a group has its whole state, so the next one is asked if one cannot give it. Returns the one that did. */
+/**
+ * Tries the nodes in turn until one of them delivers the backup, and returns that node. Any server of a group will do,
+ * because each has the whole state.
+ */
 async function saveFromAny(grp: GrpCommand, holders: readonly AskedNode[], backup: Omit<GroupBackup, 'client'>) {
+  // Trying another node does not help if the local file cannot be written, or after Ctrl-C.
   const movesOn = (cause: unknown): boolean => {
     const isLocal = cause instanceof GrpError && cause.code === 'DFS_TARGET_UNWRITABLE';
     return !isLocal && grp.interruption?.signal.aborted !== true;
@@ -77,7 +94,11 @@ async function saveFromAny(grp: GrpCommand, holders: readonly AskedNode[], backu
   return firstResponse(nodes, save, movesOn);
 }
 
-/** The id of a group that was saved from these nodes; undefined unless they name only one, before and after. */
+/**
+ * Returns the id of a group that has just been saved from `sources`. It compares the ids that these nodes reported
+ * before the download with those that they report now, because a restore or recovery in between changes the id. Returns
+ * undefined if the ids differ, or if no node reported one.
+ */
 async function fetchOrigin(group: string, sources: readonly AskedNode[]): Promise<string | undefined> {
   const before = sources.map(({ logs }) => logs.find((log) => log.group === group));
   const after = await Promise.all(sources.map(({ client }) => groupStatus(client, group)));
@@ -85,7 +106,7 @@ async function fetchOrigin(group: string, sources: readonly AskedNode[]): Promis
   return others.length === 0 ? origin : undefined;
 }
 
-/** Saves one group into the directory of a run. */
+/** Saves one Raft group, or the file store, into the directory of a run. */
 async function savePart(
   grp: GrpCommand,
   group: string,
@@ -115,12 +136,13 @@ async function savePart(
   return { part: await partFrom(holders), missing, notes: files.notes };
 }
 
-/** The nodes in the last backup of this cluster. */
+/** Returns the nodes recorded in this cluster's newest backup. Backups of other clusters in `dir` are ignored. */
 async function earlierNodes(dir: string, asked: readonly AskedNode[]): Promise<readonly SavedNode[]> {
   const origins = asked.flatMap(({ logs }) =>
     logs.map(({ group, groupId }) => ({ group, ...defined({ origin: groupId }) })),
   );
-  const runs = await readRuns(dir).catch(() => []); // `beginRun` creates the directory, or says what is wrong with it
+  // Ignore errors here. `beginRun` later creates the directory, or reports what is wrong with it.
+  const runs = await readRuns(dir).catch(() => []);
   const own = runs.filter(({ manifest }) => compareOrigins(origins, manifest?.parts ?? []) === 'same');
   return newestOf(own)?.manifest?.nodes ?? [];
 }
@@ -128,7 +150,7 @@ async function earlierNodes(dir: string, asked: readonly AskedNode[]): Promise<r
 interface ClusterBackup {
   readonly clients: readonly NodeClient[];
   readonly dir: string;
-  /** So many complete runs of this cluster stay, including the new one. */
+  /** How many complete runs of this cluster to keep, including the new one. */
   readonly keep: number;
   readonly timeoutMs: number;
   readonly onPart: (part: SavedPart) => void;
@@ -136,16 +158,21 @@ interface ClusterBackup {
 }
 
 /**
- * Saves every group that one of the nodes has. `leftOut` names data that no backup contains, and `others` the runs that
- * stay in the directory.
- * @throws GrpError BACKUP_NOTHING, and the error of a group that cannot be saved or loaded; earlier backups are unchanged then
+ * Saves every group that one of the responding nodes has, and deletes the runs that are no longer needed. Returns the
+ * new backup, with three more fields:
+ * - `leftOut` describes data that this command never saves, such as the tracker's.
+ * - `notLoaded` lists the groups of which only the checksums were verified.
+ * - `others` lists the other runs that remain in the directory.
+ * @throws GrpError BACKUP_NOTHING, or the error of a group that cannot be saved or loaded. Earlier backups are then
+ *   unchanged.
  */
 export async function saveCluster(
   grp: GrpCommand,
   { clients, dir, keep, timeoutMs, onPart, onDeleted }: ClusterBackup,
 ) {
   const { asked, census, leftOut } = await survey(clients);
-  // A client stores a file before the message or key that names it. So if the files come last, none of these is too new.
+  // Save the file store last. A client stores a file before the message or key that refers to it, so in this order no
+  // saved message or key refers to a file that is too new to be in the backup.
   const groups = [...new Set(asked.flatMap((node) => node.groups))].toSorted(
     (a, b) => Number(a === filesGroup) - Number(b === filesGroup),
   );
@@ -165,7 +192,8 @@ export async function saveCluster(
       throwIfInterrupted(grp);
     }
 
-    // Before the run has its name: from then on, it replaces earlier runs, and a restore prefers it.
+    // Check the parts before the run gets its final name. From then on it can replace earlier runs, and a restore
+    // prefers it.
     const parts = saved.map(({ part }) => part);
     const notLoaded = await checkCluster(grp, { path: draft.path, parts });
     throwIfInterrupted(grp);

@@ -1,4 +1,12 @@
-// Finds the groups of a cluster, and decides which of them a backup lacks.
+// Finds out which Raft groups a cluster has, so that `grp backup` can tell whether its backup is complete.
+//
+// The command downloads only from the nodes in `--node`, but other nodes may hold other groups, and some nodes may be
+// down. `survey` therefore asks the responding nodes what they know about the whole cluster, and sorts all nodes into a
+// `Census`. `coverageOf` then compares the census with the groups that can be saved.
+//
+// The hard case is a "silent" node: its name is known, but nobody could get its status. Its groups are inferred from
+// the ports that it has announced through SWIM, from the server lists of the other nodes' Raft groups, and from the
+// manifest of the previous backup.
 import { lookup } from 'node:dns/promises';
 import { defined, GrpError, problemOf, sanitizeText } from '@grp/core';
 import { filesGroup } from '@grp/core/judgement';
@@ -13,39 +21,49 @@ import { groupText, type SavedNode } from './runs.ts';
 /** What the other nodes know of a node that has not reported its status. */
 export interface SilentNode {
   readonly name: string;
-  /** The names of its ports in the membership, such as `raft` and `kv`; undefined: it is not listed there. */
+  /**
+   * The names of the ports that it has announced through SWIM, such as `raft` and `kv`. Undefined if it is not in any
+   * SWIM member list.
+   */
   readonly ports: readonly string[] | undefined;
-  /** The groups that have it as a server. */
+  /** The Raft groups that list it as a server. */
   readonly serverOf: readonly string[];
+  /** Whether SWIM reports that it has left the cluster on purpose. */
   readonly hasLeft: boolean;
 }
 
 /** The nodes of a cluster at the start of a run. */
 export interface Census {
-  /** Those that have reported their status, to this command or to another node. */
+  /** The nodes that have reported their status, either to this command or to another node. */
   readonly known: readonly SavedNode[];
   readonly silent: readonly SilentNode[];
-  /** The entries of `--node` that have not responded. `name`: the node that the others know at this address. */
+  /** The entries of `--node` that did not respond. `name` is set if the other nodes know a node at that address. */
   readonly unreached: readonly { readonly url: string; readonly name?: string; readonly problem: string }[];
 }
 
-/** A node of `--node` that has responded. */
+/** A node from `--node` that has responded, and what it has reported. */
 export interface AskedNode {
   readonly client: NodeClient;
   readonly status: NodeStatusDocument;
   readonly groups: readonly string[];
+  /** The nodes that it knows of, each with its status if it could get one. */
   readonly peers: NodesDocument['nodes'];
+  /** Its SWIM member list. This is empty if it does not run SWIM. */
   readonly members: MembersDocument['members'];
+  /** The Raft status of each of its groups, except those for which the request failed. */
   readonly logs: readonly RaftStatusDocument[];
 }
 
-/** For `catch`: a node lacks the routes of the roles that it does not run. */
+/** A `catch` handler that ignores "not found". A node serves only the routes of the roles that it runs. */
 function unlessNoRoute(cause: unknown): undefined {
   if (cause instanceof GrpError && cause.kind === 'not-found') return undefined;
   throw cause;
 }
 
-/** Undefined: the server does not report it now. If the group cannot be saved either, that error says why. */
+/**
+ * Returns the Raft status of a group, or undefined if the request fails. The error can be dropped: if the problem also
+ * prevents saving the group, the download reports it.
+ */
 export function groupStatus(client: NodeClient, group: string): Promise<RaftStatusDocument | undefined> {
   return client.ask(raftApi.status, { group }).catch(() => undefined);
 }
@@ -62,7 +80,10 @@ async function askNode(client: NodeClient): Promise<AskedNode> {
   return { client, status, groups, peers, members, logs: logs.filter((log) => log !== undefined) };
 }
 
-/** Asks the nodes of `--node` about themselves and all others. @throws GrpError if none responds */
+/**
+ * Asks the nodes of `--node` about themselves and about all other nodes.
+ * @throws GrpError if no node responds
+ */
 export async function survey(clients: readonly NodeClient[]) {
   const results = await Promise.allSettled(clients.map(askNode));
   const asked = results.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
@@ -73,6 +94,7 @@ export async function survey(clients: readonly NodeClient[]) {
     ...peers.flatMap(({ documents }) => documents['node.status'] ?? []),
     ...asked.map(({ status }) => status),
   ];
+  // Keep one status for each node. A node's direct response comes last, so it overrides what its peers have relayed.
   const statuses = [...new Map(reported.map((status) => [status.name, status])).values()];
   const known = statuses.map((status) => {
     const url = asked.find((node) => node.status.name === status.name)?.client.url;
@@ -99,13 +121,18 @@ function silentNode(name: string, asked: readonly AskedNode[]): SilentNode {
   const logs = asked.flatMap((node) => node.logs).filter(({ servers }) => servers.some(({ node }) => node === name));
   return {
     name,
+    // The tag is a list of `name:port` entries, separated by commas.
     ports: member && (member.tags['ports']?.split(',').map((entry) => entry.replace(/:.*/, '')) ?? []),
     serverOf: logs.map(({ group }) => group),
     hasLeft: member?.status === 'left',
   };
 }
 
-/** The node with this URL. Nodes know each other by IP address, and the DNS name of a stopped container may be gone. */
+/**
+ * Returns the name of the peer that has this URL. Nodes know each other by IP address, so the URL's host name is
+ * resolved first. The host name is also compared with the peers' names, because the DNS entry of a stopped container
+ * may be gone.
+ */
 async function nameAt(url: string, peers: NodesDocument['nodes']): Promise<string | undefined> {
   const { hostname, port } = new URL(url);
   const addresses = await lookup(hostname, { all: true }).catch(() => []);
@@ -120,7 +147,10 @@ async function nameAt(url: string, peers: NodesDocument['nodes']): Promise<strin
   })?.name;
 }
 
-/** The data that no backup has, for people. */
+/**
+ * Describes the data that `grp backup` never saves, and how to save it instead. This is the tracker's data, and the
+ * data of custom roles on nodes that are too old to list their Raft groups.
+ */
 function leftOutOf(statuses: readonly NodeStatusDocument[]): readonly string[] {
   const trackers = statuses.flatMap(({ name, roles }) => (roles.includes('tracker') ? name : []));
   const unlisted = statuses.flatMap(({ roles, raftGroups }) =>
@@ -134,13 +164,17 @@ function leftOutOf(statuses: readonly NodeStatusDocument[]): readonly string[] {
   ].map((text) => sanitizeText(text));
 }
 
+/** The Raft group that a node holds if it announces a port of this name. */
 const groupOfPort = new Map([
   ['kv', 'kv'],
   ['chat', 'chat'],
   ['dfs', filesGroup],
 ]);
 
-/** The groups that a silent node holds; undefined: it may hold any. */
+/**
+ * Infers the groups that a silent node holds. Returns undefined if there is no telling, so that it may hold any group.
+ * @param earlier the node's record in the previous backup
+ */
 function groupsOfSilent(
   { ports, serverOf }: SilentNode,
   earlier: SavedNode | undefined,
@@ -148,13 +182,18 @@ function groupsOfSilent(
   if (ports !== undefined && !ports.includes('raft')) return [];
   const announced = (ports ?? []).flatMap((port) => groupOfPort.get(port) ?? []);
   const groups = [...new Set([...announced, ...serverOf, ...(earlier?.groups ?? [])])];
+  // Finding no group is conclusive only if the previous backup recorded the node without groups, and the node does not
+  // announce a Raft port now.
   return groups.length === 0 && (earlier === undefined || ports !== undefined) ? undefined : groups;
 }
 
 /**
- * What a backup of the `saved` groups lacks, for people, and the nodes for its manifest. A silent node counts only if it
- * may hold another group: one of three servers does not, but the only file server does.
- * @param earlier the nodes in the last backup of this cluster
+ * Works out what a backup of the `saved` groups lacks. Returns `missing`, which describes each gap to the user, and the
+ * `nodes` to record in the manifest.
+ *
+ * A node that does not respond makes the backup incomplete only if it may hold a group that is not in `saved`. For
+ * example, it does not matter if one of a group's three servers is down, but it does if the only file server is.
+ * @param earlier the nodes recorded in the previous backup of this cluster
  */
 export function coverageOf(
   { known, silent, unreached }: Census,
@@ -162,6 +201,7 @@ export function coverageOf(
   earlier: readonly SavedNode[],
 ) {
   const nodes = new Map(known.map((node) => [node.name, node]));
+  // A line for each node whose groups cannot be inferred.
   const unknown: string[] = [];
   for (const node of silent) {
     const { name } = node;
@@ -173,6 +213,7 @@ export function coverageOf(
     else if (!node.hasLeft) unknown.push(`any group that only ${name} has: this node does not respond`);
   }
 
+  // Find out which node is behind each URL that did not respond, either from its peers or from the previous backup.
   for (const { url, name, problem } of unreached) {
     const before = earlier.find((one) => one.url === url);
     const node = nodes.get(name ?? before?.name ?? '') ?? before;
@@ -184,6 +225,8 @@ export function coverageOf(
   const lacking = [...new Set(all.flatMap(({ groups }) => groups))].filter((group) => !saved.includes(group));
   const missing = lacking.map((group) => {
     const holders = all.filter(({ groups }) => groups.includes(group));
+    // `unasked` are the holders that are running but are not in `--node`. A holder that is in `--node` and did not
+    // respond was replaced by a copy above, so `includes` does not find it.
     const unasked = holders.filter((node) => known.includes(node));
     return unasked.length > 0
       ? `${groupText(group)}: add one of ${namesOf(unasked)} to --node`

@@ -1,3 +1,9 @@
+// The command `grp bench`, which measures grp on this machine and compares it with a "peer": an established system that
+// does the same job, such as Serf or etcd.
+//
+// The benchmark `swim` runs in this process (swim-run.ts), so it works in an installed grp. All the others are scripts
+// in the packages that they measure, and exist only in a clone of the repository. For those, the command validates the
+// flags, runs the script as a child process, and passes on its output.
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,16 +13,19 @@ import { cliError } from '../../frame/errors.ts';
 import { duration, list, text, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { startGuarded } from '../../frame/guarded-command.ts';
 
+/** How to run the script of one benchmark. */
 interface SourceBench {
-  /** Below `packages/`. */
+  /** The path of the script, relative to `packages/`. */
   readonly file: string;
+  /** Arguments that the script always gets. */
   readonly args?: readonly string[];
-  /** By peer, the arguments with which the benchmark also measures this peer. */
+  /** The values that `--against` accepts, each with the arguments that the script then gets. */
   readonly peers: Readonly<Record<string, readonly string[]>>;
-  /** The flags that it supports in addition to `--against`. */
+  /** The flags that the benchmark supports in addition to `--against`. */
   readonly takes?: readonly (keyof BenchFlags)[];
+  /** The largest cluster size that `--sizes` accepts (default: 32). */
   readonly sizeMax?: number;
-  /** It always prints JSON, and has no flag for it. */
+  /** True if the script always prints JSON, and so has no `--json` flag. */
   readonly hasNoTables?: boolean;
 }
 
@@ -29,7 +38,7 @@ interface BenchFlags {
   readonly logs?: string | undefined;
 }
 
-/** The benchmarks, which are in the packages that they measure. */
+/** The benchmarks, by the name that the user types. */
 export const sourceBenches: Readonly<Record<string, SourceBench>> = {
   swim: {
     file: 'cli/bench/swim.ts',
@@ -51,7 +60,10 @@ export const sourceBenches: Readonly<Record<string, SourceBench>> = {
   dfs: { file: 'dfs/bench/dfs.ts', peers: { ceph: ['--ceph'], none: [] } },
 };
 
-/** The commands of the peers. Without them, the benchmarks would only measure grp. */
+/**
+ * The executable of each peer. `buildArguments` checks that it is installed, because otherwise the benchmark would
+ * measure only grp although the user asked for a comparison.
+ */
 const commandsOfPeers: Readonly<Record<string, string>> = {
   serf: 'serf',
   etcd: 'etcd',
@@ -60,7 +72,8 @@ const commandsOfPeers: Readonly<Record<string, string>> = {
 };
 
 export const Bench = command(GrpCommand, {
-  hidden: true, // most benchmarks need a clone, which has `npm run bench`
+  // Most benchmarks need a clone of the repository, where people use `npm run bench` instead.
+  hidden: true,
   summary: 'Measure grp on this machine, and compare it with other systems',
   description: `Starts real processes, and ends them afterwards. Exit code 8: a guarantee was violated.
 
@@ -118,22 +131,26 @@ All but swim need a clone of the repository, where npm run bench -- NAME has mor
     const { signal, markUnfinished } = this.armSignals();
     const { child, exitCode } = startGuarded(command, { env: {}, keepsTerminal: true, stdio });
     let output = '';
-    child.stdout?.setEncoding('utf8').on('data', (part: string) => (output += part));
-    // The benchmark itself ends all its processes, and may print the figures so far.
+    child.stdout?.setEncoding('utf8').on('data', (part: string) => {
+      output += part;
+    });
+    // Signal only the script. It stops the processes that it has started, and may print the results so far.
     signal.addEventListener('abort', () => void child.kill('SIGTERM'), { once: true });
     const code = await exitCode;
+    // Exit code 8 means that the benchmark ran, but found a guarantee violated.
     if (code !== 0 && code !== 8) throw cliError('BENCH_FAILED', { context: { code } });
     process.exitCode = code;
+    // If the run was interrupted, exit with the code of the signal instead of 0.
     if (code === 0) markUnfinished();
     return isJson ? { schema: `grp.bench.${name}/1`, ...(JSON.parse(output) as object) } : {};
   },
 });
 
-/** The only benchmark that is part of the installed command. */
+/** Runs `grp bench swim`, the only benchmark that is part of the installed command. */
 async function benchSwim(grp: GrpCommand, flags: BenchFlags & { readonly against?: string | undefined }) {
   const { runSwimBench, swimBenchText } = await import('./swim-run.ts');
   const { signal, markUnfinished } = grp.armSignals();
-  // A benchmark takes long, so a terminal shows its progress also with --json.
+  // The benchmark takes a long time, so show its progress on a terminal even with --json.
   const isShown = !grp.jsonEnabled() || process.stderr.isTTY;
   const report = await runSwimBench({
     sizes: flags.sizes?.map(Number),
@@ -153,17 +170,20 @@ async function benchSwim(grp: GrpCommand, flags: BenchFlags & { readonly against
   return grp.show(report, () => swimBenchText(report, grp.terminal));
 }
 
-/** The arguments of a benchmark. @throws GrpError BENCH_PEER_UNKNOWN, BENCH_PEER_MISSING, BENCH_FLAG, BENCH_SIZE */
+/**
+ * Validates the flags for a benchmark, and returns the command-line arguments for its script.
+ * @throws GrpError BENCH_PEER_UNKNOWN, BENCH_PEER_MISSING, BENCH_FLAG, BENCH_SIZE
+ */
 export function buildArguments(name: string, against: string | undefined, flags: BenchFlags): readonly string[] {
   const { args = [], peers, takes = [], sizeMax = 32 } = sourceBenches[name] as SourceBench;
   if (against !== undefined && !Object.hasOwn(peers, against)) {
     throw cliError('BENCH_PEER_UNKNOWN', { context: { peer: against, name, peers: Object.keys(peers).join(', ') } });
   }
   const given = Object.entries(flags).filter(([, value]) => value !== undefined && value !== false);
-  const foreign = given.find(([flag]) => !takes.includes(flag as keyof BenchFlags));
-  if (foreign !== undefined) {
+  const unsupported = given.find(([flag]) => !takes.includes(flag as keyof BenchFlags));
+  if (unsupported !== undefined) {
     const known = takes.map((one) => `--${one}`).join(', ') || 'no flags but --against';
-    throw cliError('BENCH_FLAG', { context: { flag: foreign[0], name, takes: known } });
+    throw cliError('BENCH_FLAG', { context: { flag: unsupported[0], name, takes: known } });
   }
   const size = flags.sizes?.find((one) => !/^\d+$/.test(one) || Number(one) < 3 || Number(one) > sizeMax);
   if (size !== undefined) throw cliError('BENCH_SIZE', { context: { size, max: sizeMax } });
@@ -171,11 +191,11 @@ export function buildArguments(name: string, against: string | undefined, flags:
   if (peer !== undefined && spawnSync(peer, ['--version']).error !== undefined) {
     throw cliError('BENCH_PEER_MISSING', { context: { command: peer } });
   }
-  const shown = given.flatMap(([flag, value]) => {
+  const flagArguments = given.flatMap(([flag, value]) => {
     if (value === true) return [`--${flag}`];
     return [`--${flag}`, flag === 'steady' ? `${String(value)}ms` : String(value)];
   });
-  return [...args, ...(against === undefined ? [] : (peers[against] ?? [])), ...shown];
+  return [...args, ...(against === undefined ? [] : (peers[against] ?? [])), ...flagArguments];
 }
 
 export const benchCommands = { bench: Bench };

@@ -1,4 +1,19 @@
-// What `run.ts` measures on clusters of grp and of serf, and how it judges the figures.
+// The measurements of `grp bench swim`, which swim-run.ts runs and prints. They show how quickly a crash, a leave or a
+// join reaches every member of a cluster, and what an idle cluster costs in traffic, CPU time and memory.
+//
+// Each member is a real process on loopback. A `Driver` starts the processes of one system, grp or Serf, and reports
+// each change in a member's list of members as `News`. The rest of the code is the same for both systems.
+//
+// `measureSize` starts a cluster of one size and takes it through a series of rounds:
+// 1. An idle period (`steadyState`).
+// 2. Crashes, in which members are killed with SIGKILL and then restarted (`killRound`).
+// 3. "Moves", in which one member leaves gracefully and a new member joins (`moveRound`).
+//
+// Before each round the cluster must be "whole": every member lists exactly the running members as alive. The result of
+// a change is a `Spread`: the time until the first list showed the change, and the time until the last list did. A
+// running member that some list reports as down or as having left is "wronged", which is a false positive.
+//
+// Finally, `judge` checks grp's results against its guarantees, and `compare` puts them next to Serf's.
 import { spawn, spawnSync } from 'node:child_process';
 import { createWriteStream, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
@@ -21,51 +36,55 @@ import { startGuarded } from '../../frame/guarded-command.ts';
 const host = '127.0.0.1';
 const readyMs = 60_000;
 
-/** A change of one member in one list. */
+/** An event in one member's list: `observer` has seen the member `about` join, become suspect, go down or leave. */
 export interface News {
-  /** When it arrived in this process, in ms of `performance.now()`. */
+  /** When the event arrived in this process, by `performance.now()`. */
   readonly at: number;
-  /** The member with this list. */
   readonly observer: string;
   readonly about: string;
   readonly kind: 'join' | 'suspect' | 'down' | 'leave';
 }
 
-/** A member on loopback. `control` is its port for operators: HTTP for grp, RPC for serf. */
+/**
+ * The name and the ports of a member. `port` is for gossip, and `control` is for operators: HTTP in grp, RPC in Serf.
+ */
 export interface Slot {
   readonly name: string;
   readonly port: number;
   readonly control: number;
 }
 
-/** The process of a member, which ends with this one. */
+/** The process of a member. It is killed if the benchmark process exits. */
 export interface Started {
   readonly pid: number;
   readonly kill: (signal: NodeJS.Signals) => void;
   readonly ended: Promise<unknown>;
-  /** Resolves when its news can arrive. */
+  /** Resolves when the member has started and the driver is receiving its events. */
   readonly ready: Promise<unknown>;
 }
 
-/** Datagrams with their IP headers. */
+/** An amount of network traffic. `ipBytes` includes the IP headers. */
 export interface Traffic {
   readonly packets: number;
   readonly ipBytes: number;
 }
 
-/** Starts the members of one system. Everything else is the same for all systems. */
+/** Starts and queries the members of one system. */
 export interface Driver {
   readonly system: 'grp' | 'serf';
   readonly version: string;
-  /** @param seed the port of a member through which it joins; the first one has none */
+  /**
+   * Starts a member, and calls `onNews` for each event in its list.
+   * @param seed the port of the member to join through, or undefined for the cluster's first member
+   */
   start(slot: Slot, seed: number | undefined, onNews: (news: News) => void): Started;
-  /** The names that its list has as alive. */
+  /** Returns the names that this member lists as alive. */
   alive(slot: Slot): Promise<readonly string[]>;
-  /** What it has sent by its own count, if it counts. */
+  /** Returns what this member has sent according to its own counters. Only the grp driver has this. */
   readonly sent?: (slot: Slot) => Promise<Traffic>;
 }
 
-/** Node processes with the default preset, whose news come from the event stream. */
+/** Runs grp nodes with the default settings, and follows each node's HTTP event stream. */
 export function grpDriver(dir: string, version: string): Driver {
   const clientOf = ({ control }: Slot): NodeClient => NodeClient.local(`http://${host}:${control}`, 5_000);
   const listen = async (slot: Slot, pid: number, onNews: (news: News) => void): Promise<void> => {
@@ -79,7 +98,8 @@ export function grpDriver(dir: string, version: string): Driver {
         }
       }
     };
-    follow().catch(() => {}); // it was killed, so its list no longer matters
+    // The stream breaks when the member is killed, and then its list no longer matters.
+    follow().catch(() => {});
   };
   return {
     system: 'grp',
@@ -117,7 +137,7 @@ const linePatterns: readonly (readonly [News['kind'], RegExp])[] = [
   ['suspect', /\bmemberlist: Suspect (\S+) has failed/],
 ];
 
-/** The news in a line of an agent's log. Undefined: the line has none. */
+/** Parses a line of a Serf agent's log. Returns undefined if the line is not about a change of membership. */
 export function newsOfLine(observer: string, line: string, at: number): News | undefined {
   for (const [kind, pattern] of linePatterns) {
     const about = pattern.exec(line)?.[1];
@@ -126,7 +146,10 @@ export function newsOfLine(observer: string, line: string, at: number): News | u
   return undefined;
 }
 
-/** The version of serf, from its package if there is one, because serf itself may report an older one. */
+/**
+ * Returns the version of Serf, or undefined if it is not installed. The version of the Debian package is preferred,
+ * because the binary may report an older one.
+ */
 export function serfVersion(): string | undefined {
   const { status, stdout } = spawnSync('serf', ['version'], { encoding: 'utf8' });
   if (status !== 0) return undefined;
@@ -134,7 +157,7 @@ export function serfVersion(): string | undefined {
   return (debian.stdout || stdout.split('\n', 1)[0]?.replace(/^Serf\s+/, ''))?.trim();
 }
 
-/** Serf agents with the LAN profile, whose news come from their logs. */
+/** Runs Serf agents with the LAN profile, and parses the events from their logs. */
 export function serfDriver(dir: string, version: string): Driver {
   mkdirSync(dir, { recursive: true });
   return {
@@ -154,12 +177,13 @@ export function serfDriver(dir: string, version: string): Driver {
             const news = newsOfLine(name, line, performance.now());
             log.write(`${line}\n`);
             if (news !== undefined) onNews(news);
-            // The last line of its banner; everything after it is log.
+            // This is the last line of the agent's startup banner. The log follows it.
             if (line.includes('Log data will now stream in')) done();
           });
         }
       });
-      ready.catch(() => {}); // it may end long after it was ready
+      // Avoid an unhandled rejection if the agent exits while nobody is waiting for `ready`.
+      ready.catch(() => {});
       return { pid: child.pid ?? 0, kill, ended: exitCode, ready };
     },
     async alive({ control }) {
@@ -170,13 +194,13 @@ export function serfDriver(dir: string, version: string): Driver {
   };
 }
 
-/** The size of a measurement. */
+/** How much to measure, and how long to wait for each step. */
 export type Plan = ReturnType<typeof planOf>;
 
-/** The size at which three are killed at once. */
+/** Only clusters of this size get "triples": rounds in which three members are killed simultaneously. */
 const tripleSize = 10;
 
-/** The full measurement, or with `quick` a short test. Single values can be set for both. */
+/** Returns the full plan, or a short one with `quick`. The other options override single values of either plan. */
 export function planOf(given: {
   readonly sizes?: readonly number[] | undefined;
   readonly runs?: number | undefined;
@@ -187,37 +211,42 @@ export function planOf(given: {
   const kills = given.runs ?? (quick ? 3 : 20);
   return {
     sizes: given.sizes ?? (quick ? [5] : [5, 10, 30]),
-    /** How many single members are killed, for each size. */
+    /** The number of rounds that kill one member, for each size. */
     kills,
-    /** Rounds of three killed at once, in the clusters of ten. */
+    /** The number of rounds that kill three members, in a cluster of `tripleSize`. */
     triples: Math.ceil(kills * 0.3),
-    /** Leaves, each followed by a join, for each size. */
+    /** The number of rounds with a leave and a join, for each size. */
     moves: Math.ceil(kills * 0.4),
+    /** How long to measure the idle cluster. 0 skips this round. */
     steadyMs: given.steadyMs ?? (quick ? 5_000 : 60_000),
-    /** The next round starts when all lists are complete and no news has arrived for this time. */
+    /** The next round starts when the cluster is whole and no event has arrived for this long. */
     quietMs: quick ? 1_000 : 1_500,
+    /** How long to wait before measuring the idle cluster. */
     settleMs: quick ? 1_000 : 5_000,
-    /** A list without the news after this time has missed it. */
+    /** A member that has not reported a change after this long is considered to have missed it. */
     missedMs: 30_000,
+    /** How long to wait for the cluster to become whole and quiet before replacing it. */
     wholeTimeoutMs: 60_000,
   };
 }
 
 /**
- * One round, in which members are killed at the same time by SIGKILL. Times are ms since then. Null: some list has
- * missed it. For several victims, the one that was noticed last counts.
+ * The result of one crash round. Times are in ms since the SIGKILL. `firstMs` is null if no member detected the crash,
+ * and `lastMs` is null if any member missed it. With several victims, each is the latest of the victims' times.
  */
 export interface DetectionRun extends Spread {
   readonly victims: readonly string[];
-  /** Until the first member suspected one of them. */
+  /** The time until any member first suspected a victim, or null if no suspicion was reported. */
   readonly suspectedMs: number | null;
-  /** Lists that reported a running member as gone, as `observer: member`. */
+  /** The false positives during this round, each as `observer: member`. */
   readonly wronged: readonly string[];
-  /** All news of the round, to find the reason. Only after a failed round. */
+  /**
+   * For debugging a round that was too slow or had a false positive: up to 500 events, starting 5 s before the kill.
+   */
   readonly news?: readonly (Omit<News, 'at'> & { readonly ms: number })[];
 }
 
-/** One leave or join, in the lists of all others: ms from the signal, or from the start of the new process. */
+/** How quickly one leave or join reached the other members, in ms since the SIGINT or the start of the new member. */
 export interface MoveRun extends Spread {
   readonly type: 'leave' | 'join';
   readonly member: string;
@@ -229,31 +258,36 @@ export type SizeResult = ReturnType<typeof emptyResult>;
 function emptyResult(members: number) {
   return {
     members,
-    /** The load of the machine at the start. */
+    /** The machine's one-minute load average at the start. */
     load: round(loadavg()[0] ?? 0, 2),
-    /** For each started cluster, the time from the first process to complete lists. */
+    /** For each cluster that formed, the time from starting its first process until it was whole and quiet. */
     formedMs: [] as number[],
     steady: null as Awaited<ReturnType<typeof steadyState>> | null,
     kills: [] as DetectionRun[],
     triples: [] as DetectionRun[],
     moves: [] as MoveRun[],
-    /** Lists that reported a running member as gone, at any time, as `observer: member`. */
+    /** All false positives, including those between rounds, each as `observer: member`. */
     wronged: [] as string[],
-    /** Suspicions of running members; harmless when refuted. */
+    /** How often a running member was suspected. This is harmless if the member refutes the suspicion. */
     healthySuspected: 0,
-    /** The cases in which the lists did not become complete. The cluster was replaced then. */
+    /** An error message for each time that the cluster did not become whole and had to be abandoned. */
     notWhole: [] as string[],
   };
 }
 
 export interface Member extends Slot {
+  /** Whether the benchmark has started the member and has not stopped it since. The lists are checked against this. */
   isUp: boolean;
   process?: Started;
 }
 
+/** Thrown if a cluster does not become whole and quiet within `wholeTimeoutMs`. */
 class NotWhole extends Error {}
 
-/** The cluster that is measured. Its first member is the seed, and runs until the end. */
+/**
+ * A running cluster and the events that its members have reported. The first member is the seed, through which the
+ * others join. No round stops it.
+ */
 class Cluster {
   readonly news: News[] = [];
   readonly wronged: string[] = [];
@@ -269,7 +303,7 @@ class Cluster {
     return this.members.filter(({ isUp }) => isUp);
   }
 
-  /** Starts new members at the same time, through the seed. */
+  /** Creates members with new names and ports, and starts them concurrently. */
   async add(count: number): Promise<void> {
     const ports = await freeBasePorts(host, count);
     const first = this.members.length + 1;
@@ -278,20 +312,22 @@ class Cluster {
     await this.start(added);
   }
 
+  /** Starts or restarts members, and waits until all of them are ready. */
   async start(members: readonly Member[]): Promise<void> {
     const { driver, signal } = this.options;
     const seed = this.up[0]?.port;
     signal.throwIfAborted();
     for (const member of members) {
       member.isUp = true;
-      member.process = driver.start(member, seed, (news) => this.#hear(news));
-      member.process.ended.catch(() => {}); // then it is never ready either
+      member.process = driver.start(member, seed, (news) => this.#recordNews(news));
+      // A process that cannot start never becomes ready either, so `ready` reports the failure.
+      member.process.ended.catch(() => {});
     }
     await Promise.race([Promise.all(members.map(async ({ process }) => process?.ready)), once(signal, 'abort')]);
     signal.throwIfAborted();
   }
 
-  /** Ends members with a signal. Returns the time just before. */
+  /** Stops members with a signal. Returns the time just before the first signal was sent. */
   end(members: readonly Member[], signal: NodeJS.Signals): number {
     const at = performance.now();
     for (const member of members) {
@@ -301,7 +337,10 @@ class Cluster {
     return at;
   }
 
-  /** Waits until each observer has reported this of a member, and measures when the first and the last one did. */
+  /**
+   * Waits, for at most `missedMs`, until every observer has reported an event of this kind about the member. Returns
+   * how long after `since` the first and the last observer reported it.
+   */
   async spread(kind: News['kind'], about: Member, observers: readonly Member[], since: number): Promise<Spread> {
     const { plan, signal } = this.options;
     const times = (): readonly number[] => {
@@ -312,15 +351,19 @@ class Cluster {
     return spreadOf(times(), since, observers.length);
   }
 
-  /** Waits until every list has exactly the running members, and no news has arrived for a while. @throws NotWhole */
+  /**
+   * Waits until the cluster is whole and no event has arrived for `quietMs`.
+   * @throws NotWhole
+   */
   async untilQuiet(): Promise<void> {
     const { plan, signal, driver } = this.options;
     const began = performance.now();
     const isQuiet = (): boolean => performance.now() - Math.max(began, this.news.at(-1)?.at ?? 0) >= plan.quietMs;
     let reason = '';
     const poll = async (): Promise<boolean> => {
-      const wrong = isQuiet() ? await this.#incomplete() : undefined;
+      const wrong = isQuiet() ? await this.#findWrongLists() : undefined;
       reason = wrong === undefined ? 'news kept coming' : `not the list of ${wrong.join(', ')}`;
+      // Check `isQuiet` again, because an event may have arrived while the lists were being fetched.
       return wrong?.length === 0 && isQuiet();
     };
     const everyMs = Math.min(250, plan.quietMs + 1);
@@ -334,7 +377,8 @@ class Cluster {
     await Promise.allSettled(this.members.map(async ({ process }) => process?.ended));
   }
 
-  #hear(news: News): void {
+  /** Records an event, and counts it if it accuses a running member. Events from stopped members are ignored. */
+  #recordNews(news: News): void {
     const isUp = (name: string): boolean => this.up.some((member) => member.name === name);
     if (!isUp(news.observer)) return;
     this.news.push(news);
@@ -343,7 +387,8 @@ class Cluster {
     if (news.kind === 'down' || news.kind === 'leave') this.wronged.push(`${news.observer}: ${news.about}`);
   }
 
-  async #incomplete(): Promise<readonly string[]> {
+  /** Returns the names of the members that do not respond, or that do not list exactly the running members as alive. */
+  async #findWrongLists(): Promise<readonly string[]> {
     const wanted = this.up.map(({ name }) => name).toSorted();
     const lists = await Promise.all(this.up.map((member) => this.options.driver.alive(member).catch(() => [])));
     return this.up.filter((_, index) => lists[index]?.toSorted().join() !== wanted.join()).map(({ name }) => name);
@@ -358,18 +403,19 @@ export interface MeasureOptions {
   readonly onProgress: (text: string) => void;
 }
 
-/** A cluster whose lists do not become complete is replaced; after this many, the remaining rounds are left out. */
+/** A cluster that does not become whole is replaced. After this many clusters, the remaining rounds are skipped. */
 const clustersMax = 5;
 
 /**
- * Starts a cluster, then measures it without changes, with crashes, and with leaves and joins. Each round starts with
- * complete lists, and stores its result itself.
+ * Runs all rounds of the plan for one system and one cluster size. If the cluster does not become whole again after a
+ * round, a new cluster continues with the next round.
  */
 export async function measureSize(options: MeasureOptions): Promise<SizeResult> {
   const { driver, members, plan, onProgress } = options;
   const result = emptyResult(members);
   const random = systemRandom();
   const say = (what: string): void => onProgress(`${driver.system}, ${members} members: ${what}`);
+  // Each round stores its result as soon as it has one, so the result survives if the round then throws `NotWhole`.
   const killing = (count: number, runs: DetectionRun[], planned: number) => async (cluster: Cluster) =>
     killRound(cluster, count, random, (run) => {
       runs.push(run);
@@ -398,6 +444,7 @@ export async function measureSize(options: MeasureOptions): Promise<SizeResult> 
     const cluster = new Cluster(options);
     try {
       const began = performance.now();
+      // The seed must be ready before the others can join through it.
       await cluster.add(1);
       await cluster.add(members - 1);
       await cluster.untilQuiet();
@@ -415,10 +462,13 @@ export async function measureSize(options: MeasureOptions): Promise<SizeResult> 
   return result;
 }
 
-/** The guaranteed limits for the first and for the last list. */
+/** grp guarantees that a crash shows in the first list, and in the last list, within these times. */
 const limits = { firstMs: 5_000, lastMs: 6_000 } as const;
 
-/** Kills random members except the seed at a random time, waits for all lists, and starts the victims again. */
+/**
+ * Kills `count` random members other than the seed, measures how long the others take to detect it, and restarts the
+ * victims. It begins with a random delay, so that the crashes fall at different points of the probe interval.
+ */
 async function killRound(
   cluster: Cluster,
   count: number,
@@ -449,12 +499,15 @@ async function killRound(
   await cluster.untilQuiet();
 }
 
-/** Null if one of them is null, because it never happened. */
+/** Returns the latest of the times, or null if any of them is null, which means "never". */
 function latest(times: readonly (number | null)[]): number | null {
   return times.reduce((late, time) => (late === null || time === null ? null : Math.max(late, time)), 0);
 }
 
-/** A random member except the seed leaves on SIGINT. Then a new one with a new name joins through the seed. */
+/**
+ * Makes a random member other than the seed leave with SIGINT, and then adds a member with a new name. Measures both
+ * changes.
+ */
 async function moveRound(cluster: Cluster, random: Random, onRun: (run: MoveRun) => void): Promise<void> {
   await sleep(fraction(random) * 1_000, undefined, { signal: cluster.options.signal });
   const leaver = pick(random, cluster.up.slice(1)) as Member;
@@ -472,8 +525,11 @@ async function moveRound(cluster: Cluster, random: Random, onRun: (run: MoveRun)
 }
 
 /**
- * The traffic of a cluster without changes, per member and second. `wire` has what was captured, `own` the datagrams that
- * the members have counted, `cpuPercent` a share of one core, and `residentBytes` the memory of one process. Null: unknown.
+ * Measures an idle cluster. The results are averages per member, and are null if they could not be measured:
+ * - `wire` is the traffic per second that the packet capture saw. Without a capture, `wireMissing` says why.
+ * - `own` is the UDP traffic per second according to the members' own counters.
+ * - `cpuPercent` is the CPU usage, as a percentage of one core.
+ * - `residentBytes` is the resident memory at the end.
  */
 async function steadyState({ up, options: { driver, plan, signal } }: Cluster) {
   await sleep(plan.settleMs, undefined, { signal });
@@ -507,6 +563,7 @@ async function steadyState({ up, options: { driver, plan, signal } }: Cluster) {
       wire: from && to ? { udp: rate(from.udp, to.udp), tcp: rate(from.tcp, to.tcp) } : null,
       ...(typeof capture === 'string' && { wireMissing: capture }),
       own: driver.sent === undefined ? null : rate(before.own, after.own),
+      // CPU time and memory both come from /proc, but only the memory reading turns into NaN if that fails.
       cpuPercent: Number.isNaN(after.residentBytes) ? null : share((after.cpuSeconds - before.cpuSeconds) * 100, 3),
       residentBytes: Number.isNaN(after.residentBytes) ? null : Math.round(after.residentBytes / up.length),
     };
@@ -515,9 +572,11 @@ async function steadyState({ up, options: { driver, plan, signal } }: Cluster) {
   }
 }
 
-// Node.js has no packet sockets, but Python has. The program counts packets from or to the ports of the members, and
-// responds to each line with the sums. On loopback, each packet is seen when sent and when it arrives, so only sent
-// ones count.
+// A Python program that captures packets, because Node.js has no packet sockets. It counts the UDP and TCP packets from
+// or to the ports in its arguments. It prints the totals as JSON once at the start, and again for each line on stdin.
+//
+// On loopback, every packet appears twice, once outgoing and once incoming. The program therefore counts only outgoing
+// packets (`direction == 4`, PACKET_OUTGOING) of IPv4 (`protocol == 0x0800`).
 const captureProgram = `
 import json, select, socket, struct, sys
 ports = set(map(int, sys.argv[1:]))
@@ -543,13 +602,17 @@ while True:
         print(json.dumps(seen), flush=True)
 `;
 
-/** Starts a packet capture on loopback, the same for all systems. A text says why it is not possible. */
+/**
+ * Starts a packet capture on loopback, which measures both systems in the same way. If capturing is not possible,
+ * returns a string that says why.
+ */
 async function openCapture(ports: readonly number[]) {
   const child = spawn('python3', ['-I', '-c', captureProgram, ...ports.map(String)], {
     stdio: ['pipe', 'pipe', 'ignore'],
   });
+  // These errors can be ignored: if the program cannot start or has exited, its output ends, which the reader notices.
   child.on('error', () => {});
-  child.stdin.on('error', () => {}); // the program has ended, so its output ends, too
+  child.stdin.on('error', () => {});
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   if ((await lines.next()).done === true) return 'it needs Linux, root and python3';
   return {
@@ -561,7 +624,7 @@ async function openCapture(ports: readonly number[]) {
   };
 }
 
-/** The memory of processes. NaN: the system does not report it, or one of them has ended. */
+/** Returns the total resident memory of the processes, or NaN if there is no /proc or a process has exited. */
 function readResidentBytes(pids: readonly number[]): number {
   try {
     const statuses = pids.map((pid) => readFileSync(`/proc/${pid}/status`, 'latin1'));
@@ -572,8 +635,8 @@ function readResidentBytes(pids: readonly number[]): number {
 }
 
 /**
- * Percentiles by nearest rank, so each one is a measured value. Null means that something never happened, and counts as
- * Infinity. Undefined: there are no values.
+ * Returns percentiles of the values, or undefined if there are none. It uses the nearest-rank method, so each
+ * percentile is a value that was measured. A null, which means "never", is treated as Infinity.
  */
 export function summarize(values: readonly (number | null)[]) {
   if (values.length === 0) return undefined;
@@ -589,6 +652,7 @@ function secondsText(ms: number | null): string {
   return ms === null ? 'never' : `${(ms / 1_000).toFixed(2)} s`;
 }
 
+/** The result of checking one measurement against its limit. `kept` is true if it is within the limit. */
 export interface Verdict {
   readonly what: string;
   readonly measured: string;
@@ -596,12 +660,18 @@ export interface Verdict {
   readonly kept: boolean;
 }
 
-/** UDP with IP headers per member and second, up to ten members. */
+/**
+ * The guaranteed limit on the UDP bytes that an idle member sends per second, including IP headers. It applies to
+ * clusters of up to ten members.
+ */
 const udpBytesMax = 170;
-/** A shorter quiet time says little about bytes per second. */
+/** `udpBytesMax` is checked only after an idle period of at least this length. A shorter one gives no reliable rate. */
 const steadySecondsMin = 30;
 
-/** Compares the figures of grp with its guarantees, of which a violated one is a failure, and with further goals. */
+/**
+ * Checks grp's results. `promises` are its guarantees, and the benchmark fails if one is violated. `targets` are
+ * stricter goals, which are only reported.
+ */
 export function judge(sizes: readonly SizeResult[]) {
   const first = ({ firstMs }: Spread) => firstMs;
   const last = ({ lastMs }: Spread) => lastMs;
@@ -629,6 +699,7 @@ function atMost(what: string, bytes: number, max: number): Verdict {
   return { what, measured: `${bytes} B`, wanted: `≤ ${max} B`, kept: bytes <= max };
 }
 
+/** Checks the worst or the median time against a limit. Returns no verdict if nothing was measured. */
 function within(
   what: string,
   times: readonly (number | null)[],
@@ -642,6 +713,7 @@ function within(
   return [{ what, measured, wanted: `≤ ${limitMs / 1_000} s`, kept: value <= limitMs }];
 }
 
+/** Checks that `found` is empty. */
 function none(what: string, found: readonly string[]): Verdict {
   const measured = found.length === 0 ? 'none' : found.slice(0, 5).join('; ');
   return { what, measured, wanted: 'none', kept: found.length === 0 };
@@ -655,7 +727,7 @@ const moved = (type: MoveRun['type'], end: keyof Spread): Times => {
   return ({ moves }) => moves.filter((move) => move.type === type).map((move) => move[end]);
 };
 
-/** What is measured in seconds, and which percentiles are shown. */
+/** The timing rows of the report: a label, a function that selects the times, and the percentiles to show. */
 const times: readonly (readonly [what: string, of: Times, parts: readonly Part[]])[] = [
   ['killed: first list', ({ kills }) => kills.map(({ firstMs }) => firstMs), all],
   ['killed: last list', ({ kills }) => kills.map(({ lastMs }) => lastMs), all],
@@ -667,7 +739,7 @@ const times: readonly (readonly [what: string, of: Times, parts: readonly Part[]
   ['leave: last list', moved('leave', 'lastMs'), ['p50', 'max']],
 ];
 
-/** All figures of a cluster, also those that were not measured. */
+/** Returns every row of the report for one cluster size. The value is null if it was not measured. */
 function figuresOf(size: SizeResult): readonly (readonly [what: string, unit: string, value: number | null])[] {
   const { wronged, steady } = size;
   const { wire, own, cpuPercent, residentBytes } = steady ?? {};
@@ -686,10 +758,15 @@ function figuresOf(size: SizeResult): readonly (readonly [what: string, unit: st
   ];
 }
 
-/** One figure of both systems; null: not measured. `ratio` is that of grp divided by that of the other system. */
+/**
+ * One row of the comparison. `ours` and `theirs` are null if they were not measured, and `ratio` is grp's value divided
+ * by Serf's.
+ */
 export type Comparison = ReturnType<typeof compare>[number];
 
-/** Compares all figures of both systems, by size. Figures that neither has are left out. */
+/**
+ * Pairs the results of the two systems for each cluster size. Rows that neither system has a value for are left out.
+ */
 export function compare(ours: readonly SizeResult[], theirs: readonly SizeResult[]) {
   return ours.flatMap((size) => {
     const other = theirs.find(({ members }) => members === size.members);
@@ -699,12 +776,13 @@ export function compare(ours: readonly SizeResult[], theirs: readonly SizeResult
       if (a === null && b === null) return [];
       const ratio = a !== null && b ? a / b : NaN;
       const isReal = Number.isFinite(ratio) && Number.isFinite(b);
-      const row = { members: size.members, what, unit, ours: said(a), theirs: said(b) };
+      const row = { members: size.members, what, unit, ours: reportedValue(a), theirs: reportedValue(b) };
       return [{ ...row, ratio: isReal ? round(ratio, 2) : null }];
     });
   });
 }
 
-function said(value: number | null): number | 'never' | null {
+/** Replaces Infinity, which JSON cannot represent, with 'never'. */
+function reportedValue(value: number | null): number | 'never' | null {
   return value === null || Number.isFinite(value) ? value : 'never';
 }

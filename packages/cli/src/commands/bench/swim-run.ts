@@ -1,4 +1,8 @@
-// The membership beside Serf's, on this machine. Both systems take turns, for each size, so that other load affects both.
+// Runs `grp bench swim`, which compares grp's SWIM membership with Serf's on this machine, and formats the report. The
+// measurements themselves are in swim-measure.ts.
+//
+// For each cluster size, grp is measured first and Serf right after it, so that other load on the machine affects both
+// about equally.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir, totalmem } from 'node:os';
 import { join } from 'node:path';
@@ -22,23 +26,25 @@ import { makeFolder } from '../../client/cluster-state.ts';
 type SwimBenchOptions = Parameters<typeof planOf>[0] & {
   /** The version of grp. */
   readonly version: string;
+  /** `none` measures only grp. With any other value, Serf is measured too if it is installed. */
   readonly against: string | undefined;
-  /** The directory for the logs of all members. Undefined: they are not kept. */
+  /** The directory for the members' logs. If it is undefined, the logs are deleted afterwards. */
   readonly logs: string | undefined;
-  /** Ends the benchmark with the figures so far. */
+  /** Stops the benchmark early. The report then covers the measurements that were complete. */
   readonly signal: AbortSignal;
   readonly onProgress: (line: string) => void;
 };
 
 type SwimBenchReport = Awaited<ReturnType<typeof runSwimBench>>;
 
-/** Measures real clusters, and ends all their processes. */
+/** Starts and measures real clusters of each size, stops all their processes, and returns the report. */
 export async function runSwimBench({ version, against, logs, signal, onProgress, ...wanted }: SwimBenchOptions) {
   const plan = planOf(wanted);
   const serf = against === 'none' ? undefined : serfVersion();
   if (serf === undefined && against !== 'none') onProgress('serf is not installed: measuring ours alone');
   const folder = logs ?? mkdtempSync(join(tmpdir(), 'grp-bench-'));
-  // Its own directories are made with `recursive`, which never returns below /proc.
+  // Fail here if `--logs` cannot be created. The drivers use `mkdir` with `recursive`, which never returns for a path
+  // below /proc.
   await makeFolder(join(folder, `grp-${plan.sizes[0]}`), { isPlain: true });
   const startedAt = new Date();
   const loadBefore = load();
@@ -78,7 +84,7 @@ export async function runSwimBench({ version, against, logs, signal, onProgress,
   });
 }
 
-/** The figures as tables. */
+/** Formats the report as three tables: the measurements, the guarantees, and the goals that are not guaranteed. */
 export function swimBenchText(report: SwimBenchReport, terminal: ReturnType<typeof terminalOf>): string {
   const {
     comparisons,

@@ -1,4 +1,12 @@
-// What the chat commands have in common: they find the servers and the login, and print messages.
+// The base class and the helpers that the `grp chat` commands share.
+//
+// A command that acts for a chat user does not use the nodes' HTTP API, which is meant for operators. It connects a
+// `ChatClient` to the chat servers' own port. `ChatCommand` finds the addresses of those servers and the session that
+// `grp chat login` has saved (logins.ts), and adds hints to errors.
+//
+// A saved login can have two lists of addresses: `servers`, which were used to log in, and `learnt`, which the chat
+// itself reported most recently. With the second list, a login keeps working after the first servers have been
+// replaced.
 import type { ChatClient, ChatMessage } from '@grp/chat';
 import { GrpError, sanitizeText, formatAddress, parseAddress, shellWord, silentLogger } from '@grp/core';
 import { isLoopback } from '@grp/core/edge';
@@ -17,13 +25,13 @@ import { readClusterFile } from '../../frame/input.ts';
 import { type Colours, localTime } from '../../frame/output.ts';
 import { portOffsets, withDefaultPort, withoutBarePorts } from '../../frame/values.ts';
 
-/** The flags for the servers. */
+/** The flags that select the chat servers. */
 export const chatFlags = connectionFlags({
   servers: list('ports of chat servers, if --node does not find them; one running server is enough', 'HOST:PORT'),
   'cluster-config': verbatim('file that names the servers: cluster_config.json', 'FILE', { aliases: ['config-file'] }),
 });
 
-/** The flags for the servers and the account. */
+/** The flags that select the chat servers and the logged-in account. */
 export const sessionFlags = connectionFlags({
   ...chatFlags,
   as: text('which account to use if several are logged in (default: the last one)', 'NAME'),
@@ -31,21 +39,26 @@ export const sessionFlags = connectionFlags({
 
 type ChatFlagValues = GlobalFlags & Partial<Interfaces.InferredFlags<typeof sessionFlags>>;
 
-/** A change of the leader takes less than one second. A longer wait means that there is no majority. */
+/** A leader election normally takes less than a second, so a wait this long means that there is no majority. */
 export const timeoutMsDefault = 10_000;
 
+/** The timeout of optional requests that follow the real work of a command, and must not delay it for long. */
 const learnTimeoutMs = 1_000;
 
-/** Where a command finds the chat. */
+/** The addresses of the chat servers that a command uses. */
 interface Servers {
+  /** The addresses to connect to. */
   readonly all: readonly string[];
-  /** Those that a login keeps. Undefined: the local cluster, whose directory has the addresses. */
+  /** The addresses to save with a login. Undefined for the local cluster, because its directory already has them. */
   readonly kept: readonly string[] | undefined;
 }
 
-/** The base of the chat commands. It finds the servers and the login. */
+/** The base class of the commands that connect to the chat servers as a client. */
 export abstract class ChatCommand extends GrpCommand {
-  /** Runs `work` with a client and the name of the account that it is logged in as, and closes the client. */
+  /**
+   * Runs `work` with a client that uses the saved login, and with the name of that account. Afterwards, it refreshes
+   * the login's `learnt` servers and closes the client. If nobody is logged in, `work` still runs, with an empty name.
+   */
   async withChat<Value>(
     flags: ChatFlagValues,
     work: (client: ChatClient, name: string) => Promise<Value>,
@@ -55,15 +68,19 @@ export abstract class ChatCommand extends GrpCommand {
     try {
       return await this.withServers(flags, async (client, { kept }) => {
         const value = await work(client, login?.name ?? '');
-        // Other servers may be those of a copy of the chat, in which the session is valid, too.
+        // Refresh `learnt` only if the command used the login's own servers. Other servers may belong to a copy of the
+        // chat, such as a restored backup, which accepts the same session.
         if (login?.servers === undefined || String(kept) !== String(login.servers)) return value;
         const learnt = await learntServers(client);
-        const cannotWrite = (): void => {}; // the command has succeeded, and the login keeps the servers that it has
+        // The command has already succeeded, so a failed write only leaves the login with its old list.
+        const cannotWrite = (): void => {};
         if (learnt !== undefined) await keepLearnt(login.dir, login, learnt).catch(cannotWrite);
         return value;
       });
     } catch (cause) {
       if (login !== undefined || !(cause instanceof GrpError) || cause.kind === 'usage') throw cause;
+      // Nobody is logged in, which probably explains the error: without a login's addresses, the command may not even
+      // find a server. So suggest logging in, unless the user named the servers and the error is about something else.
       const { code, kind, message, context } = cause;
       const isNamed = (flags.node ?? flags.servers ?? flags['cluster-config']) !== undefined;
       if (isNamed && code !== 'CHAT_NOT_LOGGED_IN') throw cause;
@@ -71,7 +88,10 @@ export abstract class ChatCommand extends GrpCommand {
     }
   }
 
-  /** The same for work that needs no login. */
+  /**
+   * Runs `work` with a client for the chat servers, and then closes the client. Commands that need no login, such as
+   * `register` and `login`, call this directly.
+   */
   async withServers<Value>(
     flags: ChatFlagValues,
     work: (client: ChatClient, servers: Servers) => Promise<Value>,
@@ -86,7 +106,7 @@ export abstract class ChatCommand extends GrpCommand {
       servers: servers.all,
       token: login?.token,
       config: { timeoutMs },
-      logger: silentLogger, // the command says what it waits for
+      logger: silentLogger, // `withWaitingNote` already tells the user about delays
       ...(isSecure && { tls }),
     });
     try {
@@ -99,7 +119,15 @@ export abstract class ChatCommand extends GrpCommand {
     }
   }
 
-  /** The first of: those that flags name, the living nodes of the local cluster, those of the login, the default node. */
+  /**
+   * Chooses the chat servers. The first case that applies wins:
+   * 1. With `--servers` or `--cluster-config`: the servers named there.
+   * 2. If `--node` is the id of a node in the running local cluster: that node.
+   * 3. Without `--node` and without local chat nodes: the servers saved with the login, if it has any.
+   * 4. With `--node`, or if no local cluster is running: the chat addresses of the named nodes or of the default node.
+   * 5. Otherwise: the live chat nodes of the local cluster, or all of its chat nodes if none is alive.
+   * @throws GrpError CHAT_NO_SERVERS
+   */
   async #servers(flags: ChatFlagValues, login: Login | undefined): Promise<Servers> {
     const named = await namedServers(flags);
     if (named !== undefined) return { all: named, kept: named };
@@ -109,7 +137,7 @@ export abstract class ChatCommand extends GrpCommand {
     if (known !== undefined) return this.#localServers(flags, [known]);
     const nodes = state?.nodes.filter(({ roles }) => roles.includes('chat')) ?? [];
     if (flags.node === undefined && nodes.length === 0 && login?.servers !== undefined) {
-      // With --local, the response depends on the server.
+      // With --local, the result depends on which replica responds, so use only the servers that the user logged in at.
       const learnt = 'local' in flags && flags.local === true ? [] : (login.learnt ?? []);
       return { all: [...login.servers, ...learnt], kept: login.servers };
     }
@@ -123,14 +151,19 @@ export abstract class ChatCommand extends GrpCommand {
   }
 
   async #localServers(flags: ChatFlagValues, nodes: readonly ClusterNode[]): Promise<Servers> {
-    // Only the HTTP API shows a rise of the format level. The command itself works without it.
+    // This command may raise the chat's format level, which prevents a downgrade. `namedClients` records the current
+    // level through the HTTP API, so that the user is warned if it rises. The command works even if that fails.
     if (this.formatLevel > 1) {
       await this.namedClients({ ...flags, node: nodes.map(({ http }) => http).join(',') }).catch(() => {});
     }
     return { all: nodes.map((node) => chatAddress(node)), kept: undefined };
   }
 
-  /** The address of the web page for people. Only if the chat names none, this needs the operator's port. */
+  /**
+   * Returns the URL of the chat's web page, for invitation links. It asks the chat servers first, and falls back on a
+   * node's HTTP API, which ordinary users may not be allowed to use. If both `--servers` and `--node` are given, it
+   * asks only that node.
+   */
   async webPage(flags: ChatFlagValues): Promise<string> {
     const namesOtherNode = flags.node !== undefined && flags.servers !== undefined;
     const named = namesOtherNode ? undefined : await this.#pageOfChat(flags);
@@ -145,17 +178,21 @@ export abstract class ChatCommand extends GrpCommand {
     }
   }
 
+  /** Returns the URL that the chat servers report, or undefined if they report none that is usable. */
   #pageOfChat(flags: ChatFlagValues): Promise<string | undefined> {
     const isHere = (url: string): boolean => isLoopback(new URL(url).hostname.replaceAll(/[[\]]/g, ''));
     return this.withChat(flags, async (client) => {
       const page = await client.webPage();
       if (page === undefined || !isHere(page)) return page;
-      // The loopback address of another host is of no use.
+      // A loopback URL is useless if it refers to another host. Accept it only if all servers are on loopback too.
       return (await client.servers()).every((server) => isHere(`http://${server}`)) ? page : undefined;
     });
   }
 
-  /** @throws GrpError CHAT_NO_PAGE */
+  /**
+   * Returns the URL that a node reports through its HTTP API.
+   * @throws GrpError CHAT_NO_PAGE
+   */
   async #pageOfNode(flags: ChatFlagValues): Promise<string> {
     const node = await this.client(flags);
     const { web } = await nodeStatus(node);
@@ -163,7 +200,7 @@ export abstract class ChatCommand extends GrpCommand {
     return web;
   }
 
-  /** The chat servers of the nodes in `--node`. It is enough if one is found. */
+  /** Returns the chat addresses of the nodes in `--node`. It fails only if it finds none at all. */
   async #askForAddresses(flags: ChatFlagValues): Promise<readonly string[]> {
     const names = namedNodes(flags.node);
     const clients = await this.namedClients(flags);
@@ -176,7 +213,7 @@ export abstract class ChatCommand extends GrpCommand {
   }
 }
 
-/** What to do after an error of a command that had no login. */
+/** Returns the hint for a command that failed while no login was selected. */
 export async function loginHint(dir: string, { code, hint = '' }: Pick<GrpError, 'code' | 'hint'>): Promise<string> {
   const others = (await loggedInNames(dir)).map((name) => `--as ${name}`);
   if (others.length > 0) return `The last login has ended. To use another one, add ${others.join(' or ')}`;
@@ -185,7 +222,7 @@ export async function loginHint(dir: string, { code, hint = '' }: Pick<GrpError,
   return code === 'CHAT_NOT_LOGGED_IN' ? first : `${first} --node HOST\n  ${hint}`.trim();
 }
 
-/** The current servers of the chat. Undefined: it does not name them in time. */
+/** Asks the chat for its current servers. Returns undefined if the request fails or times out, or the list is empty. */
 export async function learntServers(client: ChatClient): Promise<readonly string[] | undefined> {
   const servers = await client.servers({ timeoutMs: learnTimeoutMs }).catch(() => []);
   return servers.length === 0 ? undefined : servers;
@@ -204,7 +241,10 @@ const reachFlags = [
   'tls-key',
 ] as const;
 
-/** A chat command to suggest. It reaches the same chat as the command with these flags. */
+/**
+ * Returns a command line to suggest to the user: `grp chat WORDS`, followed by the flags that make it reach the same
+ * chat, with the same account, as the current command.
+ */
 export function suggestedCommand(words: string, flags: Partial<ChatFlagValues>): string {
   const same = reachFlags.flatMap((flag) =>
     flags[flag] === undefined ? [] : `--${flag} ${shellWord(String(flags[flag]))}`,
@@ -212,28 +252,40 @@ export function suggestedCommand(words: string, flags: Partial<ChatFlagValues>):
   return sanitizeText([invocation(), 'chat', words, ...same].join(' '), { lengthMax: 4_096 });
 }
 
-/** Prints also with `--json`, because no words may become public or get lost in silence. */
+/**
+ * Prints a warning on stderr. Unlike `say`, it prints even with `--json`, because the user must always learn that a
+ * message has become public or was not sent.
+ */
 export function warn(line: string): void {
   process.stderr.write(`${line}\n`);
 }
 
-/** Says that a command has created a room, because its name may be a slip. */
+/** Warns that a command has created a public room, because the user may have mistyped the name of a private one. */
 export function warnOfNewRoom(room: string): void {
   warn(`The room ${sanitizeText(room)} is new and public: everybody with an account can read it.`);
 }
 
-/** Servers up to 0.4.0 do not say it. */
+/**
+ * Returns whether a room does not exist yet. The result is always false for a direct conversation (`@name`), and with
+ * servers up to 0.4.0, which do not report `createdAt`.
+ */
 export async function isMissingRoom(client: ChatClient, room: string): Promise<boolean> {
   return !room.startsWith('@') && (await client.describeRoom(room, { identity: true })).createdAt === 0;
 }
 
-/** Whether a message has created a public room. Its number alone does not tell: a room continues those of a deleted one. */
+/**
+ * Returns whether sending this message created a public room. Checking for sequence number 1 is not enough, because a
+ * new room continues the numbering of a deleted room of the same name. So the timestamps are compared too.
+ */
 export async function hasCreatedRoom(client: ChatClient, { room, at, sequence }: ChatMessage): Promise<boolean> {
   const details = await client.describeRoom(room, { identity: true, timeoutMs: learnTimeoutMs }).catch(() => undefined);
   return details?.invitedOnly === false && (sequence === 1 || details.createdAt === at);
 }
 
-/** The servers of `--servers` or of the cluster file. */
+/**
+ * Returns the servers named by `--servers` or `--cluster-config`, or undefined without these flags. If `--node` is the
+ * id of a server in the cluster file, only that server is returned.
+ */
 async function namedServers(flags: ChatFlagValues): Promise<readonly string[] | undefined> {
   if (flags.servers !== undefined) {
     return withoutBarePorts(flags.servers).map((server) => withDefaultPort(server, 'chat'));
@@ -252,7 +304,10 @@ function chatAddress({ bind, ports }: Pick<ClusterNode, 'bind' | 'ports'>): stri
   return formatAddress(host, ports['chat'] ?? port + portOffsets.chat);
 }
 
-/** Time, sender and text, made safe to print. @param lines keeps the text's lines, marked so that none looks like a message */
+/**
+ * Formats a message for the terminal: its time, sequence number, sender and sanitized text. With `lines`, line breaks
+ * are kept, and each further line is indented behind a `|`, so that it cannot pose as somebody else's message.
+ */
 export function messageText(
   { from, text, at, deleted, sequence }: ChatMessage,
   colours: Colours,
@@ -266,7 +321,7 @@ export function messageText(
   return `${colours.dim(`${time} ${String(sequence).padStart(4)}`)}  ${colours.bold(sanitizeText(from))}: ${content}`;
 }
 
-/** The document of a message, for `grp chat history` and `watch`. */
+/** Returns the fields of a message as they appear in `--json` output. */
 export function messageFields({ id, room, from, text: content, at, index, sequence, deleted }: ChatMessage) {
   const position = { at: new Date(at).toISOString(), index, sequence };
   return { id, room, from, text: content, ...position, ...(deleted && { deleted }) };

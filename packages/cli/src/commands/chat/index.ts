@@ -1,3 +1,13 @@
+// The table of all `grp chat` commands. This file defines those for accounts, messages, invitations, export and import.
+// The commands for rooms are in rooms.ts, and `chat watch` is in watch.ts.
+//
+// There are two kinds of command:
+// - Commands for chat users are built on `ChatCommand` (base.ts). They connect to the chat servers, usually with the
+//   session that `chat login` has saved.
+// - Commands for operators, such as `create-account` and `export`, are built on `GrpCommand` and need no chat account.
+//   They use a node's HTTP API, or work on local files.
+//
+// Fields such as `oneNode`, `shared` and `formatLevel` are explained in frame/traits.ts.
 import { randomBytes } from 'node:crypto';
 import { sanitizeText } from '@grp/core';
 import type { ChatRoom } from '@grp/chat';
@@ -30,13 +40,14 @@ import { nextStepsText } from '../raft/index.ts';
 
 interface PasswordPrompt {
   readonly message: string;
-  /** Asks twice, because nobody sees what is typed. */
+  /** True for a new password. It is asked for twice, because the user cannot see a typo. */
   readonly isNew?: boolean;
 }
 
 /**
- * Passwords from the first lines of stdin, or typed at the terminal unseen.
- * @throws GrpError CHAT_PASSWORD_NEEDED without either, CHAT_PASSWORDS_DIFFER, TEXT_ENCODING
+ * Reads one password for each prompt, either from the first lines of stdin or from the terminal with masked input.
+ * @throws GrpError CHAT_PASSWORD_NEEDED if a line is missing or there is no terminal, CHAT_PASSWORDS_DIFFER,
+ *   TEXT_ENCODING
  */
 async function readPasswords(fromStdin: boolean, prompts: readonly PasswordPrompt[]): Promise<readonly string[]> {
   if (fromStdin) {
@@ -68,9 +79,10 @@ function roomsText(rooms: readonly ChatRoom[], { table }: Terminal): string {
   ]);
 }
 
-/** Older nodes send fewer fields. */
+/** The response to `close-account`. All fields are optional, because older nodes do not send some of them. */
 type ClosedAccount = Partial<ResponseOf<typeof chatApi.closeAccount>>;
 
+/** Lists the invitation links that still work after an account was closed. The response may have only some of them. */
 function openLinksText(name: string, { invitations = [], invitationCount = 0 }: ClosedAccount): string {
   const lines = [
     `These links still work. If ${name} knows one, its author can end it with: grp chat uninvite ID`,
@@ -85,6 +97,7 @@ function openLinksText(name: string, { invitations = [], invitationCount = 0 }: 
 const passwordFlag = { 'password-stdin': toggle('the password is the first line of stdin') };
 
 const exportTimeoutMs = 120_000;
+/** `chat export` buffers about this much output for each write. */
 const writeBytes = 65_536;
 
 const ChatExport = command(GrpCommand, {
@@ -108,28 +121,31 @@ For backups use "raft backup", which is faster and keeps people logged in.`,
   async run({ args, flags }) {
     if (args.file === '-' && this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
     const { backupParts, chatLines, readBackup } = await import('@grp/node');
-    const { backup, 'without-hashes': isBare } = flags;
+    const { backup, 'without-hashes': withoutHashes } = flags;
+    // Error messages use this as the name of the backup that is being read.
     const file = backup ?? 'of the chat';
     const leftover = () => ['nothing was exported', 'The chat did not change. Run the command again.'] as const;
     const { result, path } = await transfer(
       this,
       { label: args.file, open: () => openBackupTarget(args.file), leftover },
       async ({ signal, write }) => {
+        // A running chat is exported by downloading a backup of its Raft group and converting that.
         const download = async (): Promise<AsyncIterable<Uint8Array>> =>
           (await this.client(flags, exportTimeoutMs)).download('/v1/raft/backup?group=chat', { signal });
         const parts = backup === undefined ? backupParts(await download(), file) : readBackup(backup);
-        let newest: object = {};
-        let held = '';
-        for await (const line of chatLines(parts, { file, passwords: !isBare })) {
+        let lastLine: object = {};
+        let buffered = '';
+        for await (const line of chatLines(parts, { file, passwords: !withoutHashes })) {
           signal.throwIfAborted();
-          newest = line;
-          held += `${jsonText(line)}\n`;
-          if (held.length < writeBytes) continue;
-          await write(Buffer.from(held));
-          held = '';
+          lastLine = line;
+          buffered += `${jsonText(line)}\n`;
+          if (buffered.length < writeBytes) continue;
+          await write(Buffer.from(buffered));
+          buffered = '';
         }
-        await write(Buffer.from(held));
-        return newest as { readonly accounts: number; readonly rooms: number; readonly messages: number };
+        await write(Buffer.from(buffered));
+        // The last line of an export has the totals.
+        return lastLine as { readonly accounts: number; readonly rooms: number; readonly messages: number };
       },
     );
     if (args.file === '-') return undefined;
@@ -199,12 +215,15 @@ export const chatCommands = {
     oneNode: false,
     shared: { sets: ['password-stdin', 'invitation'] },
     async run({ args, flags }) {
+      // The invitation's token is the last segment of the link.
       const invitation = flags.invitation?.split('/').at(-1);
       const prompt = { message: 'Password', isNew: true };
       const [password = ''] = await readPasswords(flags['password-stdin'], [prompt]);
       await this.withServers(flags, async (client) => {
         await client.register(args.name, password, { invitation });
         if (invitation === undefined) return;
+        // Joining the room needs a session, so log in briefly. The account has already been created, so a failure here
+        // prints a note instead of failing the command.
         try {
           await client.login(args.name, password);
           await client.join('', { invitation }).finally(() => client.logout());
@@ -459,6 +478,7 @@ Exit code 7: no majority within --timeout (10s). Exit code 5: no server responde
         for await (const text of typed === '-' ? pipedTexts() : [typed]) {
           const message = await client.send(args.room, text);
           sent.push(message);
+          // Only the first message can have created the room, and a direct conversation is never public.
           if (sent.length > 1 || args.room.startsWith('@')) continue;
           if (await hasCreatedRoom(client, message)) warnOfNewRoom(args.room);
           else if (message.sequence === 1) {
@@ -541,7 +561,8 @@ With --local, the server in --node responds from its own replica. This works wit
         const isNew = await isMissingRoom(client, room);
         const invitation = await client.invite(room, expiresAt);
         if (isNew) warnOfNewRoom(room);
-        // Servers up to 0.6.0 do not do this, so the first guest would own a new room.
+        // The first member owns a room. Servers up to 0.6.0 do not add the inviter to a room that the invitation
+        // creates, so join it here. Otherwise the first guest would become its owner.
         if ((await client.describeRoom(room)).members.length === 0) await client.join(room);
         return invitation;
       });

@@ -1,3 +1,12 @@
+// Stores the sessions that `grp chat login` creates, so that later chat commands need no password.
+//
+// A directory holds one file for each account that is logged in, `chat-login-NAME.json`, which `--as NAME` selects. It
+// also holds a copy of the most recent login, `chat-login.json`, which is used without `--as`. The files contain
+// session tokens, so only their owner may read them.
+//
+// Commands look in two directories: first in `--dir` (by default `./.grp`), and then in the user's state directory,
+// which makes a login work from any working directory. `readLogin`, `keepLogin` and `forgetLogin` act on one directory,
+// while `findLogin`, `keepLogins` and `forgetLogins` cover both.
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { defined, GrpError, isRecord, sanitizeText } from '@grp/core';
@@ -5,18 +14,21 @@ import { makeFolder, userStateDir, writeAtomically } from '../../client/cluster-
 import { dirOf } from '../../frame/base.ts';
 import { readSecret } from '../../frame/input.ts';
 
-/** An account that is logged in from this directory. */
+/** The saved session of one account. This is the content of a login file. */
 export interface Login {
   readonly name: string;
   readonly token: string;
-  /** The servers that the login has named. Later commands use them if they name none. */
+  /**
+   * The servers at which the user logged in. Later commands fall back on them. Absent if they are the local cluster's.
+   */
   readonly servers?: readonly string[] | undefined;
-  /** The servers that the chat has named last. Later commands also use these. */
+  /** The servers that the chat itself reported most recently. They are used in addition to `servers`. */
   readonly learnt?: readonly string[] | undefined;
 }
 
-/** The last login, which is used without `--as`. */
+/** The file with the most recent login, which is used without `--as`. */
 const lastFile = 'chat-login.json';
+/** A valid account name. Other names are never put into a file name, because they could lead out of the directory. */
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,31}$/;
 
 /** Each account has its own file, so that several people can use one directory. */
@@ -25,8 +37,9 @@ function fileOf(dir: string, name: string): string {
 }
 
 /**
- * The login of an account in a directory, or the last login there. Undefined: nobody is logged in.
- * @throws GrpError CHAT_NOT_LOGGED_IN if this account is not logged in, CLI_KEY_FILE_OPEN if others may read the file
+ * Reads the login of the account `name` from one directory. Without `name`, returns the most recent login there, or
+ * undefined if there is none.
+ * @throws GrpError CHAT_NOT_LOGGED_IN if `name` is not logged in, CLI_KEY_FILE_OPEN if other users may read the file
  */
 export async function readLogin(dir: string, name?: string): Promise<Login | undefined> {
   const last = await readLoginFile(join(dir, lastFile));
@@ -45,26 +58,26 @@ function notLoggedIn(name: string, dir: string): GrpError {
   });
 }
 
-/** The user's own logins, for commands in directories that have none. */
+/** The per-user directory of logins, which is the fallback if the command's directory has none. */
 function userDir(): string {
   return join(userStateDir(), 'chat');
 }
 
-/** Where a command looks for logins, in this order. */
+/** Returns the directories to search for logins, in order. */
 function placesOf(dir: string): readonly string[] {
   try {
     return [dir, userDir()];
   } catch {
-    return [dir]; // a user without a home directory
+    return [dir]; // the user has no home directory
   }
 }
 
-/** A login, with the directory that has it. */
+/** A login, and the directory in which it was found. */
 export interface FoundLogin extends Login {
   readonly dir: string;
 }
 
-/** Like `readLogin`, with the user's own logins as the fallback. */
+/** Like `readLogin`, but falls back on the per-user directory. */
 export async function findLogin(dir: string, name?: string): Promise<FoundLogin | undefined> {
   for (const place of placesOf(dir)) {
     const login = await readLogin(place, name).catch((cause: GrpError) => {
@@ -76,7 +89,10 @@ export async function findLogin(dir: string, name?: string): Promise<FoundLogin 
   throw notLoggedIn(name, dir);
 }
 
-/** The accounts that `--as` can name. After a logout, none of them takes over by itself, because it may be another person's. */
+/**
+ * Returns the accounts that `--as` can select. After a logout, none of them becomes the default automatically, because
+ * it may belong to a different person.
+ */
 export async function loggedInNames(dir: string): Promise<readonly string[]> {
   const files = await Promise.all(placesOf(dir).map((place) => readdir(place).catch(() => [])));
   const names = files.flat().flatMap((file) => /^chat-login-(.+)\.json$/.exec(file)?.[1] ?? []);
@@ -84,19 +100,19 @@ export async function loggedInNames(dir: string): Promise<readonly string[]> {
 }
 
 /**
- * Keeps a login in `--dir`. Without that flag, in `./.grp` and as the user's own. One of the two is enough, because
- * either directory may be read-only.
- * @param servers those that have accepted the login
+ * Saves a login in `dir`, the value of `--dir`. Without that flag, saves it both in `./.grp` and in the per-user
+ * directory, and fails only if both writes fail, because either directory may be read-only.
+ * @param servers the addresses that the command used to log in
  */
 export async function keepLogins(dir: string | undefined, login: Login, servers: readonly string[]): Promise<void> {
   if (dir !== undefined) return keepLogin(dir, login);
-  // Elsewhere, the local cluster does not report its addresses.
+  // The per-user copy always needs addresses, because a command in another directory cannot find the local cluster.
   const own = async (): Promise<void> => keepLogin(userDir(), { ...login, servers: login.servers ?? servers });
   const [here, there] = await Promise.allSettled([keepLogin(dirOf({ dir }), login), own()]);
   if (here.status === 'rejected' && there.status === 'rejected') throw here.reason;
 }
 
-/** Deletes a session that has ended, wherever it is kept. */
+/** Deletes an ended session from both directories. A different session of the same account is left alone. */
 export async function forgetLogins(dir: string, login: Login | undefined): Promise<void> {
   if (login === undefined) return;
   for (const place of placesOf(dir)) {
@@ -105,13 +121,14 @@ export async function forgetLogins(dir: string, login: Login | undefined): Promi
   }
 }
 
+/** Saves a login in one directory, and makes it the default there. */
 export async function keepLogin(dir: string, login: Login): Promise<void> {
   await makeFolder(dir, { isPlain: true });
   if (namePattern.test(login.name)) await writeAtomically(fileOf(dir, login.name), login, 0o600);
   await writeAtomically(join(dir, lastFile), login, 0o600);
 }
 
-/** Stores the servers that the chat has named, unless the login has ended or was replaced meanwhile. */
+/** Updates a login's `learnt` servers if they have changed, unless the login has since been deleted or replaced. */
 export async function keepLearnt(dir: string, { name, token }: Login, learnt: readonly string[]): Promise<void> {
   for (const file of [...(namePattern.test(name) ? [fileOf(dir, name)] : []), join(dir, lastFile)]) {
     const kept = await readLoginFile(file);
@@ -121,7 +138,7 @@ export async function keepLearnt(dir: string, { name, token }: Login, learnt: re
   }
 }
 
-/** Deletes one login. Those of other accounts stay. */
+/** Deletes one account's login from one directory, including the default login if that belongs to this account. */
 export async function forgetLogin(dir: string, { name }: Pick<Login, 'name'>): Promise<void> {
   if (namePattern.test(name)) await rm(fileOf(dir, name), { force: true });
   if (isSame(await readLoginFile(join(dir, lastFile)), name)) await rm(join(dir, lastFile), { force: true });
@@ -131,6 +148,7 @@ function isSame(login: Login | undefined, name: string): boolean {
   return login?.name.toLowerCase() === name.toLowerCase();
 }
 
+/** Returns undefined if the file cannot be read, or if its JSON is not a login. Throws if it is not JSON at all. */
 async function readLoginFile(file: string): Promise<Login | undefined> {
   let text: string;
   try {

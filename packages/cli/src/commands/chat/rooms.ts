@@ -1,4 +1,10 @@
-// The chat commands for rooms, their members and their messages.
+// The `grp chat` commands that manage rooms, their members and their messages. index.ts adds them to the other chat
+// commands.
+//
+// Most of them act as the logged-in user, through `ChatCommand` (base.ts). `close-room` and `retention` are for
+// operators, and send their request to the HTTP API of the chat's Raft leader instead.
+//
+// Fields such as `oneNode`, `shared` and `formatLevel` are explained in frame/traits.ts.
 import type { ChatClient } from '@grp/chat';
 import { sanitizeText } from '@grp/core';
 import type { chatApi } from '@grp/node/api';
@@ -23,12 +29,12 @@ const roomArgument = argument('name of the room');
 interface RoomChange {
   readonly summary: string;
   readonly description: string;
-  /** Completes a sentence that begins with the room's name. */
+  /** The success message, which is printed after the name of the room. For example, "is deleted". */
   readonly done: string;
   readonly change: (client: ChatClient, room: string) => Promise<void>;
 }
 
-/** A command that changes one room. */
+/** Builds a command that takes the name of a room and applies `change` to it. */
 function roomCommand(id: string, { summary, description, done, change }: RoomChange) {
   return command(ChatCommand, {
     summary,
@@ -45,7 +51,7 @@ function roomCommand(id: string, { summary, description, done, change }: RoomCha
   });
 }
 
-/** A command with which an owner changes the members of a room. */
+/** Builds a command with which a room's owner adds or removes a member. */
 function memberCommand(id: string, method: 'addMember' | 'removeMember', summary: string, description: string) {
   return command(ChatCommand, {
     summary,
@@ -67,7 +73,10 @@ function memberCommand(id: string, method: 'addMember' | 'removeMember', summary
   });
 }
 
-/** `days` is for all rooms; 0: messages stay. */
+/**
+ * How long messages are kept. `days` applies to all rooms, and 0 means forever. `rooms` lists the rooms that have a
+ * limit of their own. For these, the shorter of the two limits applies.
+ */
 type Retention = Omit<ResponseOf<typeof chatApi.retention>, 'schema'>;
 
 function retentionText({ days, rooms }: Retention): string {
@@ -188,11 +197,13 @@ export const roomCommands = {
     flags: sessionFlags,
     oneNode: false,
     async run({ args: { room }, flags }) {
+      // `describeRoom` returns only the first 1,000 members, so fetch the full list separately.
       const { invitedOnly, members, ...more } = await this.withChat(flags, async (client) => ({
         ...(await client.describeRoom(room)),
         members: await client.members(room),
       }));
       const invitations = more.invitations.map(({ id, from, expiresAt }) => {
+        // 8.64e15 is the latest time that a `Date` can represent. `toISOString` would throw for a later one.
         return { id, from, expiresAt: new Date(Math.min(expiresAt, 8.64e15)).toISOString() };
       });
       const links = invitations.map(({ id, from, expiresAt }) => `invitation ${id} from ${from}, until ${expiresAt}`);

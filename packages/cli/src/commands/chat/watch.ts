@@ -1,4 +1,13 @@
-// `grp chat watch`: shows a room, and with `--talk` sends what a person types or a pipe brings.
+// The command `grp chat watch`, which prints the messages of a room as they arrive. With `--talk`, it also sends
+// messages, from one of two sources:
+// - If stdin is a terminal, a line editor reads what the user types (`talkTyped`). The command then starts at the
+//   user's first unread message, and understands slash commands such as /quit.
+// - Otherwise, each line of stdin is sent as it is (`talkPiped`). The command keeps watching after the input has ended.
+//
+// A room can be deleted while it is being watched, and somebody can then create a public room of the same name.
+// Messages meant for the old room must not end up there. The command therefore "pins" the room: it fetches the room's
+// incarnation, an id that differs between rooms of the same name, and passes it along with every message. The servers
+// reject the message if that room no longer exists.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ChatClient, ChatMessage } from '@grp/chat';
 import { sanitizeText, type GrpError } from '@grp/core';
@@ -18,16 +27,18 @@ import {
   warn,
 } from './base.ts';
 
-const pauseMs = 1_000;
-const timeoutMs = 1_000;
+const markEveryMs = 1_000;
+const markTimeoutMs = 1_000;
 
 /**
- * Marks the messages that a person has seen as read, at most once a second, because each mark is a log entry. Failures
- * are ignored, because people who have not joined the room have no mark.
+ * Tells the servers how far the user has read. Call `saw` for each message that is shown, and `flush` before exiting.
+ * Updates are sent at most once a second, because each one is a Raft log entry, and failures are ignored.
  */
-function readMark(client: ChatClient, room: string) {
+function createReadMarker(client: ChatClient, room: string) {
   let seen = 0;
   let marked = 0;
+  // Only members of a room have a read mark. After the servers have refused an update, the updates stop until the user
+  // sends a message.
   let hasMark = true;
   let timer: ReturnType<typeof setTimeout> | undefined;
   const flush = async (): Promise<void> => {
@@ -35,36 +46,38 @@ function readMark(client: ChatClient, room: string) {
     timer = undefined;
     if (!hasMark || seen === marked) return;
     marked = seen;
-    await client.markRead(room, seen, { timeoutMs }).catch(({ code }: { readonly code?: string }) => {
+    await client.markRead(room, seen, { timeoutMs: markTimeoutMs }).catch(({ code }: { readonly code?: string }) => {
       if (code === 'CHAT_ROOM_DENIED') hasMark = false;
     });
   };
   const saw = (sequence: number, isOwn: boolean): void => {
-    hasMark ||= isOwn; // whoever writes has joined
+    hasMark ||= isOwn; // sending a message makes the user a member
     seen = sequence;
-    timer ??= setTimeout(() => void flush(), pauseMs);
+    timer ??= setTimeout(() => void flush(), markEveryMs);
   };
   return { saw, flush };
 }
 
-/** The limit of the servers. */
+/** The size of the longest message that the servers accept. */
 const lineBytesMax = 4_096;
 
+/** What `--talk` needs in order to send messages to a room. */
 interface Talk {
   readonly client: ChatClient;
   readonly room: string;
-  /** The result of `pinRoom`. */
+  /** Returns the room's incarnation. See `pinRoom`. */
   readonly pin: () => Promise<string | undefined>;
-  /** The room is gone. */
+  /** Called when a message is rejected because the room has been deleted. */
   readonly onGone: (cause: unknown) => void;
-  /** The whole line of another command for this chat. */
+  /** Returns the full command line for `grp chat WORDS` on the same chat, to suggest to the user. */
   readonly suggest: (words: string) => string;
-  /** Ends the talk. */
+  /** Aborts when the command ends. */
   readonly signal: AbortSignal;
-  /** Gets the report about a line that was not sent. The next ones are still sent. */
+  /** Shows the user that a line was not sent, or may not have been. Later lines are still sent. */
   readonly onRefused: (text: string) => void;
 }
 
+/** Sends one line. Failures are reported through `onRefused` instead of being thrown. */
 async function sendLine({ client, room, pin, signal, onRefused, onGone }: Talk, text: string): Promise<void> {
   if (text === '') return;
   try {
@@ -73,6 +86,7 @@ async function sendLine({ client, room, pin, signal, onRefused, onGone }: Talk, 
     if (signal.aborted) return;
     const { code, kind, message } = cause as GrpError;
     const isGone = code === 'CHAT_ROOM_UNKNOWN';
+    // These kinds of error are definite rejections. After any other, such as a timeout, the message may be stored.
     const verdict = ['usage', 'denied', 'not-found'].includes(kind) ? 'Not sent' : 'Possibly not sent';
     onRefused(`${isGone ? '' : `${sanitizeText(message)}\n`}${verdict}: ${shownLine(text)}`);
     if (isGone) onGone(cause);
@@ -83,7 +97,11 @@ function shownLine(text: string): string {
   return sanitizeText(text, { lengthMax: lineBytesMax });
 }
 
-/** Sends the lines of a pipe, in order. @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
+/**
+ * Sends the lines of stdin, in order.
+ * @param onBacklog is told whether there is input that has been read but not yet sent
+ * @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG
+ */
 async function talkPiped(talk: Talk, onBacklog: (hasBacklog: boolean) => void): Promise<void> {
   talk.signal.addEventListener('abort', () => void process.stdin.destroy(), { once: true });
   try {
@@ -93,7 +111,7 @@ async function talkPiped(talk: Talk, onBacklog: (hasBacklog: boolean) => void): 
   }
 }
 
-/** The lines with which people leave other chats. They are text if they are pasted or come from a pipe. */
+/** The quit commands that people know from other chat programs. If they are pasted or piped, they are sent as text. */
 const leavingLines: readonly string[] = ['/quit', '/exit', '!q'];
 
 const helpText = `/help   shows this list
@@ -101,7 +119,7 @@ const helpText = `/help   shows this list
 //TEXT  sends /TEXT
 To write to one person, leave and run:`;
 
-/** What a typed line means: a text to send, a note for the person, or the end. */
+/** Interprets a typed line. Returns a `text` to send, a `note` to show to the user, or `end` to quit. */
 function parseTyped(
   line: string,
   suggest: Talk['suggest'],
@@ -114,8 +132,12 @@ function parseTyped(
   return { note: `Unknown command. /help lists the commands, and // writes a slash.\nNot sent: ${shownLine(line)}` };
 }
 
-/** Sends what a person types. The editor is on stderr if stdout is for a program. */
+/**
+ * Opens a line editor on `output`, and sends what the user types. `output` is stderr if stdout is redirected or carries
+ * JSON.
+ */
 function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, onEnd: () => void): LineEditor {
+  // The text that is in flight, or '' if there is none.
   let sending = '';
   const onRefused = (report: string): void => {
     sending = '';
@@ -125,6 +147,7 @@ function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, on
     input: process.stdin,
     output,
     prompt: () => `${sending === '' ? '' : '[sending] '}${sanitizeText(talk.room)}> `,
+    // If messages are printed on the same stream, erase the typed line, because it comes back as a message.
     stays: () => output !== process.stdout,
     async onLine(text, { isPasted }) {
       if (talk.signal.aborted) return editor.print(`Not sent: ${shownLine(text)}`);
@@ -138,23 +161,24 @@ function talkTyped(talk: Omit<Talk, 'onRefused'>, output: NodeJS.WriteStream, on
     },
     onEnd,
   });
-  const reportSilentServers = (): void => {
+  const reportUnconfirmedLine = (): void => {
     if (sending !== '') editor.print(`Possibly not sent: ${shownLine(sending)}`);
   };
-  talk.signal.addEventListener('abort', reportSilentServers, { once: true });
+  talk.signal.addEventListener('abort', reportUnconfirmedLine, { once: true });
   return editor;
 }
 
 const directCheckMs = 5_000;
 
-/** Says who else has written to the person, until the talk ends. */
+/** Polls for unread direct messages from other people, and announces them, until the command ends. */
 async function announceDirect(
   { client, room, signal, suggest }: Omit<Talk, 'onRefused'>,
   editor: LineEditor,
 ): Promise<void> {
+  // The last sequence number that was announced, for each conversation.
   const announced = new Map<string, number>();
   while (!signal.aborted) {
-    // The watch reports lasting errors.
+    // Ignore errors here. If a problem persists, the watch of the room reports it.
     for (const { name, unread, lastSequence: last } of await client.unread({ signal }).catch(() => [])) {
       if (!name.startsWith('@') || name.toLowerCase() === room.toLowerCase() || announced.get(name) === last) continue;
       announced.set(name, last);
@@ -164,15 +188,23 @@ async function announceDirect(
   }
 }
 
-/** The lines of a pipe that are messages. @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
+/**
+ * Yields the non-empty lines of stdin.
+ * @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG
+ */
 export async function* pipedTexts(options?: Partial<PipedLinesOptions>): AsyncGenerator<string, void> {
   for await (const { text } of pipedLines(process.stdin, { ...options, lineBytesMax })) if (text !== '') yield text;
 }
 
-/** A talk begins with at most so many unread messages. */
+/** An interactive `--talk` starts by showing at most this many unread messages. */
 const backlogMax = 1_000;
 
-/** The sequence after which a person begins to read, and how many unread messages lie before it. */
+/**
+ * Decides where to start watching. Returns the sequence number `after` which messages are shown, and how many older
+ * unread messages are `skipped` because of `backlogMax`.
+ * @param given the value of `--after`, which takes precedence
+ * @param showsUnread whether to start at the first unread message, instead of showing only new messages
+ */
 async function readingStart(
   client: ChatClient,
   room: string,
@@ -186,6 +218,7 @@ async function readingStart(
   return { after, skipped: after - read };
 }
 
+/** Tells the user which account they write as, and warns if their first message would create a public room. */
 async function greet(
   grp: ChatCommand,
   client: ChatClient,
@@ -202,7 +235,11 @@ async function greet(
   }
 }
 
-/** Returns a function for the incarnation of the first room that has this name. It asks until there is one. */
+/**
+ * Returns a function that gives the incarnation of the room. While the room does not exist, each call asks the servers
+ * again and gives undefined. The first incarnation that is found is kept for good. For a direct conversation (`@name`),
+ * and with servers up to 0.4.0, the function always gives undefined.
+ */
 function pinRoom(client: ChatClient, room: string): () => Promise<string | undefined> {
   let incarnation: string | undefined;
   let isKnown = room.startsWith('@');
@@ -210,7 +247,8 @@ function pinRoom(client: ChatClient, room: string): () => Promise<string | undef
     if (isKnown) return incarnation;
     const details = await client.describeRoom(room, { identity: true });
     isKnown ||= details.createdAt !== 0;
-    return (incarnation ??= details.incarnation);
+    incarnation ??= details.incarnation;
+    return incarnation;
   };
 }
 
@@ -230,7 +268,7 @@ export const ChatWatch = command(ChatCommand, {
     talk: toggle('send the lines of stdin'),
   },
   oneNode: false,
-  // A conversation first sends the lines of a pipe or file.
+  // If stdout is closed, the command can normally exit. With piped `--talk`, it must first finish sending its input.
   onlyPrints: ({ flags }) => !flags.talk || process.stdin.isTTY,
   shared: { sets: ['count', 'talk'], selects: ['after'] },
   async run({ args, flags }) {
@@ -238,6 +276,7 @@ export const ChatWatch = command(ChatCommand, {
     const suggest = (words: string): string => suggestedCommand(words, flags);
     await this.withChat(flags, async (client, name) => {
       const pin = pinRoom(client, args.room);
+      // A script that only reads does not pin the room, so it continues with the next public room of the same name.
       const incarnation = flags.talk || process.stdout.isTTY ? await pin() : undefined;
       const isTyped = flags.talk && process.stdin.isTTY;
       const { after, skipped } = await readingStart(client, args.room, flags.after, isTyped);
@@ -246,21 +285,27 @@ export const ChatWatch = command(ChatCommand, {
         this.say(`For earlier unread messages: ${suggest(`history ${args.room} --from ${after - skipped + 1}`)}`);
       }
 
-      const mark = readMark(client, args.room);
+      const mark = createReadMarker(client, args.room);
+      // `over` ends the command from within, for example after /quit or an error. `ending` also covers Ctrl-C.
       const over = new AbortController();
-      const either = anySignal([signal, over.signal]);
+      const ending = anySignal([signal, over.signal]);
       let problem: unknown;
       const fail = (cause: unknown): void => {
         problem = cause;
         over.abort();
       };
-      const talk = { client, room: args.room, pin, signal: either, onGone: fail, suggest };
+      const talk = { client, room: args.room, pin, signal: ending, onGone: fail, suggest };
       const screen = process.stdout.isTTY && !this.jsonEnabled() ? process.stdout : process.stderr;
       const editor = isTyped ? talkTyped(talk, screen, () => over.abort()) : undefined;
+      // Whether piped input is still unsent, in which case an interrupted command must not exit with 0. If the signal
+      // has already arrived, none of the input will be sent.
       let hasBacklog = editor === undefined && flags.talk && signal.aborted;
       if (editor !== undefined) void announceDirect(talk, editor);
       else if (flags.talk) {
-        talkPiped({ ...talk, onRefused: warn }, (value) => (hasBacklog = value))
+        // After the last line has been sent, keep watching until stdout is closed.
+        talkPiped({ ...talk, onRefused: warn }, (value) => {
+          hasBacklog = value;
+        })
           .then(() => outputClosed)
           .then(() => over.abort(), fail);
       }
@@ -270,11 +315,12 @@ export const ChatWatch = command(ChatCommand, {
         if (this.jsonEnabled()) this.emit({ schema: 'grp.chat.message/1', ...messageFields(message) });
         else (screen === process.stdout ? (editor ?? this) : this).print(messageText(message, this.colours, layout));
         mark.saw(message.sequence, message.from.toLowerCase() === name.toLowerCase());
-        if (flags.talk && seen === 0) void pin().catch(() => {}); // the next line asks again
+        // The first message proves that the room exists, so pin it now. If this fails, `sendLine` tries again.
+        if (flags.talk && seen === 0) void pin().catch(() => {});
       };
       let seen = 0;
       try {
-        for await (const message of client.watch(args.room, { after, incarnation, signal: either })) {
+        for await (const message of client.watch(args.room, { after, incarnation, signal: ending })) {
           show(message);
           if (++seen === flags.count) break;
         }
