@@ -1,24 +1,24 @@
-/** The result of a check, and what to do about a problem. */
+/** The result of one check of `grp doctor`. */
 export interface Finding {
-  /** Stable name of the check. */
+  /** The name of the check, such as `disk`. It is stable, so scripts can rely on it. */
   readonly check: string;
   readonly status: 'ok' | 'warning' | 'problem';
   readonly message: string;
-  /** What to do, in one line. Only missing if the status is ok. */
+  /** One line that tells the user what to do. Every warning and problem has it. */
   readonly fix?: string;
 }
 
-/** A check without a problem. */
+/** Reports that a check found nothing wrong, or does not apply here. */
 export function ok(check: string, message: string): Finding {
   return { check, status: 'ok', message };
 }
 
-/** Something works, but not well. */
+/** Reports something that needs attention, but does not affect the exit code. */
 export function warning(check: string, message: string, fix: string): Finding {
   return { check, status: 'warning', message, fix };
 }
 
-/** Something does not work. */
+/** Reports something that does not work, which makes `grp doctor` exit with code 1. */
 export function problem(check: string, message: string, fix: string): Finding {
   return { check, status: 'problem', message, fix };
 }

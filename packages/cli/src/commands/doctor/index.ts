@@ -1,3 +1,11 @@
+// The command `grp doctor`, which looks for reasons why a node would not work on this machine.
+//
+// Each check returns findings (finding.ts): ok, a warning or a problem, the last two with a suggested fix. The command
+// first queries the node that is already running, if there is one, so that its ports are not reported as taken. It then
+// runs the other checks concurrently, prints all findings, and exits with code 1 if any of them is a problem.
+//
+// This file checks the Node.js version, the open-file limit, the clock, the disk, the key file and the running node.
+// network.ts checks this machine's network, and peer.ts checks the path to each `--peer`.
 import { readFile, open, rm, stat } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isIPv6 } from 'node:net';
@@ -41,7 +49,7 @@ export async function checkFileLimit(readLimits = () => readFile('/proc/self/lim
   );
 }
 
-/** Checks the clock, which certificates, sessions and logs depend on. */
+/** Checks that the wall clock is plausible and does not jump. Certificates, sessions and logs depend on it. */
 async function checkClock(): Promise<Finding> {
   const wall = Date.now();
   const steady = performance.now();
@@ -49,7 +57,8 @@ async function checkClock(): Promise<Finding> {
   if (wall < Date.UTC(2026, 0, 1) || wall > Date.UTC(2100, 0, 1)) {
     return problem('clock', `The clock says ${new Date(wall).toISOString()}.`, fix);
   }
-  // On a busy machine, time passes between the two readings. So the smallest of several differences is used.
+  // A jump shows as a difference between the time that has elapsed on the wall clock and on the monotonic clock. On a
+  // busy machine, a delay between reading the two clocks looks the same, so use the smallest of up to three samples.
   let driftMs = Infinity;
   for (let count = 0; count < 3 && driftMs > 20; count++) {
     await sleep(clockSampleMs);
@@ -61,15 +70,19 @@ async function checkClock(): Promise<Finding> {
 
 const writes = 20;
 const writeBytes = 4_096;
+/** A median fsync latency above this causes a warning. */
 const slowMs = 20;
 const freeBytesWanted = 1_073_741_824;
 
 /**
- * Measures how long an fsync takes on the disk of a directory. Every confirmed write of raft, chat and dfs waits for one.
+ * Checks the data directory: its fsync latency, its free space, and that its disks are mounted. The latency matters
+ * because every acknowledged write of raft, chat and dfs waits for an fsync. If the directory does not exist yet, its
+ * nearest existing ancestor is measured.
+ * @param given the value of `--data-dir`, or undefined to check the current directory
  */
 export async function checkDisk(given: string | undefined): Promise<readonly Finding[]> {
   const wanted = resolve(given ?? '.');
-  const folder = await existing(wanted);
+  const folder = await nearestExisting(wanted);
   const file = join(folder, `.grp-doctor-${process.pid}-${randomUUID().slice(0, 8)}`);
   try {
     const tookMs = await timeWrites(file);
@@ -86,7 +99,7 @@ export async function checkDisk(given: string | undefined): Promise<readonly Fin
     return [...missing, ...(await missingMounts(wanted)), speed, await freeSpace(folder)];
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
-    // Not every node stores data, and no directory was named.
+    // Without --data-dir, a read-only current directory is harmless, because not every node stores data.
     if (given === undefined) {
       return [ok('disk', `${folder} is not writable (${code ?? message}). To check a disk, use --data-dir.`)];
     }
@@ -104,24 +117,28 @@ export async function checkDisk(given: string | undefined): Promise<readonly Fin
   }
 }
 
-/** A node would not start without the disks that its data directory had at the last start. */
+/**
+ * Reports disks that were mounted in the data directory at the last start and are missing now. A node refuses to start
+ * without them.
+ */
 async function missingMounts(dataDir: string): Promise<readonly Finding[]> {
   try {
     await (await import('@grp/storage/internal')).refuseMissingMounts(dataDir);
     return [];
   } catch (cause) {
-    // Other errors say that this user may not read the node's files.
+    // Any other error means that the node's files cannot be read, usually because this user lacks permission.
     return cause instanceof GrpError ? [problem('data-dir', cause.message, cause.hint ?? 'Mount the disk.')] : [];
   }
 }
 
-/** The directory itself, or the nearest one above it that exists. */
-async function existing(folder: string): Promise<string> {
+/** Returns `folder` if it exists, and otherwise its nearest ancestor that does. */
+async function nearestExisting(folder: string): Promise<string> {
   const found = await stat(folder).catch((cause: NodeJS.ErrnoException) => cause);
   const isMissing = 'code' in found && found.code === 'ENOENT';
-  return isMissing && dirname(folder) !== folder ? existing(dirname(folder)) : folder;
+  return isMissing && dirname(folder) !== folder ? nearestExisting(dirname(folder)) : folder;
 }
 
+/** Creates `file`, appends blocks to it, and returns how many ms each write took, including its fsync. */
 async function timeWrites(file: string): Promise<readonly number[]> {
   const handle = await open(file, 'wx', 0o600);
   try {
@@ -149,7 +166,7 @@ async function freeSpace(folder: string): Promise<Finding> {
 /** Checks a key file: its permissions, and the length and quality of its keys. */
 export async function checkKeyFile(file: string): Promise<Finding> {
   try {
-    // Uses the same function as a node, so the result is the same.
+    // Read the file with the function that a node uses, so that both reject the same files.
     const { readKeyFile } = await import('@grp/node');
     const keys = await readKeyFile(file);
     const short = keys.find((key) => key.length < 32);
@@ -178,17 +195,21 @@ function seemsHandmade(key: Uint8Array): boolean {
   return different < key.length / 3 || printable || counting;
 }
 
-/** The share of failed requests that is normal, for instance while a node is down. */
+/** Up to this fraction of S3 requests may fail without a warning. Some failures are normal while a node is down. */
 const s3FailuresMax = 0.01;
 
 interface NodeCheck {
-  /** Absent: no node has responded. */
+  /** The node that responded, if any, and the ports that it listens on. */
   readonly node?: { readonly name: string; readonly ports: readonly number[] };
   readonly findings: readonly Finding[];
 }
 
-/** A node that was named, or that refuses the request, is worth a warning. On a host without a node, nothing is wrong. */
-function unaskedNode(cause: unknown, flags: GlobalFlags): NodeCheck {
+/**
+ * Turns a failed status request into a result. The failure is a warning if the user named the node, or if a node is
+ * evidently there, because it denied access or the error concerns TLS. Otherwise, this host probably just runs no node,
+ * and there is nothing to report.
+ */
+function nodeQueryFailed(cause: unknown, flags: GlobalFlags): NodeCheck {
   if (!(cause instanceof GrpError)) throw cause;
   if (flags.node === undefined && cause.kind !== 'denied' && cause.context['isTls'] !== true) return { findings: [] };
   const { message, hint } = withTokenFile(cause, flags['token-file']);
@@ -199,7 +220,10 @@ function unaskedNode(cause: unknown, flags: GlobalFlags): NodeCheck {
   };
 }
 
-/** Checks the node that --node names, or one with this base port on this machine. */
+/**
+ * Checks a running node and its cluster. Without `--node`, it looks for a node on this machine whose base port is
+ * `port`. The base port is the first of a node's ports, and its HTTP API listens 7 above it.
+ */
 async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Promise<NodeCheck> {
   if (flags.node === undefined && port === 0) return { findings: [] };
   const node = flags.node ?? `127.0.0.1:${port + 7}`;
@@ -208,7 +232,7 @@ async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Pro
   try {
     status = await nodeStatus(client);
   } catch (cause) {
-    return unaskedNode(cause, flags);
+    return nodeQueryFailed(cause, flags);
   }
   const { name, ready, roles, notReady = [] } = status;
   const runs = `The node ${name} runs${flags.node === undefined ? ' here' : ''}`;
@@ -235,7 +259,10 @@ async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Pro
   return { node: { name, ports }, findings: [...findings, ...cluster.findings] };
 }
 
-/** An open port is of no use while the node or its cluster cannot serve requests. */
+/**
+ * Checks the node's S3 endpoint by its rate of failed requests.
+ * @param isServing whether the node and its cluster can serve requests. If not, even a low rate gets a warning.
+ */
 export function checkS3({ url, requests, failed }: NonNullable<NodeStatusDocument['s3']>, isServing: boolean): Finding {
   const counts = `Since the start, ${failed} of ${requests} requests failed.`;
   if (!isServing) return warning('s3', `Requests of S3 clients to ${url} can fail now. ${counts}`, 'See why: grp top');
@@ -244,10 +271,14 @@ export function checkS3({ url, requests, failed }: NonNullable<NodeStatusDocumen
   return isFailing ? warning('s3', text, 'See why: grp top, and s3.failed in the log') : ok('s3', text);
 }
 
-/** The node waits for silent nodes before it judges. */
+/** The timeout for the cluster overview. It is long, because the node first waits for unresponsive nodes. */
 const overviewMs = 5_000;
 
-/** What the node says about its whole cluster, as in `grp top`. Nodes without this route say nothing. */
+/**
+ * Asks the node for its diagnosis of the whole cluster, which `grp top` also shows, and converts it to findings. A node
+ * that does not offer the overview yields no findings. `isServing` is false if the cluster has lost a service, or if
+ * the request fails for another reason.
+ */
 async function clusterFindings(
   grp: GrpCommand,
   flags: GlobalFlags,
@@ -258,7 +289,7 @@ async function clusterFindings(
     const findings = reported.flatMap(({ level, what, why, effect, todo, commands = [] }) => {
       const message = `${what}${why === undefined ? '' : `: ${why}`}. ${effect ?? ''}`.trim();
       if (level === 'well') return [ok('cluster', message)];
-      // A notice without advice passes by itself.
+      // Skip a notice that asks nothing of the operator, because it resolves by itself.
       if (level === 'notice' && todo === undefined) return [];
       return [warning('cluster', message, `${todo ?? ''} ${commands.join('; ')}`.trim() || 'See more: grp top')];
     });
@@ -323,7 +354,10 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
   },
 });
 
-/** Undefined also for a file that cannot be used, which has its own finding. */
+/**
+ * Returns the first key in the file, which encrypts the probes to peers. Returns undefined if there is no file or it is
+ * unusable. `checkKeyFile` reports the latter.
+ */
 async function primaryKey(file: string | undefined): Promise<Uint8Array | undefined> {
   if (file === undefined) return undefined;
   const { readKeyFile } = await import('@grp/node');

@@ -1,4 +1,6 @@
-// The checks of `grp doctor` that concern the addresses, ports and interfaces of this machine.
+// The checks of `grp doctor` (index.ts) that concern this machine's network: whether UDP works, whether the node's
+// ports are free, and whether the MTU and the socket buffers are large enough. They send nothing to other machines,
+// which is the job of peer.ts.
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
@@ -8,19 +10,22 @@ import { hostAddresses, isLoopback, isWildcard, pathBytes, systemInterfaces } fr
 import { portsPerNode, takenPort } from '../cluster/up.ts';
 import { ok, problem, warning, type Finding } from './finding.ts';
 
-/** An IP address in its canonical form, without the zone. Other texts are not changed. */
+/**
+ * Returns the canonical form of an IPv6 address, without a zone such as `%eth0`, so that addresses can be compared.
+ * Returns any other text unchanged.
+ */
 export function canonical(host: string): string {
   const [plain = ''] = host.split('%');
   return isIPv6(plain) ? new SocketAddress({ address: plain, family: 'ipv6' }).address : host;
 }
 
-/** The addresses of this machine that others may reach, for a hint. */
+/** Lists the addresses of this machine that others may be able to reach, to suggest them in a fix. */
 function ownAddresses(): string {
   const found = hostAddresses().map(({ host, link }) => `${host} (${link})`);
   return found.length === 0 ? 'none but loopback' : found.join(', ');
 }
 
-/** Checks whether peers can reach a node that is bound to `host`. */
+/** Warns if `host` is a loopback address although some peers are on other machines, which could not reach it. */
 export function checkReach(host: string, peers: readonly string[]): readonly Finding[] {
   const elsewhere = peers.filter((peer) => !isLoopback(parseAddress(peer, 7_946).host));
   if (!isLoopback(host) || elsewhere.length === 0) return [];
@@ -28,26 +33,31 @@ export function checkReach(host: string, peers: readonly string[]): readonly Fin
   return [warning('bind', message, `Use an address that the others reach in --bind: ${ownAddresses()}`)];
 }
 
-/** The longest datagram of links and swim, with its UDP header. */
+/** The size of the longest datagram that @grp/link and @grp/swim send by default, including its UDP header. */
 const datagramBytes = pathBytes + 8;
 
-/** Checks whether the network interface of an address can send the datagrams of grp without fragments. */
+/**
+ * Checks that the network interface of `host` can send grp's longest datagrams without fragmenting them. For a wildcard
+ * address, it checks all interfaces except loopback.
+ */
 export async function checkMtu(
   host: string,
   readMtu = (name: string): Promise<string> => readFile(`/sys/class/net/${name}/mtu`, 'utf8'),
 ): Promise<Finding> {
-  const every = isWildcard(host);
+  const isEveryAddress = isWildcard(host);
+  // Add the IP header.
   const linkBytesWanted = datagramBytes + (isIPv6(host) ? 40 : 20);
   const interfaces = Object.entries(systemInterfaces());
   if (interfaces.length === 0) return ok('mtu', 'This system does not list its network interfaces.');
   const names = interfaces
     .filter(
       ([, addresses]) =>
-        addresses?.some(({ address, internal }) => (every ? !internal : canonical(address) === canonical(host))) ===
-        true,
+        addresses?.some(({ address, internal }) =>
+          isEveryAddress ? !internal : canonical(address) === canonical(host),
+        ) === true,
     )
     .map(([name]) => name);
-  if (names.length === 0 && !every) {
+  if (names.length === 0 && !isEveryAddress) {
     return ok('mtu', `${host} is not an address of this machine, so its network is not checked.`);
   }
   const small: string[] = [];
@@ -56,8 +66,9 @@ export async function checkMtu(
     if (mtu === undefined) return ok('mtu', 'This system does not tell the packet size of the network.');
     if (mtu < linkBytesWanted) small.push(`${name} ${mtu}`);
   }
-  // If the node listens on all addresses, its peers may be reachable through another interface.
-  if (every && small.length > 0 && small.length < names.length) {
+  // If the node listens on all addresses, a small MTU on only some interfaces is not worth a warning, because its peers
+  // may be reachable through the others.
+  if (isEveryAddress && small.length > 0 && small.length < names.length) {
     return ok('mtu', `Datagrams of 1,200 bytes are split on ${small.join(', ')}, and whole on the others.`);
   }
   if (names.length === 0) return ok('mtu', 'This machine has no network except loopback.');
@@ -72,18 +83,18 @@ export async function checkMtu(
 }
 
 const responseTimeoutMs = 2_000;
-/** Several, because a single one may be lost on a busy machine. */
+/** How many test datagrams are sent. A single one could be lost on a busy machine. */
 const datagrams = 3;
 const bufferBytesWanted = 1_048_576;
 
-/** Checks whether a datagram from this machine to `host` arrives. */
+/** Checks that UDP works on `host`, with a socket that sends datagrams to itself. `check` names the finding. */
 export async function checkDatagrams(host: string, check: string): Promise<Finding> {
   const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
   try {
-    const port = await bound(socket, host);
-    const arrived = hears(socket, responseTimeoutMs);
+    const port = await bindToFreePort(socket, host);
+    const arrived = waitForDatagram(socket, responseTimeoutMs);
     const target = isWildcard(host) ? (isIPv6(host) ? '::1' : '127.0.0.1') : host;
-    for (let count = 0; count < datagrams; count++) await sent(socket, Buffer.from('grp'), port, target);
+    for (let count = 0; count < datagrams; count++) await sendDatagram(socket, Buffer.from('grp'), port, target);
     if (await arrived) return ok(check, `Datagrams reach ${host}.`);
     return problem(
       check,
@@ -98,6 +109,7 @@ export async function checkDatagrams(host: string, check: string): Promise<Findi
   }
 }
 
+/** Suggests a fix for a socket error with this code. */
 function bindFix(host: string, code: string | undefined): string {
   if (isLoopback(host)) return 'The loopback interface is down or has no such address. As root: ip link set lo up';
   if (code === 'EPERM' || code === 'EACCES') {
@@ -109,19 +121,22 @@ function bindFix(host: string, code: string | undefined): string {
   return `Use an address of this machine in --bind (${ownAddresses()}). If others use another address, set it with --advertise.`;
 }
 
-/** Checks whether the ports of a node are free. `node`: a node that already runs here. */
+/**
+ * Checks that the ports that a node would use, from `base` upwards, are free.
+ * @param node the node that is already running, if any. It is fine for that node to hold the ports.
+ */
 export async function checkPorts(
   host: string,
   base: number,
   node?: { readonly name: string; readonly ports: readonly number[] },
 ): Promise<Finding> {
   if (base === 0) return ok('ports', 'Port 0 takes free ports.');
-  // A node need not have a role at its base port.
+  // Search the whole range, because the node may not run the role that listens on the base port itself.
   const used = node?.ports.find((port) => port >= base && port < base + portsPerNode);
   if (node !== undefined && used !== undefined) {
     return ok('ports', `Port ${used} is in use by the node ${node.name}, which runs here.`);
   }
-  if (!(await isHere(host))) return ok('ports', `${host} cannot be used here, so its ports are not checked.`);
+  if (!(await canBind(host))) return ok('ports', `${host} cannot be used here, so its ports are not checked.`);
   const taken = await takenPort(host, base);
   const range = `${base} to ${base + portsPerNode - 1}`;
   if (taken === undefined) return ok('ports', `Ports ${range} on ${host} are free.`);
@@ -139,16 +154,16 @@ export async function checkPorts(
   );
 }
 
-/** Checks the buffer size of UDP sockets. If many datagrams arrive at once, those that do not fit are lost. */
+/** Checks that UDP sockets may have large buffers. In a burst, datagrams that do not fit into the buffer are lost. */
 export async function checkBuffers(): Promise<Finding> {
   const socket = createSocket('udp4');
   try {
-    await bound(socket, '127.0.0.1');
+    await bindToFreePort(socket, '127.0.0.1');
     socket.setRecvBufferSize(bufferBytesWanted);
     socket.setSendBufferSize(bufferBytesWanted);
-    // Linux returns twice the size, because it counts its own data as well (socket(7)).
-    const share = process.platform === 'linux' ? 2 : 1;
-    const granted = Math.min(socket.getRecvBufferSize(), socket.getSendBufferSize()) / share;
+    // Linux reports twice the size that was set, because it adds room for its own bookkeeping. See socket(7).
+    const factor = process.platform === 'linux' ? 2 : 1;
+    const granted = Math.min(socket.getRecvBufferSize(), socket.getSendBufferSize()) / factor;
     if (granted >= bufferBytesWanted) return ok('buffers', 'UDP sockets may have buffers of 1 MiB.');
     return warning(
       'buffers',
@@ -166,11 +181,10 @@ export async function checkBuffers(): Promise<Finding> {
   }
 }
 
-/** Whether sockets can be bound to this address at all. */
-async function isHere(host: string): Promise<boolean> {
+async function canBind(host: string): Promise<boolean> {
   const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
   try {
-    return (await bound(socket, host)) > 0;
+    return (await bindToFreePort(socket, host)) > 0;
   } catch {
     return false;
   } finally {
@@ -178,21 +192,20 @@ async function isHere(host: string): Promise<boolean> {
   }
 }
 
-/** Binds to a free port and returns it. */
-async function bound(socket: Socket, host: string): Promise<number> {
+/** Returns the port that the system chose. */
+async function bindToFreePort(socket: Socket, host: string): Promise<number> {
   await once(socket.bind({ address: host, port: 0 }), 'listening');
   return socket.address().port;
 }
 
-/** Sends one datagram. */
-function sent(socket: Socket, payload: Uint8Array, port: number, host: string): Promise<void> {
+function sendDatagram(socket: Socket, payload: Uint8Array, port: number, host: string): Promise<void> {
   return new Promise((resolve, reject) => {
     socket.send(payload, port, host, (cause) => (cause === null ? resolve() : reject(cause)));
   });
 }
 
-/** Whether a datagram arrives in time. Rejects with an error of the socket, such as a refusal. */
-async function hears(socket: Socket, withinMs: number): Promise<boolean> {
+/** Returns true if a datagram arrives in time, and false otherwise. Rejects if the socket reports an error. */
+async function waitForDatagram(socket: Socket, withinMs: number): Promise<boolean> {
   const signal = AbortSignal.timeout(withinMs);
   return once(socket, 'message', { signal }).then(
     () => true,

@@ -1,4 +1,12 @@
-// `grp doctor --peer`: tries each port of another node, with short and long datagrams where a role sends any.
+// The checks of `grp doctor --peer`, which find out whether this machine can reach another node.
+//
+// A node runs several services ("roles"), each on its own port. By default, that port is at a fixed offset from the
+// base port, on which the role swim listens. `checkPeer` resolves the peer's name, and then:
+// - Asks the peer for its member list, which says which roles it runs and on which ports. If that fails, it assumes the
+//   default ports of all roles.
+// - Opens a TCP connection to each port. If the role uses UDP, it also sends short and long datagrams, to tell a
+//   blocked port from a path that drops only long datagrams.
+// - Meanwhile compares the peer's clock with ours, using the `Date` header of its HTTP API.
 import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
@@ -20,31 +28,36 @@ import { nodeAead } from '@grp/transport-udp';
 import { pathBytes } from '@grp/transport-udp/internal';
 import { ok, problem, warning, type Finding } from './finding.ts';
 
-/** The roles whose ports listen where `--bind` says. */
+/** The roles that listen on the address in `--bind`. */
 const probedRoles = ['swim', 'gms', 'tracker', 'raft', 'chat', 'dfs'] as const;
 
 /** One port of the peer. */
 interface Port extends HostPort {
   readonly role: (typeof probedRoles)[number];
-  /** False: the peer has not said which roles it has, so it may not have this one. */
+  /** Whether the port comes from the peer's member list. If not, it is a guess, and the peer may not run this role. */
   readonly isListed: boolean;
 }
 
+/** The settings of all probes. The peer ignores swim messages unless `keyring` and `label` match its own. */
 interface Probing {
   readonly timeoutMs: number;
   readonly keyring: Keyring | undefined;
   readonly label: string | undefined;
 }
 
-/** What a port does. */
+/** The result of probing a port. */
 interface Outcome extends Port {
   /** `open`, `timeout`, or the code of an error. */
   readonly tcp: string;
-  /** The datagrams that it responds to; undefined: its role has none. */
+  /** Which sizes of datagram got a response. It is undefined if the role does not use UDP. */
   readonly udp: 'all' | 'short' | 'none' | undefined;
 }
 
-/** Checks whether a peer can be reached: its name, the ports of its roles, and its clock. */
+/**
+ * Checks a peer's name, the ports of its roles, and its clock.
+ * @param text the peer's host and base port, as given in `--peer`
+ * @param family the IP version of this node's own address
+ */
 export async function checkPeer(
   text: string,
   timeoutMs: number,
@@ -56,7 +69,7 @@ export async function checkPeer(
   let host: string;
   try {
     const found = await lookup(name, { all: true });
-    // A node talks to peers over the protocol of its own address.
+    // Prefer an address of our own IP version, because that is what a node would use.
     host = (found.find((one) => one.family === family) ?? found[0])?.address ?? name;
   } catch {
     return [problem('peer-name', `${name} has no address.`, 'Check the name, or use the IP address.')];
@@ -66,6 +79,7 @@ export async function checkPeer(
   return (await Promise.all([checkRoles({ host, port }, probing), checkSkew(host, port, timeoutMs)])).flat();
 }
 
+/** Probes the port of each role, and reports on the roles that the peer lists or that show a sign of life. */
 async function checkRoles(base: HostPort, probing: Probing): Promise<readonly Finding[]> {
   const usual = probedRoles
     .map((role) => ({ role, host: base.host, port: base.port + roles[role].offset, isListed: false }))
@@ -74,8 +88,10 @@ async function checkRoles(base: HostPort, probing: Probing): Promise<readonly Fi
   const outcomes = await Promise.all(ports.map((port) => tryPort(port, probing)));
   const isThere = ({ isListed, tcp, udp = 'none' }: Outcome): boolean => isListed || tcp === 'open' || udp !== 'none';
   const present = outcomes.filter(isThere);
-  // If nothing responds, the base port stands for all.
+  // If nothing responds, report only the base port, instead of repeating the same problem for every role.
   if (present.length === 0) return outcomes.slice(0, 1).flatMap((outcome) => findingsOf(outcome, probing));
+  // At a guessed port, a refused connection just means that the peer does not run the role. Any other failure could
+  // also be a firewall, so it gets a warning.
   const dropped = outcomes.filter((outcome) => !isThere(outcome) && outcome.tcp !== 'ECONNREFUSED');
   const list = dropped.map(({ role, port }) => `${port} (${role})`).join(', ');
   const fix = 'If the peer has one of these roles, allow its port in the firewall.';
@@ -84,18 +100,23 @@ async function checkRoles(base: HostPort, probing: Probing): Promise<readonly Fi
   return [...present.flatMap((outcome) => findingsOf(outcome, probing)), ...unclear];
 }
 
-/** The ports at which other nodes look for the peer, from its list of members. Undefined: it sends no list. */
+/**
+ * Returns the addresses at which other nodes would contact the peer's roles. It reads them from the peer's own entry in
+ * its member list, which it requests with a push-pull, memberlist's exchange of full state over TCP. Returns undefined
+ * if the peer sends no usable list.
+ */
 async function listedPorts(base: HostPort, { timeoutMs, ...wrapping }: Probing): Promise<readonly Port[] | undefined> {
   const socket = connect({ ...base, signal: AbortSignal.timeout(timeoutMs) });
   const reader = new StreamReader(wrapping);
   try {
-    // A list without members changes nothing.
+    // Push an empty list, so that the peer's membership does not change.
     socket.write(encodeStream({ type: 'push-pull', join: true, nodes: [], userState: new Uint8Array(0) }, wrapping));
     for await (const bytes of socket) {
       const response = reader.push(bytes as Buffer);
       if (response === undefined) continue;
       if (isMalformed(response) || response.type !== 'push-pull') return undefined;
-      // A node of grp is the first in its own list.
+      // The peer may advertise a different address from the one that we used. In that case, rely on a grp node being
+      // the first entry of its own list.
       const self =
         response.nodes.find(({ address }) => address === formatAddress(base.host, base.port)) ?? response.nodes[0];
       const advertised = tryParseAddress(self?.address ?? '');
@@ -107,7 +128,7 @@ async function listedPorts(base: HostPort, { timeoutMs, ...wrapping }: Probing):
       });
     }
   } catch {
-    // Trying the port shows why.
+    // Ignore the error. The caller goes on to probe this port, and reports what is wrong with it.
   } finally {
     socket.destroy();
   }
@@ -135,7 +156,7 @@ async function tryTcp({ host, port }: Port, { timeoutMs }: Probing): Promise<str
 }
 
 const shortBytes = 100;
-/** Several, because a single one may be lost. */
+/** How many copies of each probe are sent, because a single one could be lost. */
 const datagrams = 3;
 
 async function tryUdp(port: Port, probing: Probing): Promise<Outcome['udp']> {
@@ -143,12 +164,13 @@ async function tryUdp(port: Port, probing: Probing): Promise<Outcome['udp']> {
   return long === true ? 'all' : short === true ? 'short' : 'none';
 }
 
+/** Sends datagrams of this size that the role must respond to, and returns whether any response arrives in time. */
 async function responds(
   { role, host, port }: Port,
   bytes: number,
   { timeoutMs, ...wrapping }: Probing,
 ): Promise<boolean> {
-  // Not connected, because a host with several addresses may respond from another one.
+  // Leave the socket unconnected, because a host with several addresses may respond from a different one.
   const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
   try {
     const heard = once(socket, 'message', { signal: AbortSignal.timeout(timeoutMs) });
@@ -163,10 +185,12 @@ async function responds(
   }
 }
 
-// A memberlist ping for any member: type 0, then a MessagePack map {SeqNo: 1, Node: "", Pad: bytes}. Members ignore the
-// last field, whose length follows in two bytes.
+// The start of a memberlist ping: message type 0, and then the MessagePack map {SeqNo: 1, Node: "", Pad: bytes}. The
+// empty `Node` makes any member respond. Members ignore `Pad`, which only fills the ping to the wanted size. `pingOf`
+// appends its two-byte length and its content.
 const pingHead = Buffer.from('\u0000\u0083\u00A5SeqNo\u0001\u00A4Node\u00A0\u00A3Pad\u00C5', 'latin1');
 
+/** Builds a swim ping that is `bytes` long, including the overhead of the label and the encryption. */
 function pingOf(bytes: number, wrapping: Omit<Probing, 'timeoutMs'>): Uint8Array {
   const ping = Buffer.alloc(Math.max(bytes - datagramOverheadBytes(wrapping), pingHead.length + 2));
   pingHead.copy(ping);
@@ -184,6 +208,7 @@ function tcpFinding(where: string, { role, tcp, udp = 'none', isListed }: Outcom
   if (tcp === 'open') return ok('peer-tcp', `TCP reaches ${where}.`);
   const message = `TCP to ${where}: ${tcp === 'timeout' ? `no response within ${timeoutMs} ms` : tcp}.`;
   const allow = 'Allow TCP to this port on the peer.';
+  // The role gms can fall back to UDP alone, so this is only a warning.
   if (role === 'gms' && udp === 'all') {
     return warning('peer-tcp', message, `Without it, the multicast group is slower. ${allow}`);
   }
@@ -208,7 +233,7 @@ function udpFinding(where: string, { udp, isListed }: Outcome, { timeoutMs, keyr
   }
   const message = `UDP to ${where}: no response within ${timeoutMs} ms.`;
   const allow = 'Allow UDP to this port on the peer, both ways.';
-  // A peer that has sent its list runs, and has the same key and label.
+  // A peer that sent its member list is running and accepts our key and label, so the network must be at fault.
   if (isListed) return problem('peer-udp', message, allow);
   const key = keyring === undefined ? 'a cluster key: give it in --key-file' : 'another cluster key';
   const other = label === undefined ? 'a label (give it in --label)' : 'another label';
@@ -219,17 +244,20 @@ function udpFinding(where: string, { udp, isListed }: Outcome, { timeoutMs, keyr
   );
 }
 
-/** HTTP dates have whole seconds. */
+/** The largest clock difference that gets no warning. It is coarse, because HTTP dates have only whole seconds. */
 const skewMsMax = 2_000;
 
-/** Compares a peer's clock with the local one, by the `Date` header of the peer's HTTP API, if it can be reached. */
+/**
+ * Compares the peer's clock with ours, using the `Date` header of its HTTP API. An unreachable API is not a problem.
+ */
 export async function checkSkew(host: string, swimPort: number, timeoutMs: number): Promise<Finding> {
   const where = formatAddress(host, swimPort + httpOffset);
   const response = (await fetchDate(`http://${where}`, timeoutMs)) ?? (await fetchDate(`https://${where}`, timeoutMs));
   if (response === undefined) {
     return ok('clock-skew', `The HTTP API at ${where} is not reachable, so its clock is not compared.`);
   }
-  // The header was created during the request, and was rounded down to a second.
+  // The peer read its clock at some time between `sentAt` and `heardAt`, and rounded it down to a whole second. So it
+  // is behind us by at least `early`, or ahead of us by at least `late`, if either is positive.
   const early = response.sentAt - (response.theirMs + 1_000);
   const late = response.theirMs - response.heardAt;
   const skewMs = Math.max(0, early, late);
@@ -241,11 +269,14 @@ export async function checkSkew(host: string, swimPort: number, timeoutMs: numbe
   );
 }
 
-/** The time in the response of a node, and when it was asked and heard. */
+/**
+ * Returns the time in a node's `Date` header, along with our own time at the request and at the response. Returns
+ * undefined if the request fails or the header is missing.
+ */
 function fetchDate(url: string, timeoutMs: number) {
   return new Promise<{ theirMs: number; sentAt: number; heardAt: number } | undefined>((resolve) => {
     const sentAt = Date.now();
-    // The certificate need not be checked, because the request has no secrets, and only the time is read.
+    // It is safe to skip the certificate check, because the request contains no secrets and we only read the time.
     const options = { timeout: timeoutMs, rejectUnauthorized: false };
     const request = httpModule(url).request(`${url}/livez`, options, ({ headers }) => {
       const theirMs = Date.parse(headers.date ?? '');

@@ -1,3 +1,8 @@
+// The `grp gms` commands, which inspect and exercise the multicast group (the role gms) through a node's HTTP API.
+//
+// The members of the group deliver the same messages in the same order, and a message's "sequence" is its position in
+// that order. A "view" is a numbered list of the current members. `gms view` shows the view, `gms mcast` sends a
+// message, `gms tail` prints delivered messages, and `gms kill` crashes a member. `gms workers` is in wall/command.ts.
 import { sanitizeText } from '@grp/core';
 import { type ViewDocument, gmsApi, timeText } from '@grp/node/api';
 import { NodeClient } from '../../client/http-client.ts';
@@ -9,7 +14,7 @@ import { duration, whole, argument, toggle } from '../../frame/flags.ts';
 import { remediesAt, viewText, type Remedies } from './view-text.ts';
 import { GmsWorkers } from './wall/command.ts';
 
-/** A delivered message for people. */
+/** Formats a delivered message as one line of `gms tail`. */
 function messageText(event: Readonly<Record<string, unknown>>, colours: Colours): string {
   const { sequence, view, sender, payload, payloadBase64 } = event;
   const content =
@@ -83,10 +88,12 @@ Exit code 7: this node cannot reach a majority. Exit code 5: not delivered withi
     onlyPrints: true,
     shared: { sets: ['count', 'duration'] },
     async run({ flags }) {
-      await this.request(gmsApi.view, {}, flags); // without the role, no message would ever come
+      // Fail now if the node does not run the role gms. Otherwise, we would wait forever for a message.
+      await this.request(gmsApi.view, {}, flags);
       const limits = { ...flags };
       const showGap = (fields: object, text: string): void => {
-        if (limits.count !== undefined) limits.count++; // --count counts only messages
+        // `follow` counts every event, but --count is about messages, so raise the limit by one for each gap.
+        if (limits.count !== undefined) limits.count++;
         if (this.jsonEnabled()) this.emit({ schema: 'grp.gms.tail/1', type: 'dropped', ...fields });
         else this.say(text);
       };

@@ -1,4 +1,5 @@
-// The output of `grp gms view` for people.
+// Formats the human-readable output of `grp gms view`, including advice for a group that is blocked because it has lost
+// its majority.
 import { plural, sanitizeText } from '@grp/core';
 import {
   clusterApi,
@@ -15,18 +16,21 @@ import type { Colours } from '../../frame/output.ts';
 /** What an operator can do about a blocked group. */
 export type Remedies = NonNullable<Headline['advice']>;
 
-/** Asks the node which of the lost members respond to it in another way, because the advice depends on that. */
+/**
+ * Returns the advice for a blocked group, or an empty list if the group is not blocked. The advice depends on whether
+ * the lost members are down or only cut off, so this asks the node what it knows about the cluster's other nodes.
+ */
 export async function remediesAt(client: NodeClient, { waitingFor = '' }: ViewDocument): Promise<Remedies> {
   const blocked = parseBlockedGroup(waitingFor);
   if (blocked === undefined) {
     return [];
   }
-  // Without the role console, or the right to read, nothing more is known about them.
+  // This fails if the node lacks the role console or we lack read permission. The advice is then more general.
   const nodes = await client.ask(clusterApi.nodes, {}).catch(() => ({}));
   return groupRemedies(blocked, new LastResponses().take(nodes, Date.now()));
 }
 
-/** One line about the group, why it waits and what helps, and one line for each member. */
+/** Returns a line with the group's status, then the reason and the advice if it is waiting, and then its members. */
 export function viewText(document: ViewDocument, remedies: Remedies, colours: Colours): string {
   const { group, delivery, self, status, waitingFor, view, delivered } = document;
   const state = status === 'joined' ? colours.green(status) : colours.yellow(sanitizeText(status));

@@ -1,3 +1,9 @@
+// Runs an external command as a scheduled job. It is shared by `grp job once` (index.ts) and by nodes that run the jobs
+// from a file (jobs-file.ts, node-jobs.ts).
+//
+// @grp/jobs decides when a job runs and on which host. Each scheduled time gives one "run", which may take several
+// "attempts". This file defines the options of such a job, and `runJobCommand`, which performs one attempt: it starts
+// the command, stops it if the attempt is aborted, and turns its exit code into success or failure.
 import type { GrpError } from '@grp/core';
 import type { JobContext, JobOptions } from '@grp/jobs';
 import type { Interfaces } from '@oclif/core';
@@ -7,7 +13,7 @@ import { choice, duration, text, verbatim, whole } from '../../frame/flags.ts';
 import { startGuarded } from '../../frame/guarded-command.ts';
 import type { CommandStreams } from './command-streams.ts';
 
-/** The options of a job that runs a command: flags of `job once`, and keys in a file of jobs. */
+/** The options of a job that runs a command. They serve both as flags of `job once` and as keys in a jobs file. */
 export const jobFlags = {
   cron: verbatim('when it runs: "0 2 * * *", or "every 10 minutes"', 'TEXT'),
   'time-zone': text(
@@ -34,10 +40,13 @@ export const jobFlags = {
   hook: verbatim('command or http(s) URL to call when the job begins to fail, and when it works again', 'TEXT'),
 };
 
-/** What the flags, or the keys of a job in a file, say. Times are in ms. */
+/** The parsed values of `jobFlags`. Durations are in ms. */
 export type JobValues = Partial<Interfaces.InferredFlags<typeof jobFlags>>;
 
-/** @throws GrpError CLI_USAGE without a schedule */
+/**
+ * Converts the values to the options of @grp/jobs.
+ * @throws GrpError CLI_USAGE if `cron` is missing
+ */
 export function jobOptions(values: JobValues): JobOptions {
   if (values.cron === undefined) {
     throw usageError('It is not known when the job runs.', 'Add --cron "0 2 * * *", as in the crontab.');
@@ -55,19 +64,22 @@ export function jobOptions(values: JobValues): JobOptions {
   };
 }
 
-/** How long a command has to end by itself. */
+/** How long a command gets to exit after SIGTERM, before it receives SIGKILL. */
 const graceMs = 10_000;
-/** The same, if another host can begin the next attempt in a second. */
+/**
+ * Replaces `graceMs` if this host has lost the run (JOB_LOST), because another host may begin the next attempt within a
+ * second.
+ */
 const lostGraceMs = 500;
-/** The exit code of timeout(1), for a command that has reached its time limit and ended with 0. */
+/** The exit code for a command that was stopped at its time limit but exited with 0. timeout(1) uses the same code. */
 const timeLimitExitCode = 124;
 
-/** The command has ended with another exit code than 0, or it was stopped. */
+/** The command exited with a non-zero code, or grp stopped it. */
 export class CommandFailure extends Error {
   readonly exitCode: number;
-  /** The end of what it has printed. `@grp/jobs` keeps this with the run. */
+  /** The tail of the command's output. @grp/jobs stores it with the run. */
   readonly output: string;
-  /** Whether grp has stopped it. */
+  /** Whether grp stopped the command, for example at its time limit. */
   readonly isStopped: boolean;
 
   constructor(
@@ -82,8 +94,10 @@ export class CommandFailure extends Error {
 }
 
 /**
- * Runs a command as a job, with all that it starts. Returns the end of what it prints.
- * @throws CommandFailure; GrpError CLI_USAGE if the command cannot be started
+ * Performs one attempt of a job, and returns the tail of the command's output. If `signal` is aborted, it stops the
+ * command and the processes that the command has started.
+ * @throws CommandFailure if the command fails or is stopped
+ * @throws GrpError CLI_USAGE if the command cannot be started
  */
 export async function runJobCommand(
   command: readonly string[],
@@ -98,6 +112,7 @@ export async function runJobCommand(
     GRP_JOB_ATTEMPT: String(run.attempt),
   };
   const stdio = [stdin, stdout.descriptor, (stderr ?? stdout).descriptor] as const;
+  // If the stopped command exits but some of its descendants keep running, kill them without further grace.
   const onLeftBehind = (): void => stop('SIGKILL');
   const { child, stop, exitCode } = startGuarded(command, { env, keepsTerminal: false, stdio, onLeftBehind });
   stdout.started(child.stdout);
@@ -109,7 +124,8 @@ export async function runJobCommand(
   };
   signal.addEventListener('abort', onAbort, { once: true });
   if (signal.aborted) onAbort();
-  await exitCode.catch(() => {}); // thrown below, when the streams are closed
+  // If the command could not be started, the second `await exitCode` throws that error, after the streams are closed.
+  await exitCode.catch(() => {});
   signal.removeEventListener('abort', onAbort);
   const output = (await Promise.all([stdout.finish(signal), stderr?.finish(signal)])).join('');
   const code = await exitCode;
@@ -118,9 +134,10 @@ export async function runJobCommand(
     if (code === 0) return output;
     throw new CommandFailure(end, { exitCode: code, output, isStopped: false });
   }
-  // Many programs tidy up at SIGTERM and end with 0. Their work is not done.
+  // A stopped command has failed even if it exits with 0. Many programs do that after cleaning up on SIGTERM, although
+  // their work is unfinished.
   const isLate = stoppedBy === 'JOB_TIMEOUT';
-  const instead = isLate ? timeLimitExitCode : exitCodeOfSignal('SIGTERM');
+  const stoppedCode = isLate ? timeLimitExitCode : exitCodeOfSignal('SIGTERM');
   const message = `${isLate ? 'the time limit was reached' : 'the command was stopped'} (${end})`;
-  throw new CommandFailure(message, { exitCode: code === 0 ? instead : code, output, isStopped: true });
+  throw new CommandFailure(message, { exitCode: code === 0 ? stoppedCode : code, output, isStopped: true });
 }

@@ -1,5 +1,16 @@
-// The input and output of a job's command. The command reads and writes the same bytes as without grp, and grp keeps
-// the end of the output for the list of runs.
+// Sets up stdin, stdout and stderr for a job's command (command-job.ts), and captures the tail of its output, which
+// `grp job runs` shows.
+//
+// `OwnStreams` is for `grp job once`, whose command must read and write the same bytes as it would without grp:
+// - If our output is a regular file, the command writes to it directly, and we read the tail back afterwards.
+// - Otherwise, the command writes to a pipe. We keep the tail of what passes through, and relay it to our own output.
+// - The command inherits our stdin. If that is a pipe and the job has retries, the input is first saved to a temporary
+//   file, so that each attempt can read it again.
+//
+// `loggedStreams` is for jobs that a node runs. Their commands get no input, and their output goes to the node's log.
+//
+// A command may leave background processes that keep its output pipe open. We wait only briefly for the pipe to close,
+// and keep it readable afterwards, so that these processes can go on writing.
 import { execFile, spawn } from 'node:child_process';
 import * as fs from 'node:fs';
 import { Socket } from 'node:net';
@@ -14,17 +25,23 @@ import { settlesWithin } from '@grp/core/edge';
 import { failOutput, isOutputFile } from '../../frame/pipes.ts';
 import { pendingSignals } from '../../frame/exit.ts';
 
-/** Where a command writes. */
+/** The destination of a command's stdout or stderr. */
 export interface CommandOutput {
-  /** The descriptor for the command; `pipe`: Node.js makes one. */
+  /** The file descriptor to pass to `spawn`, or `pipe` to let Node.js create the pipe. */
   readonly descriptor: number | 'pipe';
-  /** Call this when the command has started. `stream` is the pipe that Node.js has made. */
+  /** Call this when the command has started. `stream` is the pipe that Node.js created, if any. */
   started(stream: Readable | null): void;
-  /** Call this when the command has ended. Waits for the reader until `signal` aborts, and returns the last text. */
+  /**
+   * Call this when the command has ended. It waits until the output has been passed on, and returns its tail. Once
+   * `signal` is aborted, it waits only briefly for a slow consumer.
+   */
   finish(signal: AbortSignal): Promise<string>;
 }
 
-/** The descriptors of one attempt. Without `stderr`, both go to `stdout`, in the order in which they are written. */
+/**
+ * The streams of one attempt to run the command. If `stderr` is absent, the command's stderr also goes to `stdout`,
+ * which preserves the order of the writes.
+ */
 export interface CommandStreams {
   readonly stdin: number | 'ignore';
   readonly stdout: CommandOutput;
@@ -32,20 +49,29 @@ export interface CommandStreams {
 }
 
 const isPosix = process.platform !== 'win32';
+/** How much of the end of each output is kept. */
 const tailBytes = 4_000;
-/** How long a process that the command has left in the background may delay the end of the run. */
+/** How long a background process that the command has left behind may delay the end of the run. */
 const lingerMs = 1_000;
-/** More than a pipe holds. So all that the command itself has written is within this. */
+/**
+ * How much more we read after the command has ended. This exceeds the capacity of a pipe, so anything beyond it must
+ * come from a background process.
+ */
 const lingerBytes = 2 ** 21;
-/** An input that is silent for so long is not saved for retries. Some programs never close the input of a child. */
+/**
+ * If the first byte of input takes longer than this, the input is not saved, and a retry gets only what is still
+ * unread. Some programs never close their child's stdin, so waiting for its end could take forever.
+ */
 const silenceMs = 1_000;
-/** A longer line is logged in parts. */
+/** An unfinished line is logged as soon as it is longer than this, instead of being buffered until it ends. */
 const lineMax = 1_000;
 
-/** The streams of this process, for the attempts of one run. */
+/** Connects a command to the streams of this process. One instance serves all attempts of a run on this host. */
 export class OwnStreams {
   readonly #hasRetries: boolean;
+  /** The descriptor of the input: stdin, or the temporary file to which stdin was saved. */
   #input = 0;
+  /** The descriptor that was opened for the latest attempt's input. The next attempt closes it. */
   #reopened: number | undefined;
   #isFirst = true;
 
@@ -53,22 +79,32 @@ export class OwnStreams {
     this.#hasRetries = hasRetries;
   }
 
-  /** @throws an error of the system if the input cannot be saved */
+  /**
+   * Returns the streams for the next attempt.
+   * @throws a system error if the input cannot be saved, or the reason of `signal` if it was aborted while saving
+   */
   async open(signal: AbortSignal): Promise<CommandStreams> {
     const stdin = await this.#openInput(signal);
     const stdout = await ownOutput(1);
+    // If stdout and stderr have the same destination, as after `2>&1`, separate pipes could reorder their writes.
     const isShared = stdout.descriptor !== 'pipe' && isSameFile(1, 2);
     return isShared ? { stdin, stdout } : { stdin, stdout, stderr: await ownOutput(2) };
   }
 
-  /** Each attempt reads a file from its start. A pipe can be read only once, so it is saved if there are retries. */
+  /**
+   * Returns the descriptor for the command's stdin. A file is reopened for each retry, so that it is read from the
+   * start. A pipe can be read only once, so if there are retries, the first attempt saves it to a file.
+   */
   async #openInput(signal: AbortSignal): Promise<number> {
     const isFirst = this.#isFirst;
     this.#isFirst = false;
     const stats = fs.fstatSync(0);
     if (isFirst && this.#hasRetries && isPosix && (stats.isFIFO() || stats.isSocket())) {
-      // Not until `signal` aborts, because the next attempt would take a part of the input for all of it.
+      // Keep saving even if `signal` is aborted. Otherwise, the next attempt would mistake part of the input for all of
+      // it.
       this.#input = (await saveInput()) ?? 0;
+      // The input may have ended only because Ctrl-C killed its producer. Wait for our own signal to be handled, so
+      // that the command does not start with truncated input.
       await pendingSignals();
       signal.throwIfAborted();
     }
@@ -79,7 +115,7 @@ export class OwnStreams {
   }
 }
 
-/** Streams for a command whose lines go to a log. */
+/** Returns streams that give the command no input, and pass each line of its output to `onLine`. */
 export async function loggedStreams(onLine: (line: string) => void): Promise<CommandStreams> {
   const stdout = await loggedOutput(onLine);
   if (stdout.descriptor !== 'pipe') return { stdin: 'ignore', stdout };
@@ -96,7 +132,7 @@ async function loggedOutput(onLine: (line: string) => void): Promise<CommandOutp
       for (const line of lines) onLine(line);
     });
     source.on('end', () => rest !== '' && onLine(rest));
-    // A process in the background keeps its lines in the log, but does not keep the node alive.
+    // Keep logging the output of background processes, but don't let their pipe prevent the node from exiting.
     return {
       finish: async () => {
         (source as Socket).unref();
@@ -105,6 +141,7 @@ async function loggedOutput(onLine: (line: string) => void): Promise<CommandOutp
   });
 }
 
+/** Returns an output that leads to this process's stdout (1) or stderr (2). */
 async function ownOutput(descriptor: 1 | 2): Promise<CommandOutput> {
   const file = reopenFile(descriptor);
   if (file !== undefined) return fileOutput(descriptor, file);
@@ -112,7 +149,10 @@ async function ownOutput(descriptor: 1 | 2): Promise<CommandOutput> {
   return pipedOutput(pipe, (source) => relay(source, descriptor, pipe));
 }
 
-/** The command gets the file itself, so that it can seek, as `pg_dump` and `zip` do. */
+/**
+ * Lets the command write directly to the file behind `descriptor`, so that it can seek, as `pg_dump` and `zip` do.
+ * @param file a second descriptor of the same file, from which the tail is read
+ */
 function fileOutput(descriptor: number, file: number): CommandOutput {
   const sizeBefore = fs.fstatSync(file).size;
   return {
@@ -128,14 +168,21 @@ function fileOutput(descriptor: number, file: number): CommandOutput {
   };
 }
 
-/** The reader of a command's pipe. */
+/** Consumes what a command writes to its pipe. */
 interface PipeReader {
-  /** The command has ended. What is left in its pipe is to be read without waiting. */
+  /** Called when the command has ended. From then on, the reader must drain the pipe without applying backpressure. */
   hurry?(): void;
-  /** `isOpen`: a process in the background still has the pipe. */
+  /**
+   * Resolves when the output has been passed on. `isOpen` is true if a background process still holds the pipe open.
+   */
   finish(isOpen: boolean): Promise<void>;
 }
 
+/**
+ * Lets the command write to a pipe, and keeps the tail of what it writes.
+ * @param pipe the result of `makePipe`. If it is undefined, Node.js creates the pipe.
+ * @param read starts the consumer of the pipe
+ */
 function pipedOutput(pipe: Pipe | undefined, read: (source: Readable) => PipeReader): CommandOutput {
   let tail = Buffer.alloc(0);
   let reading: { readonly source: Readable; readonly reader: PipeReader } | undefined;
@@ -144,11 +191,12 @@ function pipedOutput(pipe: Pipe | undefined, read: (source: Readable) => PipeRea
     started(stream) {
       const source = pipe === undefined ? stream : new Socket({ fd: pipe.reading, readable: true, writable: false });
       if (source === null) return;
-      source.on('error', () => {}); // the pipe closes then
+      source.on('error', () => {}); // an error also closes the pipe, which `readToEnd` notices
       source.on('data', (chunk: Buffer) => {
         tail = Buffer.concat([tail, chunk.subarray(-tailBytes)]).subarray(-tailBytes);
       });
       reading = { source, reader: read(source) };
+      // The child processes have their own copies by now. The pipe would never end while we held its write end open.
       if (pipe !== undefined) for (const descriptor of [pipe.writing, pipe.spare]) fs.closeSync(descriptor);
     },
     async finish(signal) {
@@ -156,16 +204,23 @@ function pipedOutput(pipe: Pipe | undefined, read: (source: Readable) => PipeRea
       const { source, reader } = reading;
       reader.hurry?.();
       const isOpen = !(await readToEnd(source));
-      const [clock, finished] = [systemClock(), reader.finish(isOpen)];
-      if (!(await settlesWithin(clock, finished, { signal }))) await settlesWithin(clock, finished, { ms: lingerMs });
+      const clock = systemClock();
+      const flushed = reader.finish(isOpen);
+      // Wait as long as the consumer needs, but only for another `lingerMs` once the attempt has been aborted.
+      if (!(await settlesWithin(clock, flushed, { signal }))) await settlesWithin(clock, flushed, { ms: lingerMs });
       return textOf(tail);
     },
   };
 }
 
 /**
- * Copies a pipe to a descriptor of this process, at the pace of its reader. `cat` writes, so that a reader that waits
- * never blocks this process. When this process has ended, `cat` reads the pipe itself, for processes in the background.
+ * Copies the command's pipe to our stdout or stderr, with backpressure.
+ *
+ *   command -> pipe -> this process -> cat -> descriptor
+ *
+ * Node.js may write to its own stdout synchronously, so a stalled consumer could block our event loop. A `cat` process
+ * therefore does the writing, except on Windows. When we close its input, a second `cat` takes over and reads the pipe
+ * directly, as descriptor 3. That way, background processes can keep writing even after this process has exited.
  */
 function relay(source: Readable, descriptor: 1 | 2, pipe: Pipe | undefined): PipeReader {
   const script = pipe === undefined ? 'exec cat' : 'cat && exec cat <&3';
@@ -182,7 +237,7 @@ function relay(source: Readable, descriptor: 1 | 2, pipe: Pipe | undefined): Pip
     writer?.once('exit', (code) => code === 1 && failOutput('a write has failed'));
   }
   let isHurried = false;
-  // The reader has gone. The command gets SIGPIPE, as without grp.
+  // If the consumer has gone away, close the pipe, so that the command gets SIGPIPE as it would without grp.
   target.on('error', () => source.destroy());
   void ended.then(() => source.destroy());
   target.on('drain', () => source.resume());
@@ -204,7 +259,10 @@ function relay(source: Readable, descriptor: 1 | 2, pipe: Pipe | undefined): Pip
   };
 }
 
-/** False: the pipe stays open, because the command has left a process in the background. */
+/**
+ * Waits for the pipe to close after the command has ended, and returns true if it does. Returns false after `lingerMs`
+ * or `lingerBytes`, which means that a background process holds the pipe open.
+ */
 function readToEnd(source: Readable): Promise<boolean> {
   if (source.destroyed) return Promise.resolve(true);
   return new Promise((resolve) => {
@@ -218,7 +276,8 @@ function readToEnd(source: Readable): Promise<boolean> {
       source.off('data', count);
       resolve(hasEnded);
     };
-    // A timer that is late runs before the pipe is read.
+    // If the event loop was delayed, the timer fires before pending I/O is handled. `setImmediate` lets that I/O go
+    // first.
     const timer = setTimeout(() => setImmediate(end, false), lingerMs);
     source.on('data', count).once('close', () => end(true));
   });
@@ -228,13 +287,14 @@ function readToEnd(source: Readable): Promise<boolean> {
 interface Pipe {
   readonly reading: number;
   readonly writing: number;
-  /** A second one for reading, which blocks. */
+  /** A second read end, for the `cat` in `relay`. Unlike `reading`, it is in blocking mode. */
   readonly spare: number;
 }
 
 /**
- * Makes a real pipe. Those of Node.js are sockets, which a command cannot open as `/dev/stdout`.
- * Undefined: this system has no `mkfifo`, or no directory for temporary files.
+ * Creates a real pipe, using a temporary FIFO. The pipes that Node.js creates are sockets, which a command cannot open
+ * as `/dev/stdout`. Returns undefined on Windows, and if it fails, for example without `mkfifo` or a temporary
+ * directory.
  */
 async function makePipe(): Promise<Pipe | undefined> {
   if (!isPosix) return undefined;
@@ -243,7 +303,7 @@ async function makePipe(): Promise<Pipe | undefined> {
     folder = fs.mkdtempSync(join(tmpdir(), 'grp-job-'));
     const path = join(folder, 'pipe');
     await promisify(execFile)('mkfifo', [path]);
-    // In this order, no call waits for the other end.
+    // Opening a FIFO normally blocks until its other end is open. Opening a non-blocking read end first avoids that.
     const reading = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK);
     const writing = fs.openSync(path, fs.constants.O_WRONLY);
     return { reading, writing, spare: fs.openSync(path, fs.constants.O_RDONLY) };
@@ -254,7 +314,10 @@ async function makePipe(): Promise<Pipe | undefined> {
   }
 }
 
-/** Copies the input of this process into a file without a name. Undefined: the input is empty or silent. */
+/**
+ * Copies all of our stdin to a temporary file, and returns its descriptor. Returns undefined if the input is empty, or
+ * if nothing arrives within `silenceMs`.
+ */
 async function saveInput(): Promise<number | undefined> {
   const { stdin } = process;
   let file: number | undefined;
@@ -274,6 +337,7 @@ async function saveInput(): Promise<number | undefined> {
   return file;
 }
 
+/** Creates a temporary file and unlinks it immediately, so that it disappears however this process ends. */
 function openNameless(): number {
   const folder = fs.mkdtempSync(join(tmpdir(), 'grp-job-'));
   try {
@@ -283,7 +347,10 @@ function openNameless(): number {
   }
 }
 
-/** Opens the file of a descriptor for reading, at its start. Undefined: it is no file, or may not be read. */
+/**
+ * Opens the file behind a descriptor again, for reading from its start. Returns undefined if it is not a regular file
+ * or cannot be read.
+ */
 function reopenFile(descriptor: number): number | undefined {
   try {
     return fs.fstatSync(descriptor).isFile() ? fs.openSync(`/dev/fd/${descriptor}`, 'r') : undefined;
@@ -298,7 +365,7 @@ function isSameFile(one: number, other: number): boolean {
   return isPosix && first.dev === second.dev && first.ino === second.ino;
 }
 
-/** Binary output, such as a dump, tells people nothing, and does not belong in the store. */
+/** Decodes the tail of an output. Binary output, such as a dump, is useless to people, so it yields an empty string. */
 function textOf(bytes: Buffer): string {
   return bytes.includes(0) ? '' : bytes.toString('utf8');
 }

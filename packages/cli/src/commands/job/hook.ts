@@ -1,5 +1,10 @@
-// Tells a command or a URL that a job begins to fail or works again. The text of a hook is never printed, because it
-// often has a password or a token.
+// Calls a job's hook when the job starts failing, and when it works again. Each such notification is a `JobNews`.
+//
+// A hook is either an HTTP(S) URL, which receives the notification as a JSON POST, or a shell command, which finds it
+// in environment variables. `grp job once` (index.ts) and nodes (node-jobs.ts) create one `Hook` for each job that has
+// one.
+//
+// A hook often contains a password or a token, so messages must never quote it. They mention at most a URL's host.
 import type { IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { causeText, systemErrorCode, type Millis } from '@grp/core';
@@ -7,6 +12,7 @@ import { httpModule } from '@grp/core/edge';
 import type { JobNews } from '@grp/jobs';
 import { shell, startGuarded } from '../../frame/guarded-command.ts';
 
+/** The timeout of one try to call a hook, including any redirects. */
 const callMs = 10_000;
 const redirectsMax = 5;
 /** Some firewalls refuse a request without a user agent. */
@@ -14,7 +20,7 @@ const postHeaders = { 'content-type': 'application/json', accept: '*/*', 'user-a
 
 const isUrl = (hook: string): boolean => /^https?:\/\//i.test(hook);
 
-/** Why a hook cannot work; undefined: it can. */
+/** Returns the reason why a hook is invalid, or undefined if it looks valid. */
 export function hookProblem(hook: string): string | undefined {
   if (hook.trim() === '') return 'it is empty';
   return isUrl(hook) && !URL.canParse(hook)
@@ -23,22 +29,26 @@ export function hookProblem(hook: string): string | undefined {
 }
 
 interface HookOptions {
-  /** The pauses between the tries of one call. */
+  /** The pause before each retry. A call is retried at most once per entry. */
   readonly pausesMs: readonly Millis[];
-  /** Gets a sentence for each try that fails. */
+  /** Called with an error message after each failed try. */
   readonly onFailure: (text: string) => void;
 }
 
-/** The hook of one job. It gets the news in their order, and a call that fails is repeated. */
+/** Delivers one job's notifications to its hook, one at a time and in order, and retries failed calls. */
 export class Hook {
   readonly #hook: string;
   readonly #options: HookOptions;
+  /** Resolves when the queue is empty and the last call has ended. */
   #calls: Promise<void> = Promise.resolve();
   #isCalling = false;
-  /** At most one message of each state waits, so a hook that is slow cannot fill the memory. */
+  /** The queue of notifications. It keeps only the latest for each state, so a slow hook cannot make it grow. */
   #waiting: readonly JobNews[] = [];
-  /** Ends the pauses of the current message. */
+  /**
+   * Aborted to cut short the retries of the current notification. It then gets at most one more try, without a pause.
+   */
   #hurry = new AbortController();
+  /** The signal that was passed to `settle`. */
   #closing: AbortSignal | undefined;
 
   constructor(hook: string, options: HookOptions) {
@@ -46,14 +56,17 @@ export class Hook {
     this.#options = options;
   }
 
-  /** An older message that has not been delivered gets one more try. */
+  /** Queues a notification. Older notifications get at most one more try each, so that they do not hold it up. */
   notify(news: JobNews): void {
     this.#waiting = [...this.#waiting.filter(({ state }) => state !== news.state), news];
     if (this.#isCalling) this.#hurry.abort();
     else this.#calls = this.#callAll();
   }
 
-  /** Resolves when all messages were delivered or given up. After `signal` aborts, each gets only one more try. */
+  /**
+   * Resolves when every notification has been delivered or given up on. Once `signal` is aborted, each of them gets at
+   * most one more try.
+   */
   async settle(signal: AbortSignal): Promise<void> {
     const hurry = (): void => this.#hurry.abort();
     if (signal.aborted) hurry();
@@ -64,7 +77,8 @@ export class Hook {
 
   async #callAll(): Promise<void> {
     this.#isCalling = true;
-    for (let [news] = this.#waiting; news !== undefined; [news] = this.#waiting) {
+    while (this.#waiting.length > 0) {
+      const news = this.#waiting[0] as JobNews;
       this.#waiting = this.#waiting.slice(1);
       this.#hurry = new AbortController();
       if (this.#waiting.length > 0 || this.#closing?.aborted === true) this.#hurry.abort();
@@ -74,6 +88,7 @@ export class Hook {
   }
 
   async #deliver(news: JobNews, hurry: AbortSignal): Promise<void> {
+    // The final `undefined` stands for the last try, which no pause follows.
     for (const pauseMs of [...this.#options.pausesMs, undefined]) {
       const problem = await (isUrl(this.#hook) ? callUrl : callCommand)(this.#hook, news);
       if (problem === undefined) return;
@@ -88,7 +103,7 @@ export class Hook {
 
 const errorOf = ({ run }: JobNews): string => run.error ?? run.result ?? '';
 
-/** Returns why the call has failed; undefined: it has succeeded. */
+/** Posts the notification to a URL, and follows redirects. Returns why the call failed, or undefined on success. */
 async function callUrl(hook: string, news: JobNews): Promise<string | undefined> {
   const body = JSON.stringify({ job: news.name, state: news.state, error: errorOf(news), run: news.run });
   const first = new URL(hook);
@@ -96,6 +111,7 @@ async function callUrl(hook: string, news: JobNews): Promise<string | undefined>
   let url = first;
   try {
     for (let redirects = 0; ; redirects++) {
+      // Don't leak the credentials if a redirect leads to a different origin.
       const authorization = url.origin === first.origin ? basicAuthorization(first) : undefined;
       const headers = { ...postHeaders, ...(authorization !== undefined && { authorization }) };
       const target = url.origin + url.pathname + url.search;
@@ -109,7 +125,7 @@ async function callUrl(hook: string, news: JobNews): Promise<string | undefined>
       } = response;
       if (status >= 200 && status < 300) return undefined;
       const isMoved = [301, 302, 307, 308].includes(status) && location !== undefined && redirects < redirectsMax;
-      // 303 means that the request was executed, and its result is elsewhere.
+      // 303 See Other is a success: the server has handled the request, and only points to its result.
       if (!isMoved) return status === 303 ? undefined : `${url.host} responded with status ${status}`;
       url = new URL(location, url);
     }
@@ -119,22 +135,24 @@ async function callUrl(hook: string, news: JobNews): Promise<string | undefined>
   }
 }
 
+/** Returns the `Authorization` header for the credentials in a URL, or undefined if it has none. */
 function basicAuthorization({ username, password }: URL): string | undefined {
   if (username === '' && password === '') return undefined;
-  // A URL has only ASCII here. Unlike `decodeURIComponent`, this leaves a single % as it is.
+  // `URL` percent-encodes everything but ASCII, so this yields one character per byte, as `btoa` requires.
+  // `decodeURIComponent` would throw on a lone %, which this leaves as it is.
   const bytes = `${username}:${password}`.replaceAll(/%([\da-f]{2})/gi, (_, hex: string) =>
     String.fromCodePoint(Number.parseInt(hex, 16)),
   );
   return `Basic ${btoa(bytes)}`;
 }
 
-/** Returns why the call has failed; undefined: it has succeeded. */
+/** Runs the hook in a shell. Returns why the call failed, or undefined on success. */
 async function callCommand(hook: string, news: JobNews): Promise<string | undefined> {
   const env = { GRP_JOB_NAME: news.name, GRP_JOB_STATE: news.state, GRP_JOB_ERROR: errorOf(news) };
   let timer: NodeJS.Timeout | undefined;
   let isLate = false;
   try {
-    // Its output goes to stderr, because stdout may be the dump that the job writes.
+    // Send the hook's output to stderr, because stdout may carry the job's data, such as a database dump.
     const { kill, exitCode } = startGuarded(shell(hook), { env, keepsTerminal: false, stdio: ['ignore', 2, 2] });
     timer = setTimeout(() => {
       isLate = true;

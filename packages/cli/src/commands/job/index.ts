@@ -1,3 +1,10 @@
+// The `grp job` commands, which run and manage scheduled jobs. @grp/jobs keeps the jobs' state in the cluster's
+// key-value store, and uses it to pick one host for each run. A run can take several attempts, possibly on different
+// hosts.
+//
+// `job once` goes into the crontab of every host. One host runs the given command (command-job.ts), while the others
+// wait so that they can take over if it crashes. The other commands only access the store: `ls` and `runs` show the
+// state of jobs, and `run`, `pause`, `resume` and `rm` change it.
 import { usageError } from '../../frame/errors.ts';
 import type { GrpError } from '@grp/core';
 import type { JobContext, JobRun, JobStatus } from '@grp/jobs';
@@ -12,12 +19,12 @@ import { entryText, document, localTime, table } from '../../frame/output.ts';
 
 const timeOf = (at: number | undefined): string => (at === undefined ? '' : localTime(at));
 
-/** How long the last attempt took, in seconds. */
+/** Formats the duration of a run's last attempt in seconds. The text is empty if the attempt has not ended. */
 function tookText({ startedAt, endedAt }: Pick<JobRun, 'startedAt' | 'endedAt'>): string {
   return endedAt === undefined ? '' : `${((endedAt - startedAt) / 1_000).toFixed(1)} s`;
 }
 
-/** For the hosts that did not run the job. */
+/** Returns the message that `job once` prints on a host that did not run the command itself. */
 function endedText(name: string, run: JobRun | undefined): string {
   if (run === undefined) return `${name} is paused, and has never run.`;
   const { host, startedAt, result } = run;
@@ -27,14 +34,17 @@ function endedText(name: string, run: JobRun | undefined): string {
   return `${name} ran on ${host} at ${timeOf(startedAt)}: ${result}.`;
 }
 
-/** What `job ls` says about the state of a job. */
+/** Returns the RESULT column of `job ls`. */
 function resultText({ run, isRunning, isOverdue, problem }: JobStatus): string {
   if (problem !== undefined) return isRunning ? 'hangs' : 'no host';
   const state = isRunning ? 'running' : (run?.result ?? '');
   return isOverdue === true ? `${state}, overdue`.replace(/^, /, '') : state;
 }
 
-/** Why a job does not run; undefined: its runs tell. */
+/**
+ * Explains why a job hangs, has no host or is overdue, which its past runs would not show. Returns undefined if none of
+ * these applies.
+ */
 function problemText({ name, isRunning, isOverdue, problem, next }: JobStatus): string | undefined {
   if (problem !== undefined) return `${name} fails: ${entryText(problem)}.`;
   if (isOverdue !== true) return undefined;
@@ -42,11 +52,16 @@ function problemText({ name, isRunning, isOverdue, problem, next }: JobStatus): 
   return `${name} was due at ${timeOf(next)}, but ${why}.`;
 }
 
-/** cron waits for `job once`, so its hook is tried only for a short time. */
+/** The pauses between retries of the hook. They are short, because `job once` cannot exit until the hook is done. */
 const hookPausesMs = [1_000, 2_000, 4_000, 8_000];
 
-/** A command that changes a job for all hosts. */
-function changing(action: 'run' | 'pause' | 'resume' | 'remove', summary: string, description: string, done: string) {
+/** Defines a command that changes a job for all hosts. On success, it prints the name of the job followed by `done`. */
+function changeCommand(
+  action: 'run' | 'pause' | 'resume' | 'remove',
+  summary: string,
+  description: string,
+  done: string,
+) {
   const verb = action === 'remove' ? 'rm' : action;
   return command(KvCommand, {
     summary,
@@ -122,30 +137,35 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
       validateJob(name, options);
       const interruption = this.armSignals();
       const { signal } = interruption;
-      // Also with --json, because stdout belongs to the command.
+      // Warnings go to stderr even with --json, because stdout belongs to the command.
       const warn = (text: string): void => void process.stderr.write(`grp: ${text}\n`);
       const hook =
         flags.hook === undefined ? undefined : new Hook(flags.hook, { pausesMs: hookPausesMs, onFailure: warn });
       const streams = new OwnStreams({ hasRetries: (flags.retries ?? 0) > 0 });
-      /** The last attempt on this host. */
+      /**
+       * The outcome of the last attempt on this host, which decides the exit code. It is undefined if there was none.
+       */
       let attempt: { readonly failure?: unknown } | undefined;
       const work = async (context: JobContext): Promise<string> => {
         attempt = {};
         try {
           return await runJobCommand(words, context, await streams.open(context.signal));
         } catch (failure) {
+          // If this host lost the run, report that rather than the exit code of the command that we stopped because of
+          // it.
           const isLost = (context.signal.reason as Partial<GrpError> | undefined)?.code === 'JOB_LOST';
           attempt = { failure: isLost ? context.signal.reason : failure };
           throw failure;
         }
       };
       const run = await this.withKv(flags, async (kv) => {
-        await listJobs(kv, { signal }); // if no server responds, this says so at once
+        // The result is not needed. This request makes the command fail early if no server responds.
+        await listJobs(kv, { signal });
         const jobs = openJobs(kv, {
           ttlMs: flags.ttl,
-          blockLimitMs: 0, // the command runs in a process of its own
+          blockLimitMs: 0, // the command is a separate process, so it cannot block our event loop
           logger: { log: (_level, _event, { text } = {}) => typeof text === 'string' && warn(text) },
-          onError() {}, // `work` notes its failure
+          onError() {}, // `work` records its failure in `attempt`, which is reported below
           onChange: (news) => hook?.notify(news),
         });
         signal.addEventListener('abort', () => void jobs.close({ waitMs: flags['shutdown-wait'] }));
@@ -238,25 +258,25 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
       });
     },
   }),
-  'job:run': changing(
+  'job:run': changeCommand(
     'run',
     'Run a job now, once',
     'One of the hosts that schedule the job begins the run, also if the job is paused.',
     'runs as soon as a host is free',
   ),
-  'job:pause': changing(
+  'job:pause': changeCommand(
     'pause',
     'Begin no scheduled runs of a job until "job resume"',
     'A run that works already continues.',
     'is paused',
   ),
-  'job:resume': changing(
+  'job:resume': changeCommand(
     'resume',
     'End the pause of a job',
     'Runs that were due during the pause are left out.',
     'runs at its next scheduled time',
   ),
-  'job:rm': changing(
+  'job:rm': changeCommand(
     'remove',
     'Forget a job and its runs, which ends its alerts',
     'Take the job out of all crontabs, files and programs first. A host that still has it creates it again.',

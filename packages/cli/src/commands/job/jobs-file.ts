@@ -1,3 +1,16 @@
+// Reads and validates a jobs file, which lists the commands that a node runs on a schedule (node-jobs.ts). The file is
+// YAML or JSON, and maps each job's name to its settings:
+//
+//   report:
+//     cron: 0 2 * * *
+//     command: /srv/report.sh
+//     retries: 2
+//
+// Besides `command`, a job may have `on`, the tags that a node needs to run it, and the options in `jobFlags`, which
+// are parsed like the flags of `grp job once`.
+//
+// People paste schedules and commands from a crontab, and many of those are not valid YAML: `*/5 * * * *` looks like an
+// alias, for example. So `withQuotes` puts such values in quotes before the file is parsed.
 import { causeText, isRecord } from '@grp/core';
 import type { JobOptions } from '@grp/jobs';
 import { validateJob } from '@grp/jobs/internal';
@@ -9,7 +22,7 @@ import { shell } from '../../frame/guarded-command.ts';
 import { jobFlags, jobOptions, type JobValues } from './command-job.ts';
 import { hookProblem } from './hook.ts';
 
-/** A job of a file. */
+/** A validated job from a jobs file. */
 export interface CommandJob {
   readonly name: string;
   readonly command: readonly string[];
@@ -20,15 +33,15 @@ export interface CommandJob {
 const keys = ['command', 'on', ...Object.keys(jobFlags)];
 
 /**
- * Reads a file of jobs in YAML or JSON: a table from the name of a job to its `command` and the options of `jobFlags`.
- * Each job of the result can be scheduled.
- * @throws GrpError CLI_FILE_UNREADABLE, TEXT_ENCODING, CLI_JOBS_INVALID with all problems
+ * Reads a jobs file. Every job is fully validated here, so that scheduling it cannot fail later because of its
+ * settings.
+ * @throws GrpError CLI_FILE_UNREADABLE, TEXT_ENCODING, or CLI_JOBS_INVALID, which lists the problems of all jobs
  */
 export async function readJobsFile(file: string): Promise<readonly CommandJob[]> {
   const invalid = (problems: string): Error => cliError('CLI_JOBS_INVALID', { context: { file, problems } });
   const lines = (await readTextFile(file)).split(/\r?\n/);
   const table = await readSettings(withQuotes(lines).join('\n'), (problem, place) =>
-    invalid(place === undefined ? problem : explained(problem, place, lines)),
+    invalid(place === undefined ? problem : explainSyntaxError(problem, place, lines)),
   );
   const problems: string[] = [];
   const jobs: CommandJob[] = [];
@@ -40,7 +53,7 @@ export async function readJobsFile(file: string): Promise<readonly CommandJob[]>
   return jobs;
 }
 
-/** Adds what is wrong to `problems`. */
+/** Validates one job, and appends its problems to `problems`. The result is usable only if there were none. */
 async function readJob(name: string, job: unknown, problems: string[]): Promise<CommandJob | undefined> {
   if (!isRecord(job)) {
     problems.push(`${name} must be a table with cron and command`);
@@ -65,14 +78,17 @@ async function readJob(name: string, job: unknown, problems: string[]): Promise<
   return isTexts(words) ? { name, command: words, options, hook } : undefined;
 }
 
+/** Whether a value is a non-empty array of strings. */
 const isTexts = (value: unknown): value is readonly string[] =>
   Array.isArray(value) && value.length > 0 && value.every((one) => typeof one === 'string');
 
+/** Parses a job's options with the parsers of the matching flags, and appends any errors to `problems`. */
 async function readValues(name: string, given: Record<string, unknown>, problems: string[]): Promise<JobValues> {
   const values: Record<string, unknown> & JobValues = {};
   for (const [key, value] of Object.entries(given)) {
     const flag = Object.hasOwn(jobFlags, key) ? jobFlags[key as keyof typeof jobFlags] : undefined;
     if (flag === undefined) {
+      // Convert camel case first, so that `timeZone` leads to the suggestion `time-zone`.
       const near = nearest(
         key.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`),
         keys,
@@ -95,44 +111,64 @@ async function readValues(name: string, given: Record<string, unknown>, problems
 }
 
 const indentOf = (line: string): number => line.search(/\S/);
+/** False for blank lines, comments and the YAML document marker. */
 const isContent = (line: string): boolean => !/^\s*(?:#|---|$)/.test(line);
 
-/** Puts quotes around schedules and commands that were typed as in a crontab, where YAML would refuse or change them. */
+/**
+ * Quotes the values of `cron`, `command` and `hook` that YAML would otherwise reject or alter. Values that span several
+ * lines are left alone. Line numbers do not change, so errors still point to the right line.
+ */
 function withQuotes(lines: readonly string[]): readonly string[] {
   const jobIndent = indentOf(lines.find(isContent) ?? '');
-  // Lines that are indented further continue a value.
+  // The indentation of the current job's options. A line that is indented further continues a value, even if it looks
+  // like an option.
   let optionIndent: number | undefined;
   return lines.map((line, index) => {
     if (!isContent(line)) return line;
     const indent = indentOf(line);
-    // In `name: {`, the lines that follow end with commas.
+    // A new job starts. If it uses braces (`name: {`), its lines end with commas, which must not be quoted along with
+    // the value. No line has the indentation Infinity, so such a job is left alone.
     if (indent <= jobIndent) optionIndent = line.includes('{') ? Infinity : undefined;
     else optionIndent ??= indent;
     const [, start = '', key, value = ''] = /^(\s+(cron|command|hook):\s+)(\S.*?)\s*$/.exec(line) ?? [];
     if (key === undefined || indent !== optionIndent) return line;
     const isContinued = indentOf(lines.slice(index + 1).find(isContent) ?? '') > indent;
-    const text = key === 'cron' ? typedSchedule(value) : typedCommand(value);
+    const text = key === 'cron' ? scheduleToQuote(value) : commandToQuote(value);
     return isContinued || text === undefined ? line : start + JSON.stringify(text);
   });
 }
 
-/** Undefined: YAML reads the value as it is meant. */
-function typedSchedule(value: string): string | undefined {
+/**
+ * Returns the schedule without its trailing comment if it needs quotes, as `@daily` and `* * * * *` do. Otherwise
+ * returns undefined, which includes a real alias such as `*nightly`.
+ */
+function scheduleToQuote(value: string): string | undefined {
   return /^(?:@|\*[\s/,])/.test(value) ? value.replace(/\s+#.*/, '') : undefined;
 }
 
-/** Undefined: YAML reads the value as it is meant, or it begins as a list, a quotation or an alias of YAML does. */
-function typedCommand(value: string): string | undefined {
+/** Returns the value of `command` or `hook` if it needs quotes, and otherwise undefined. */
+function commandToQuote(value: string): string | undefined {
+  // Leave a plain URL alone, and anything that starts like deliberate YAML: a quoted string, a list, a map, a block, an
+  // anchor, an alias, a comment or a tag.
   if (/^(?:["'“”‘’[{|>&*#]|!\S|https?:\/\/\S+(?:\s+#|$))/i.test(value)) return undefined;
   const [beforeComment = ''] = value.split(/\s#/);
+  // YAML rejects a colon before a space or at the end, and these characters at the start. `readSettings` rejects a word
+  // that starts with //, which it takes for a comment.
   const isRefused = /:(?:\s|$)|(?:^|\s)\/\/|^[@%`!]/.test(beforeComment);
-  // The shell knows whether a # between quotes begins a comment.
+  // YAML would cut `echo 'step #1'` off at the #. Keep the whole line, and let the shell decide what is a comment.
   const mayBeCut = beforeComment !== value && /["']/.test(beforeComment);
   return isRefused || mayBeCut ? value : undefined;
 }
 
-/** Adds the job to a problem of the syntax, and the quotes that it needs. Values are not shown, because of passwords. */
-function explained(problem: string, { line: number, mayNeedQuotes }: ProblemPlace, lines: readonly string[]): string {
+/**
+ * Adds the job's name to a syntax error and, if quotes may fix it, advice on how to write them. It does not show the
+ * value, which may contain a password.
+ */
+function explainSyntaxError(
+  problem: string,
+  { line: number, mayNeedQuotes }: ProblemPlace,
+  lines: readonly string[],
+): string {
   const line = lines[number - 1];
   if (line === undefined) return problem;
   const jobIndent = indentOf(lines.find(isContent) ?? '');

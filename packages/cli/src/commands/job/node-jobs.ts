@@ -1,3 +1,5 @@
+// Runs the jobs from a jobs file (jobs-file.ts) inside a node, and writes their output and failures to the node's log.
+// node/run.ts loads this module only if the node has such a file.
 import { causeText, sanitizeText, type Millis } from '@grp/core';
 import { openJobs } from '@grp/jobs';
 import type { Node, NodeLogger } from '@grp/node';
@@ -11,19 +13,20 @@ export { readJobsFile } from './jobs-file.ts';
 interface JobHost {
   readonly node: Node;
   readonly logger: NodeLogger;
+  /** The node's tags, which are matched against each job's option `on`. */
   readonly tags: Readonly<Record<string, string>> | undefined;
 }
 
 /** The jobs that a node runs. */
 interface NodeJobs {
-  /** Lets running commands continue for `waitMs`, and then stops them. */
+  /** Lets running commands continue for up to `waitMs`, and then stops them. Pending hook calls get one last try. */
   close(waitMs?: Millis): Promise<void>;
 }
 
-/** A hook is tried for about eight minutes. */
+/** The pauses between retries of a hook, which add up to about eight minutes. */
 const hookPausesMs = [1, 2, 4, 8, 16, 32, 64, 128, 256].map((seconds) => seconds * 1_000);
 
-/** Runs the jobs of a file on this node. */
+/** Schedules the jobs on this node, which must have the role kv. */
 export function startJobs(jobs: readonly CommandJob[], { node, logger, tags }: JobHost): NodeJobs {
   const { kv } = node;
   if (kv === undefined) throw new TypeError('the node has no role kv');
@@ -32,7 +35,7 @@ export function startJobs(jobs: readonly CommandJob[], { node, logger, tags }: J
     host: node.name,
     tags,
     logger,
-    blockLimitMs: 0, // commands run in processes of their own
+    blockLimitMs: 0, // commands are separate processes, so they cannot block our event loop
     onError: (error, job) => logger.log('warn', 'job.failed', { job: job ?? '', error: causeText(error) }),
     onChange: (news) => hooks.get(news.name)?.notify(news),
   });

@@ -1,3 +1,18 @@
+// The command `grp gms workers`, which shows whether the members of a multicast group (gms) deliver the same messages
+// in the same order.
+//
+// Each member runs a "worker", which has a colour that every delivered message changes. Workers that have delivered the
+// same sequence of messages therefore show the same colour, and a broken guarantee is visible as a difference. The
+// display of all the workers' colours is called the "wall".
+//
+// The command connects three parts:
+// - A `WorkerSource` supplies the workers. They are either real nodes (nodes.ts) or, with `--level`, child processes
+//   that run one of four textbook protocols (levels.ts).
+// - The `Wall` (wall.ts) collects the colours that the source reports, and compares them.
+// - The `WallScreen`, below, draws the wall on a terminal or prints it as lines of JSON, and handles the keys.
+//
+// The command keeps multicasting messages until the user quits or `--duration` expires. It then gives lagging workers a
+// few seconds to catch up, and fails if any colours differed or a worker is stuck.
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { causeText, GrpError, sanitizeText } from '@grp/core';
@@ -7,13 +22,13 @@ import { readRunningState } from '../../../client/cluster-state.ts';
 import { command, dirOf, GrpCommand, type GlobalFlags } from '../../../frame/base.ts';
 import { cliError, usageError } from '../../../frame/errors.ts';
 import { choice, duration, list, share, whole } from '../../../frame/flags.ts';
+import { readKeys } from '../../../frame/keyboard.ts';
 import { document, watchLive } from '../../../frame/output.ts';
 import { parseNodeUrl, withoutBarePorts } from '../../../frame/values.ts';
 import { repeat } from '../../../frame/wait.ts';
 import { drawWall } from './draw.ts';
 import { startLevel } from './levels.ts';
 import { askingEach, askingOne } from './nodes.ts';
-import { readKeys } from '../../../frame/keyboard.ts';
 import { depthOf } from './terminal.ts';
 import { Wall, type WallState, type WorkerAction, type WorkerSource } from './wall.ts';
 
@@ -31,12 +46,15 @@ const wallKeys: Readonly<Record<string, WallAction>> = {
 };
 
 const drawEveryMs = 100;
-/** More than a worker of a level needs to count as stuck. */
-const lastPollsMax = 50;
+/**
+ * How many times `waitForLaggards` checks for lagging workers. This must exceed `pollsUntilStuck` in levels.ts, so that
+ * a stuck worker is recognized before the command ends.
+ */
+const laggardPollsMax = 50;
 
 const wallHelp = '↑↓ choose · c crash · k crash in mid-multicast · p pause · r rejoin · q quit';
 
-/** The textbook protocols, each with the reason why its workers can differ. */
+/** The textbook protocols ("levels"), each with the hint that is shown if its workers diverge or get stuck. */
 const weaknesses = {
   gms1: 'gms1 survives no crash of its leader and no lost message. Compare --level gms2.',
   gms2: 'Under gms2, nobody repeats a message that has reached only some members. Compare --level gms3.',
@@ -81,9 +99,12 @@ On a terminal, keys crash, pause and restart local workers. Without a terminal o
     if (crashAfterMs !== undefined && source.act === undefined) {
       throw usageError('--crash-after can crash only a worker that this command or "cluster up" has started.');
     }
-    const [quit, ended] = [new AbortController(), new AbortController()];
-    const ends = flags.duration === undefined ? [] : [AbortSignal.timeout(flags.duration)];
-    const ending = anySignal([interruption.signal, quit.signal, ended.signal, ...ends]);
+    // The command shuts down in two stages. `ending` fires on an interrupt, the key q or the end of `--duration`, and
+    // starts the wait for lagging workers. `ended` fires after that wait, or on an error, and stops all tasks.
+    const quit = new AbortController();
+    const ended = new AbortController();
+    const timeouts = flags.duration === undefined ? [] : [AbortSignal.timeout(flags.duration)];
+    const ending = anySignal([interruption.signal, quit.signal, ended.signal, ...timeouts]);
     const { signal } = ended;
     const screen = new WallScreen(this, wall, source);
     try {
@@ -92,12 +113,12 @@ On a terminal, keys crash, pause and restart local workers. Without a terminal o
         rate > 0 && repeat(async () => screen.paint(), 1_000 / rate, signal),
         crashAfterMs !== undefined && screen.crashLeader(crashAfterMs, ending),
         screen.show(signal, () => quit.abort()),
-        awaitLast(wall, ending, signal).then(() => ended.abort()),
+        waitForLaggards(wall, ending, signal).then(() => ended.abort()),
       ]);
     } finally {
       ended.abort();
     }
-    judge(wall.state, level);
+    throwIfInconsistent(wall.state, level);
     return undefined;
   },
 });
@@ -109,16 +130,25 @@ interface SourceFlags extends GlobalFlags {
   readonly loss?: number | undefined;
 }
 
-/** @throws GrpError CLI_USAGE, GMS_NO_MEMBERS, and the errors of a node that cannot be asked */
+/**
+ * Chooses where the workers come from. The first case that applies wins:
+ * - With `--level`: new child processes that run that protocol.
+ * - With `--nodes`: exactly these nodes, each asked directly.
+ * - If no local cluster is running, or `--node` is not one of its nodes: one node, which reports on its whole group.
+ * - Otherwise: the nodes of the local cluster that have the role gms.
+ *
+ * Only child processes and local nodes can be crashed, paused and restarted.
+ * @throws GrpError CLI_USAGE, GMS_NO_MEMBERS, and the errors of a node that cannot be reached
+ */
 async function openSource(grp: GrpCommand, wall: Wall, flags: SourceFlags): Promise<WorkerSource> {
   const { level, workers, loss, nodes, node } = flags;
   if (level !== undefined) {
-    if ((nodes ?? node) !== undefined) {
+    if (nodes !== undefined || node !== undefined) {
       throw usageError('--level starts its own workers, so it cannot be combined with --node or --nodes.');
     }
     return startLevel(wall, { level, count: workers ?? 5, loss: loss ?? 0 });
   }
-  if ((workers ?? loss) !== undefined) {
+  if (workers !== undefined || loss !== undefined) {
     throw usageError('--workers and --loss need --level.', 'Nodes get their loss from "node start --loss".');
   }
   const open = async (id: string, http: string) => ({
@@ -131,7 +161,8 @@ async function openSource(grp: GrpCommand, wall: Wall, flags: SourceFlags): Prom
   }
   const dir = dirOf(flags);
   const local = (await readRunningState(dir))?.nodes;
-  if (local === undefined || (node !== undefined && !local.some(({ id }) => id === node))) {
+  const isOtherNode = node !== undefined && !local?.some(({ id }) => id === node);
+  if (local === undefined || isOtherNode) {
     return askingOne(wall, await grp.client(flags));
   }
   const members = local.filter(({ roles }) => roles.includes('gms'));
@@ -139,19 +170,27 @@ async function openSource(grp: GrpCommand, wall: Wall, flags: SourceFlags): Prom
   return askingEach(wall, await Promise.all(members.map(({ id, http }) => open(id, http))), dir);
 }
 
-/** After `ending`, waits until no running worker is behind, or one is known to be stuck. Sending continues. */
-async function awaitLast(wall: Wall, ending: AbortSignal, signal: AbortSignal): Promise<void> {
+/**
+ * Waits for `ending`, and then gives lagging workers time to deliver the messages that others had delivered by then.
+ * Returns when no running worker is behind any more, when the workers are known to have diverged or to be stuck, or
+ * after `laggardPollsMax` polls. The command keeps multicasting during this wait.
+ */
+async function waitForLaggards(wall: Wall, ending: AbortSignal, signal: AbortSignal): Promise<void> {
   if (!ending.aborted) await once(ending, 'abort');
   wall.noteEnd();
-  for (let polls = 0; polls < lastPollsMax && !signal.aborted; polls++) {
+  for (let polls = 0; polls < laggardPollsMax && !signal.aborted; polls++) {
     const { equal, behind } = wall.state;
-    await sleep(drawEveryMs); // also after the last poll, so that a terminal shows it
+    // Sleep between reading the state and acting on it, so that the terminal has time to draw the final state.
+    await sleep(drawEveryMs);
     if (equal === false || !behind.some(({ status }) => status === 'joined')) return;
   }
 }
 
-/** @throws GrpError GMS_WORKERS_DIVERGED, GMS_WORKERS_STUCK */
-function judge({ divergedAt, stuckAt }: WallState, level: Level | undefined): void {
+/**
+ * Throws if the workers diverged or one of them is stuck, which gives the command its exit code 8.
+ * @throws GrpError GMS_WORKERS_DIVERGED, GMS_WORKERS_STUCK
+ */
+function throwIfInconsistent({ divergedAt, stuckAt }: WallState, level: Level | undefined): void {
   const hint = level && weaknesses[level];
   if (divergedAt !== undefined) throw cliError('GMS_WORKERS_DIVERGED', { context: { sequence: divergedAt }, hint });
   if (stuckAt === undefined) return;
@@ -159,13 +198,14 @@ function judge({ divergedAt, stuckAt }: WallState, level: Level | undefined): vo
   throw new GrpError({ code: 'GMS_WORKERS_STUCK', kind: 'violated', message, hint, context: { sequence: stuckAt } });
 }
 
-/** The wall on a terminal with its keys, or as lines of JSON. */
+/** Shows the wall, on a terminal or as lines of JSON, and applies key presses and other actions to the workers. */
 class WallScreen {
   readonly #grp: GrpCommand;
   readonly #wall: Wall;
   readonly #source: WorkerSource;
+  /** The index of the worker that the keys act on. */
   #selected = 0;
-  /** The result of the last action. */
+  /** The line shown below the wall: the result of the last action, or an error. */
   #note = '';
 
   constructor(grp: GrpCommand, wall: Wall, source: WorkerSource) {
@@ -174,14 +214,21 @@ class WallScreen {
     this.#source = source;
   }
 
-  /** Does not wait for the response, so that a paused node does not delay the changes of the others. */
+  /**
+   * Has a worker multicast one change of colour. Does not wait for the response, so that a paused node does not delay
+   * the messages of the others.
+   */
   paint(): void {
     this.#source.paint().catch((cause: unknown) => {
-      // The wall shows all other reasons as the status of the worker.
+      // Only a permission error needs a note. Other failures already show on the wall, as the worker's status.
       if (cause instanceof GrpError && cause.kind === 'denied') this.#note = sanitizeText(cause.message);
     });
   }
 
+  /**
+   * Implements `--crash-after`: waits for `afterMs`, and then makes the leader crash in the middle of a multicast. If
+   * there is no leader at that time, checks again every 100 ms.
+   */
   async crashLeader(afterMs: number, signal: AbortSignal): Promise<void> {
     for (let pauseMs = afterMs; !signal.aborted; pauseMs = 100) {
       await sleep(pauseMs, undefined, { signal }).catch(() => {});
@@ -190,6 +237,7 @@ class WallScreen {
     }
   }
 
+  /** Keeps the output up to date until `signal` is aborted. Calls `quit` when the user presses q. */
   async show(signal: AbortSignal, quit: () => void): Promise<void> {
     const grp = this.#grp;
     const { colours } = grp;
@@ -197,11 +245,12 @@ class WallScreen {
     const depth = depthOf(process.stdout, !colours.isColorSupported);
     const hasKeys = terminal && process.stdin.isTTY;
     const canAct = hasKeys && this.#source.act !== undefined;
-    const release = hasKeys ? readKeys(wallKeys, (key) => (key === 'quit' ? quit() : this.#onKey(key))) : () => {};
+    const releaseKeys = hasKeys ? readKeys(wallKeys, (key) => (key === 'quit' ? quit() : this.#onKey(key))) : () => {};
     const write = ({ workers, equal, divergedAt, stuckAt }: WallState): void => {
       const verdict = { equal: equal ?? null, divergedAt: divergedAt ?? null, stuckAt: stuckAt ?? null };
       grp.emit(document('grp.gms.workers/1', { ...verdict, workers }));
     };
+    // The state in the last line of JSON that was printed.
     let written = '';
     try {
       await watchLive<WallState>({
@@ -225,9 +274,9 @@ class WallScreen {
         key: (state) => JSON.stringify(state),
       });
     } finally {
-      release();
+      releaseKeys();
     }
-    // The last line must agree with the exit code.
+    // The state may have changed since the last poll. Print it once more, so that the last line matches the exit code.
     if (!terminal && written !== JSON.stringify(this.#wall.state)) write(this.#wall.state);
   }
 
@@ -242,6 +291,7 @@ class WallScreen {
     } else void this.#act(worker.id, action);
   }
 
+  /** Applies an action to a worker, and shows the result or the error below the wall. */
   async #act(id: string, action: WorkerAction): Promise<void> {
     this.#note = (await this.#source.act?.(id, action).catch((cause: unknown) => sanitizeText(causeText(cause)))) ?? '';
   }

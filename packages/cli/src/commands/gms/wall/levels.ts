@@ -1,4 +1,15 @@
-// Workers that are child processes of this command and run one of the textbook protocols gms1 to gms4.
+// The workers of `grp gms workers --level`. A "level" is one of the textbook multicast protocols gms1 to gms4, and each
+// worker is a child process (worker-main.ts) that runs it.
+//
+// This file starts the processes, sends them orders over IPC, and copies their reports to the wall (wall.ts), which
+// compares their colours. Starting takes two rounds, because a worker's name in the protocol is its TCP port:
+//
+//   worker  -> command   listening   the worker's port
+//   command -> worker    start       the ports of all members, or of one member to join through
+//   worker  -> command   view        the worker is now a member
+//
+// A worker is `joining` until its first view, and then `joined`. The user can switch it between `joined` and `paused`.
+// It is `gone` once its process has exited, and can then rejoin as a new process with the same id.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -12,28 +23,33 @@ import type { WorkerOrder, WorkerReport } from './worker-main.ts';
 interface LevelOptions {
   readonly level: ClassicLevel;
   readonly count: number;
-  /** The share of messages that are lost. */
+  /** The fraction of messages that the workers drop on purpose. */
   readonly loss: number;
 }
 
-/** One start of a worker. */
+/** One process of a worker. A worker that rejoins gets a new process. */
 interface WorkerProcess {
   readonly child: ChildProcess;
-  /** Its name in the protocol. */
+  /** The process's name in the protocol, which is its port. */
   readonly member: string;
   state: 'joining' | 'joined' | 'paused' | 'gone';
   leads: boolean;
+  /** The number of the last message that it has delivered. */
   sequence: number;
-  /** For how many polls in a row it has been behind another running worker, without a delivery. */
+  /** The number of consecutive polls in which it was behind another running worker and had delivered nothing. */
   behindPolls: number;
 }
 
 const pollIntervalMs = 100;
-/** Polls are counted instead of time, so that an overloaded host does not make workers seem stuck. */
+/**
+ * A worker that is behind for this many polls is reported as stuck. We count polls instead of measuring time, so that
+ * an overloaded host does not make workers seem stuck.
+ */
 const pollsUntilStuck = 30;
 
 /**
- * Starts the workers, and resolves when they have formed their group. `feed` ends them.
+ * Starts the workers, and resolves when they have formed their group. The returned source's `feed` kills them when its
+ * signal is aborted.
  * @throws GrpError GMS_WORKER_FAILED
  */
 export async function startLevel(wall: Wall, options: LevelOptions): Promise<WorkerSource> {
@@ -45,11 +61,15 @@ export async function startLevel(wall: Wall, options: LevelOptions): Promise<Wor
 class LevelWorkers implements WorkerSource {
   readonly #wall: Wall;
   readonly #options: LevelOptions;
+  /** The workers present this to each other, so that they can reject connections from other programs. */
   readonly #secret = randomUUID();
+  /** The latest process of each worker, by its id on the wall (n1, n2 and so on). */
   readonly #workers = new Map<string, WorkerProcess>();
-  /** All processes that run, also those that are still starting. */
+  /** All live processes, including those that are still starting and so are not yet in `#workers`. */
   readonly #children = new Set<ChildProcess>();
+  /** The ids whose new process is starting. This prevents a second key press from starting another process. */
   readonly #restarting = new Set<string>();
+  /** Picks the sender of the next multicast, round-robin. */
   #turn = 0;
   #isEnding = false;
 
@@ -66,7 +86,7 @@ class LevelWorkers implements WorkerSource {
       const members = founders.map(({ member }) => member);
       await Promise.all(
         founders.map((founder) => {
-          this.#begin(founder, members);
+          this.#sendStart(founder, members);
           return nextReport(founder.child);
         }),
       );
@@ -84,7 +104,7 @@ class LevelWorkers implements WorkerSource {
   async paint(): Promise<void> {
     const members = this.#inState('joined');
     const sender = members[this.#turn++ % members.length];
-    if (sender !== undefined) order(sender, { type: 'multicast' });
+    if (sender !== undefined) sendOrder(sender, { type: 'multicast' });
   }
 
   async act(id: string, action: WorkerAction): Promise<string> {
@@ -97,7 +117,7 @@ class LevelWorkers implements WorkerSource {
     }
     if (action === 'crash-later') {
       if (!worker.leads) return 'Only the leader (★) multicasts, so choose that one.';
-      order(worker, { type: 'crash-later' });
+      sendOrder(worker, { type: 'crash-later' });
       return `${id} crashes in its next multicast, when only one member has the message.`;
     }
     if (worker.state === 'joining') return `${id} has not joined yet.`;
@@ -113,10 +133,11 @@ class LevelWorkers implements WorkerSource {
     if (this.#restarting.has(id)) return `${id} is starting.`;
     this.#restarting.add(id);
     const worker = await this.#spawn(id).finally(() => this.#restarting.delete(id));
-    this.#begin(worker, [contact.member]);
+    this.#sendStart(worker, [contact.member]);
     return `${id} asks to join.`;
   }
 
+  /** Starts a process for the worker `id`, and resolves when it is listening. */
   async #spawn(id: string): Promise<WorkerProcess> {
     const child = spawn(process.execPath, workerEntry(), { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     this.#children.add(child);
@@ -124,17 +145,17 @@ class LevelWorkers implements WorkerSource {
     const { member } = (await nextReport(child)) as Extract<WorkerReport, { type: 'listening' }>;
     const worker: WorkerProcess = { child, member, state: 'joining', leads: false, sequence: 0, behindPolls: 0 };
     this.#workers.set(id, worker);
-    child.on('message', (report: WorkerReport) => this.#take(id, worker, report));
+    child.on('message', (report: WorkerReport) => this.#onReport(id, worker, report));
     child.on('exit', () => (worker.state = 'gone'));
     return worker;
   }
 
-  #begin(worker: WorkerProcess, members: readonly string[]): void {
+  #sendStart(worker: WorkerProcess, members: readonly string[]): void {
     const { level, loss } = this.#options;
-    order(worker, { type: 'start', level, loss, secret: this.#secret, members });
+    sendOrder(worker, { type: 'start', level, loss, secret: this.#secret, members });
   }
 
-  #take(id: string, worker: WorkerProcess, report: WorkerReport): void {
+  #onReport(id: string, worker: WorkerProcess, report: WorkerReport): void {
     if (this.#isEnding || report.type === 'listening') return;
     if (report.type === 'view') {
       if (worker.state === 'joining') worker.state = 'joined';
@@ -147,9 +168,13 @@ class LevelWorkers implements WorkerSource {
     this.#wall.show(id, { ...report, founding: undefined });
   }
 
-  /** From gms3 on, a worker that misses a message shows no wrong colour. It delivers nothing any more. */
+  /**
+   * Updates each worker's status on the wall, and detects stuck workers. From gms3 on, a worker that misses a message
+   * stops delivering instead of showing a wrong colour, so comparing colours would not reveal it.
+   */
   #poll(): void {
     const newest = Math.max(...this.#inState('joined').map(({ sequence }) => sequence));
+    // The leader may have been paused in the middle of a multicast, so being behind means nothing until it resumes.
     const isLeaderPaused = this.#inState('paused').some(({ leads }) => leads);
     for (const [id, worker] of this.#workers) {
       const { state, sequence, leads } = worker;
@@ -175,12 +200,15 @@ class LevelWorkers implements WorkerSource {
   }
 }
 
-/** A worker that has just crashed misses the order. */
-function order({ child }: WorkerProcess, message: WorkerOrder): void {
+/** Ignores a failure to send, because the worker may have just crashed. */
+function sendOrder({ child }: WorkerProcess, message: WorkerOrder): void {
   child.send(message, () => {});
 }
 
-/** @throws GrpError GMS_WORKER_FAILED */
+/**
+ * Waits for the next report of a worker that is starting.
+ * @throws GrpError GMS_WORKER_FAILED if the process ends first
+ */
 function nextReport(child: ChildProcess): Promise<WorkerReport> {
   return new Promise((resolve, reject) => {
     child.once('message', (report: WorkerReport) => resolve(report));

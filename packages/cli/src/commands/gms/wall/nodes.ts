@@ -1,4 +1,9 @@
-// Workers that are nodes with the role gms.
+// Feeds the wall of `grp gms workers` (wall.ts) from real nodes. Each node with the role gms runs a "worker", whose
+// colour changes with every message that the node delivers.
+//
+// There are two sources: `askingEach` talks to every node directly, and `askingOne` learns about the whole group
+// through a single node. Both read an event stream, to get the colour after each message, and poll the workers' status
+// twice a second. Both keep retrying after errors, so that a node reappears on the wall after a restart.
 import { causeText, GrpError, isRecord, systemErrorCode } from '@grp/core';
 import { gmsApi } from '@grp/node/api';
 import { clusterNodes, type NodesDocument } from '../../../client/cluster-nodes.ts';
@@ -8,7 +13,7 @@ import { lookUp, requireNode, requireState } from '../../../client/cluster-state
 import { repeat } from '../../../frame/wait.ts';
 import type { Wall, WorkerAction, WorkerSource } from './wall.ts';
 
-/** A node that is asked directly. */
+/** A node that the command talks to directly. `id` identifies its worker on the wall. */
 export interface WallNode {
   readonly id: string;
   readonly client: NodeClient;
@@ -17,10 +22,17 @@ export interface WallNode {
 type WorkerDocument = ResponseOf<typeof gmsApi.workers>;
 
 const pollIntervalMs = 500;
-/** With five nodes, a multicast has four sends. So the leader crashes after the first send of the second one. */
+/**
+ * How many more sends the leader makes before a `crash-later` takes effect. With five nodes, a multicast takes four
+ * sends, so the leader crashes when its second multicast has reached only one member.
+ */
 const sendsBeforeCrash = 5;
 
-/** Asks each of these nodes itself. With `dir`, they are the local cluster, so keys can crash and restart them. */
+/**
+ * Returns a source that queries each of these nodes directly, and multicasts through them in turn.
+ * @param dir the directory of the local cluster, if the nodes belong to it. Only then can the user crash, pause and
+ * restart them.
+ */
 export function askingEach(wall: Wall, nodes: readonly WallNode[], dir: string | undefined): WorkerSource {
   for (const { id } of nodes) wall.update(id, {});
   let turn = 0;
@@ -36,8 +48,8 @@ export function askingEach(wall: Wall, nodes: readonly WallNode[], dir: string |
 }
 
 /**
- * Keeps a wall up to date from one node: its messages as they are delivered, its status twice a second. A node that
- * does not respond is asked again until `signal`. Returns the last error if it has never responded.
+ * Copies one node's colours and status to the wall until `signal` is aborted. Returns the last error if no status
+ * request ever succeeded, and otherwise undefined.
  */
 async function feedFromNode(wall: Wall, { id, client }: WallNode, signal: AbortSignal): Promise<Error | undefined> {
   let hasResponded = false;
@@ -63,8 +75,8 @@ async function feedFromNode(wall: Wall, { id, client }: WallNode, signal: AbortS
 }
 
 /**
- * Asks one node for all members of its group. Nodes give each other their status, so the others need neither an open
- * HTTP port nor a token. All changes of colour come from this node.
+ * Returns a source that shows all members of one node's group. That node collects the status of the others, so the user
+ * needs neither access to their HTTP ports nor their tokens. It also sends all the multicasts.
  * @throws GrpError if the node does not respond, or does not have the role gms
  */
 export async function askingOne(wall: Wall, client: NodeClient): Promise<WorkerSource> {
@@ -90,7 +102,7 @@ export async function askingOne(wall: Wall, client: NodeClient): Promise<WorkerS
   };
 }
 
-/** Shows the members of the group, and keeps showing those that were members before. */
+/** Updates the wall from the status of all nodes. A worker stays on the wall after it has left the group. */
 function showCluster(wall: Wall, group: string, { nodes }: NodesDocument): void {
   const inGroup = nodes.filter(({ documents }) => documents['gms.view']?.group === group);
   const members = inGroup.flatMap(({ documents }) => documents['gms.view']?.view?.members ?? []);
@@ -108,13 +120,17 @@ function showCluster(wall: Wall, group: string, { nodes }: NodesDocument): void 
 function showWorker(wall: Wall, id: string, worker: WorkerDocument): void {
   const { status, view, leads, colour, founding, delivered } = worker;
   wall.update(id, { status, reason: undefined, view, leads });
-  // A joining worker already has a sequence, but not the colour for it.
+  // A joining worker already reports a sequence, but does not have the matching colour yet. Comparing its colour would
+  // look like a divergence.
   if (status === 'joined' || status === 'blocked') {
     wall.show(id, { sequence: delivered.sequence, colour, view, founding });
   }
 }
 
-/** Without a reason, the process has ended, because its host refuses connections. */
+/**
+ * Marks a worker whose status is unavailable. With a `reason`, it becomes `unknown`. Callers pass no reason if the
+ * connection was refused, which means that the process has ended, and the worker becomes `gone`.
+ */
 function showUnseen(wall: Wall, id: string, reason: string | undefined): void {
   wall.update(id, { status: reason === undefined ? 'gone' : 'unknown', reason, leads: false });
 }
@@ -127,11 +143,12 @@ function showMessage(wall: Wall, id: string, event: Readonly<Record<string, unkn
   }
 }
 
+/** Has the node multicast a message, which changes every worker's colour. */
 async function paintThrough({ id, client }: WallNode): Promise<void> {
   await client.post(gmsApi.mcast.path, { payload: `colour ${Math.floor(Math.random() * 256)} from ${id}` }, 5_000);
 }
 
-/** Executes the action of a key on one node of the local cluster. */
+/** Applies an action to a node of the local cluster, and returns a sentence that describes the result. */
 async function actOnNode(dir: string, { id, client }: WallNode, action: WorkerAction): Promise<string> {
   switch (action) {
     case 'crash':

@@ -1,38 +1,49 @@
+// The model behind `grp gms workers`, which checks that a multicast group delivers the same messages in the same order.
+//
+// Each member runs a "worker", which has a colour that every delivered message changes. The "wall" records each
+// worker's colour after each message, and compares them. Messages are identified by their "sequence", which is their
+// position in the order of delivery.
+//
+// A `WorkerSource` fills the wall, either from real nodes (nodes.ts) or from child processes that run a textbook
+// protocol, called a "level" (levels.ts). command.ts and draw.ts display its `state`.
 import type { ViewDocument } from '@grp/node/api';
 
 /**
- * The status of a worker's member, such as `joined` or `blocked`, or one of these:
+ * The status that the group member reports, such as `joined` or `blocked`, or one of these:
  * - `gone`: its process has ended.
- * - `unknown`: it cannot be seen from here.
- * - `paused`, only under a level: a key has paused its process.
- * - `stuck`, only under a level: it waits in vain for a message that others have.
+ * - `unknown`: its status cannot be obtained from here.
+ * - `paused` (levels only): the user has paused its process.
+ * - `stuck` (levels only): it is waiting for a message that others have delivered, and makes no progress.
  */
 export type WorkerStatus = ViewDocument['status'] | 'gone' | 'unknown' | 'paused' | 'stuck';
 
-/** The worker of one node. */
+/** The latest known state of one worker. */
 export interface WallWorker {
   readonly id: string;
-  /** The name of its node, if `id` is an address. */
+  /** The name of its node, if that differs from `id`. With `--nodes`, `id` is an address. */
   name?: string;
   status: WorkerStatus;
   /** Why the status is `unknown`. */
   reason?: string | undefined;
+  /** The id of its view (the current list of members), or null if none is known. */
   view: number | null;
   leads: boolean;
   sequence: number;
   colour: string;
 }
 
+/** The most entries that `#agreed` and each strip keep. The oldest entries are dropped first. */
 const historyMax = 4_096;
 
-/** A colour after a message, and the position of the message. */
+/** A worker's colour after it has delivered the message `sequence`. */
 interface ShownColour {
   readonly sequence: number;
   readonly colour: string;
-  /** The view in which the message was delivered, or the present one. */
+  /** The view in which the message was delivered. If the colour comes from a status poll, the worker's current view. */
   readonly view: number | null;
   /**
-   * The id of the group. Each group counts its messages from one, so groups with the same name must be distinguished.
+   * The id that the group got when it was created. A group that is created again under the same name restarts its
+   * sequence at 1, so its colours must not be compared with those of the old group.
    */
   readonly founding: string | undefined;
 }
@@ -40,31 +51,38 @@ interface ShownColour {
 /** What the wall shows at one moment. */
 export interface WallState {
   readonly workers: readonly Readonly<WallWorker>[];
-  /** Undefined while there is nothing to compare, or a worker is `behind`. */
+  /**
+   * False if workers have diverged or one is stuck. Otherwise true, except that it is undefined until two workers have
+   * been compared and while a worker is `behind`.
+   */
   readonly equal: boolean | undefined;
   /** The first sequence at which two workers showed different colours. */
   readonly divergedAt: number | undefined;
   /** The first message that a stuck worker lacks. */
   readonly stuckAt: number | undefined;
-  /** After `noteEnd`: the members that lack a message that another one had by then. */
+  /** The members that still lack a message that another member had delivered when `noteEnd` was called. */
   readonly behind: readonly Readonly<WallWorker>[];
 }
 
 /**
- * The data of `grp gms workers`: the colour of every worker after every message. Workers are equal if they had the same
- * colour after the same message, even if one of them is ahead. Only messages of the same view are compared, because a
- * worker that crashed or was cut off may have delivered further messages at the end of its view.
+ * Records and compares the workers' colours. Two workers agree if they had the same colour after the same message, even
+ * if one of them is now ahead. Colours are compared only within a view, because a worker that crashed or was cut off
+ * may have delivered extra messages at the end of its last view.
  */
 export class Wall {
   readonly #workers = new Map<string, WallWorker>();
-  /** By group, view and sequence, the first reported colour and its worker. */
+  /**
+   * The first colour that was reported for each group, view and sequence, and who reported it. Later reports must
+   * match.
+   */
   readonly #agreed = new Map<string, { readonly id: string; readonly colour: string }>();
-  /** By worker, its last colours by sequence. */
+  /** The "strip" of each worker: its recent colours, by sequence. */
   readonly #strips = new Map<string, Map<number, string>>();
-  /** By worker, its group. */
+  /** The id of each worker's group. See `ShownColour.founding`. */
   readonly #foundings = new Map<string, string>();
-  /** By group, the last message before the end. */
+  /** For each group, the highest sequence that a member had reached when `noteEnd` was called. */
   readonly #ends = new Map<string, number>();
+  /** Whether two different workers have reported the same colour for the same message. */
   #isCompared = false;
   #divergedAt: number | undefined;
 
@@ -84,7 +102,10 @@ export class Wall {
     return { workers, equal, divergedAt, stuckAt, behind };
   }
 
-  /** From now on, the workers are equal only if each member has all messages up to this moment. */
+  /**
+   * Records how far each group has progressed when the command is about to end. From then on, `equal` is true only once
+   * every member has caught up to that point.
+   */
   noteEnd(): void {
     for (const { id, sequence } of this.#members()) {
       this.#ends.set(this.#groupOf(id), Math.max(sequence, this.#ends.get(this.#groupOf(id)) ?? 0));
@@ -95,7 +116,7 @@ export class Wall {
     return [...this.#workers.values()].filter(({ status }) => status === 'joined' || status === 'paused');
   }
 
-  /** The workers of a level have one group, without an id. */
+  /** Returns the id of a worker's group. The workers of a level have no such id, so they all share the empty string. */
   #groupOf(id: string): string {
     return this.#foundings.get(id) ?? '';
   }
@@ -104,7 +125,7 @@ export class Wall {
     return this.#workers.has(id);
   }
 
-  /** Adds the colour of a worker after a message. */
+  /** Records a worker's colour after a message, and compares it with the first report for that message. */
   show(id: string, { sequence, colour, view, founding = '' }: ShownColour): void {
     this.update(id, { sequence, colour });
     this.#foundings.set(id, founding);
@@ -116,7 +137,7 @@ export class Wall {
     else this.#isCompared ||= seen.id !== id;
   }
 
-  /** Changes a worker, or adds it. */
+  /** Changes a worker's fields, and first adds the worker if it is new. */
   update(id: string, change: Partial<WallWorker>): void {
     if (!this.#workers.has(id)) {
       this.#workers.set(id, { id, status: 'unknown', view: null, leads: false, sequence: 0, colour: '#000000' });
@@ -125,7 +146,9 @@ export class Wall {
     Object.assign(this.#workers.get(id) as WallWorker, change);
   }
 
-  /** The colours of one worker from `from` on. Undefined: no colour is known. */
+  /**
+   * Returns a worker's colours for `length` messages, starting at the sequence `from`. Unknown colours are undefined.
+   */
   strip(id: string, from: number, length: number): readonly (string | undefined)[] {
     const colours = this.#strips.get(id);
     return Array.from({ length }, (_, offset) => colours?.get(from + offset));
@@ -137,15 +160,23 @@ function remember<Key, Value>(values: Map<Key, Value>, key: Key, value: Value): 
   if (values.size > historyMax) values.delete(values.keys().next().value as Key);
 }
 
-/** What a key does to a worker. */
+/**
+ * What the user can do to a worker. `crash-later` makes the leader crash in the middle of a multicast, `pause` also
+ * resumes a paused worker, and `rejoin` restarts a worker.
+ */
 export type WorkerAction = 'crash' | 'crash-later' | 'pause' | 'rejoin';
 
-/** The workers behind a wall: nodes, or the processes of a level. */
+/** Supplies the workers of a wall, and controls them. */
 export interface WorkerSource {
-  /** Keeps the wall up to date until `signal`. @throws GrpError if it has seen no worker at all */
+  /**
+   * Keeps the wall up to date until `signal` is aborted.
+   * @throws GrpError at the end, if it queries nodes directly and none of them ever responded
+   */
   feed(signal: AbortSignal): Promise<void>;
-  /** Lets the next worker multicast a change of colour. */
+  /** Has one of the workers multicast a change of colour. */
   paint(): Promise<void>;
-  /** Returns a line for people. Absent: the workers run on other hosts. */
+  /**
+   * Applies an action, and returns a sentence for the user. It is absent if the command does not control the processes.
+   */
   act?(id: string, action: WorkerAction): Promise<string>;
 }
