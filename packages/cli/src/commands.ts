@@ -1,3 +1,5 @@
+// The table of all commands of `grp`, from which oclif (the CLI framework) loads them. Each topic, such as `kv`,
+// defines its commands in its own directory under commands/.
 import type { Command } from '@oclif/core';
 import { backupCommands } from './commands/backup/index.ts';
 import { benchCommands } from './commands/bench/index.ts';
@@ -45,12 +47,17 @@ const commands = {
   completion: Completion,
 } satisfies Record<string, Command.Class>;
 
+// Record on each command class the ids that grp gives it, so that it can tell when another program runs it under a
+// different id (see `GrpCommand`). The property is not enumerable, which keeps it out of oclif's manifest.
 for (const [id, command] of Object.entries(commands)) {
   const { ownIds = [] } = command as { readonly ownIds?: readonly string[] };
-  Object.defineProperty(command, 'ownIds', { value: [...ownIds, id], configurable: true }); // not for oclif's manifest
+  Object.defineProperty(command, 'ownIds', { value: [...ownIds, id], configurable: true });
 }
 
-/** TypeScript does not see the names of commands that are made from routes. Released types have these. */
+/**
+ * Ids of commands that are generated from HTTP routes. TypeScript cannot infer them, so they are listed here to keep
+ * the type of `COMMANDS` compatible with earlier releases.
+ */
 type FromRoutes = {
   'swim:join': Command.Class;
   'swim:bandwidth': Command.Class;
@@ -74,5 +81,8 @@ type FromRoutes = {
   'tracker:invite': Command.Class;
 };
 
-/** All commands, by noun and verb. Large modules are imported inside `run`, so that help and errors stay fast. */
+/**
+ * All oclif commands of `grp`, by id, such as `kv:put` for `grp kv put`. The commands import large modules only when
+ * they run, so that help pages and usage errors appear quickly.
+ */
 export const COMMANDS = commands as typeof commands & FromRoutes;

@@ -1,45 +1,47 @@
+// Locates the scripts that the CLI starts as child processes. A built CLI starts the built files in `dist`. A CLI that
+// runs from its TypeScript sources starts the sources, with the flags that Node.js needs for them.
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /**
- * These roles allocate much memory for a short time. With little room for new objects, garbage collections would check
- * all memory several times a second.
+ * These roles allocate many short-lived objects. If V8's young generation were small, these objects would cause several
+ * full garbage collections per second.
  */
 const busyRoles: readonly string[] = ['chat', 'gms', 'kv', 'raft'];
 
-/** Whether a node with these roles needs more room for new objects. */
+/** Whether a node with these roles needs a larger young generation. */
 export function isBusy(roles: readonly string[]): boolean {
   return roles.some((role) => busyRoles.includes(role));
 }
 
 const isSource = import.meta.url.endsWith('.ts');
-/** Sources start the built files in `npm test`, because these start in half the time. */
+/** With `TEST_BUILT`, as in `npm test`, the sources start the built files too, because those start twice as fast. */
 const startsBuilt = !isSource || Boolean(process.env['TEST_BUILT']);
-// Node before 22.18 needs the last one.
+// `--experimental-strip-types` is needed only before Node.js 22.18.
 const sourceFlags = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning', '--experimental-strip-types'];
 
-/** The arguments with which Node runs the plain node process: from sources, or as built. */
+/** Returns the arguments for Node.js that run one node of a local cluster. */
 export function nodeEntry(): readonly string[] {
   return entryOf(new URL('./node-main.ts', import.meta.url));
 }
 
-/** The arguments with which Node runs one worker of `grp gms workers --level`. */
+/** Returns the arguments for Node.js that run one worker of `grp gms workers --level`. */
 export function workerEntry(): readonly string[] {
   return entryOf(new URL('./commands/gms/wall/worker-main.ts', import.meta.url));
 }
 
-/** The arguments with which Node loads the backup of a Raft group. */
+/** Returns the arguments for Node.js that check whether the backup of a Raft group loads. */
 export function loaderEntry(): readonly string[] {
   return entryOf(new URL('./commands/backup/load-main.ts', import.meta.url));
 }
 
-/** The arguments with which Node runs the command line itself. */
+/** Returns the arguments for Node.js that run the CLI itself. */
 export function cliEntry(): readonly string[] {
   const bin = fileURLToPath(new URL('../bin', import.meta.url));
   return startsBuilt ? [join(bin, 'run.js')] : [...sourceFlags, join(bin, 'dev.ts')];
 }
 
-/** The built file with the hooks for the module loader. */
+/** Returns the URL of the built role-hooks.ts, for versions of Node.js that run loader hooks in a separate thread. */
 export function hooksUrl(): URL {
   return builtOf(new URL('./role-hooks.ts', import.meta.url));
 }
@@ -48,7 +50,10 @@ function entryOf(source: URL): readonly string[] {
   return startsBuilt ? [fileURLToPath(builtOf(source))] : [...sourceFlags, fileURLToPath(source)];
 }
 
-/** The build finds each source that is named by a URL, and gives it the same place in `dist`. */
+/**
+ * Maps a source file to its built file. The build makes an entry point of each source file that the code names in a
+ * `URL`, as above, and writes it to the same relative path in `dist` (see tsup.config.ts).
+ */
 function builtOf(source: URL): URL {
   const name = source.href.slice(new URL('.', import.meta.url).href.length).replace(/\.ts$/, '.js');
   return new URL(`../dist/${name}`, import.meta.url);

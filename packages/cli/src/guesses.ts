@@ -1,9 +1,12 @@
-// The reply to a command that does not exist: what was probably meant, and which commands its topic has.
+// Builds the error for a command that does not exist, with a hint at what the user probably meant. help.ts calls it.
+//
+// Most commands consist of a topic and a verb: `grp kv put` has the id `kv:put`. The guesses come from the tables of
+// synonyms below, and otherwise from similar spelling. They are only printed, never run.
 import type { GrpError } from '@grp/core';
 import { cliError, invocation, startCommandOf } from './frame/errors.ts';
 import { nearest } from './frame/values.ts';
 
-/** Verbs of other tools, each with the words that grp uses for it. The first one that the topic has is meant. */
+/** Maps verbs of other tools to the verbs of grp. The first verb in the list that the topic has is suggested. */
 const synonyms: ReadonlyMap<string, readonly string[]> = new Map(
   Object.entries({
     stop: ['down'],
@@ -49,12 +52,15 @@ const synonyms: ReadonlyMap<string, readonly string[]> = new Map(
   }),
 );
 
-/** Words that people take for a topic, with the topic of grp. */
+/** Maps words that users mistake for a topic to the real topic. */
 const topicSynonyms: ReadonlyMap<string, string> = new Map(
   Object.entries({ file: 'dfs', files: 'dfs', fs: 'dfs', s3: 'dfs', group: 'gms', cron: 'job' }),
 );
 
-/** First words that mean one command, although several topics have them, or none, or another one. */
+/**
+ * Fixed suggestions for the first one or two words of a command line. They take precedence over all other guesses. For
+ * example, several topics have a verb `status`, but a user who types `grp status` most likely wants `grp top`.
+ */
 const shortForms: ReadonlyMap<string, string> = new Map(
   Object.entries({
     status: 'top',
@@ -82,21 +88,24 @@ const shortForms: ReadonlyMap<string, string> = new Map(
   }),
 );
 
-/** After the name of a role, these verbs ask for a node with this role. */
+/** A user who types one of these verbs after a role, as in `grp kv start`, wants to start a node with that role. */
 const startVerbs: readonly string[] = ['start', 'serve', 'server', 'run', 'up', 'init'];
 const roleTopics: readonly string[] = ['swim', 'gms', 'tracker', 'raft', 'chat', 'dfs', 'kv'];
 
 const destructiveVerb =
   /^(?:kill|stop|pause|partition|leave|kick|ban|drop|rm|remove|delete|close|revoke|uninvite|forget|retire|set-aside|demote|recover|fork|refill|restore|compact|reset|retention)(?:-|$)/;
 
-/** Whether a command, such as `gms:kill`, removes data, a member or a right. People may run a suggestion unread. */
+/**
+ * Whether a command, such as `gms:kill`, removes data, a member or a permission. Such commands are not suggested,
+ * because users may run a suggestion without reading it.
+ */
 function isDestructive(id: string): boolean {
   return destructiveVerb.test(id.split(':').at(-1) ?? '');
 }
 
 /**
- * The error for words that are no command.
- * @param id the words with colons between them, including arguments: `cluster:kil:n3`
+ * Returns the CLI_UNKNOWN_COMMAND error for a command line, with the best hint that can be found.
+ * @param id the typed words, including arguments, joined by colons: `cluster:kil:n3`
  * @param known the ids of the commands that the help lists
  */
 export function unknownCommand(id: string, known: readonly string[]): GrpError {
@@ -108,7 +117,7 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
     const hint = lines.filter((line) => line !== undefined).join('\n  ') || undefined;
     return cliError('CLI_UNKNOWN_COMMAND', { context: { command: words.join(' ') }, hint });
   };
-  // "cluster stop n2" means one node, but "cluster down" stops all.
+  // A user who types "cluster stop n2" means one node, so don't suggest "cluster down", which stops all of them.
   const namesNode = words.some((word) => /^n?\d+$/i.test(word));
   const isHarmless = (one: string): boolean => !isDestructive(one) && !(namesNode && one === 'cluster:down');
   const suggestion = (ids: readonly string[]): string | undefined => {
@@ -116,7 +125,7 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
     return lines.length === 0 ? undefined : `Did you mean: ${lines.join(', or ')}?`;
   };
 
-  // A verb without its topic: "grp lock report".
+  // The user may have left out the topic, as in "grp lock report" for "grp kv lock report".
   const owners = topics.includes(noun) ? [] : known.filter((one) => one.endsWith(`:${noun}`));
   const short = shortForms.get(`${noun} ${verb}`) ?? shortForms.get(noun);
   if (short !== undefined) return error(suggestion([short]));
@@ -124,10 +133,12 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
     return error(suggestion(owners) ?? `These topics have such a command: ${owners.map(topicOf).join(', ')}.`);
   }
 
-  // "swm" is as near to "sim" as to "swim", so the topics that have the verb come first.
+  // Guess the topic. "swm" is as close to "sim" as to "swim", so list the topics that have the typed verb first, where
+  // they win such a tie.
   const fitting = topics.filter((topic) => known.includes(`${topic}:${verb}`));
   const first = topicSynonyms.get(noun) ?? nearest(noun, [...fitting, ...known.map(topicOf)]);
   if (first === undefined) return error();
+  // The guess may be a command without a topic, such as "doctor".
   if (!topics.includes(first)) return error(suggestion([first]));
 
   const verbs = known.filter((one) => one.startsWith(`${first}:`)).map((one) => one.slice(first.length + 1));

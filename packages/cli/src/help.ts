@@ -1,3 +1,12 @@
+// The help pages of `grp`, and the error for an unknown command. package.json registers both with oclif.
+//
+// `GrpHelp` renders these pages:
+// - `grp --help`: a short list of the commands that a new user needs.
+// - `grp help commands`: all commands.
+// - `grp help flags` and the other `helpTopics`: facts that apply to every command.
+// - `grp kv put --help`: the page of one command.
+//
+// The page of a topic, such as `grp kv --help`, is left to oclif.
 import type { Command, Interfaces, Hook } from '@oclif/core';
 import { Help } from './frame/oclif.ts';
 import { exitCodes } from '@grp/core';
@@ -14,8 +23,8 @@ import { otherRolesIn } from './roles/names.ts';
 
 type Rows = readonly (readonly [left: string, right: string])[];
 
-/** The commands of the first week, by heading. */
-const firstWeek: Readonly<Record<string, Rows>> = {
+/** The commands that `grp --help` lists, by heading. They are the ones that users need in their first week. */
+const rootPageSections: Readonly<Record<string, Rows>> = {
   'START HERE': [
     ['grp demo', 'see what grp does (takes a minute)'],
     ['grp cluster up', 'run several nodes on this machine'],
@@ -35,6 +44,7 @@ const firstWeek: Readonly<Record<string, Rows>> = {
   ],
 };
 
+/** The five systems that `grp help commands` introduces, each with the role to start and a first command to try. */
 const systems: readonly (readonly [name: string, role: string, command: string])[] = [
   ['groups', 'gms', 'gms workers'],
   ['messenger', 'tracker', 'messenger'],
@@ -43,7 +53,10 @@ const systems: readonly (readonly [name: string, role: string, command: string])
   ['file store', 'dfs', 'dfs ls'],
 ];
 
-/** The order of the commands: the five systems, what runs them, and what is built on them. All others follow. */
+/**
+ * The order of `grp help commands`: first the five systems, then the commands that operate them, and then what is built
+ * on them. Names that are not listed here come last.
+ */
 const order: readonly string[] = [
   'gms',
   'messenger',
@@ -80,6 +93,7 @@ function flagRow([name, { char, type, allowNo, helpValue, options, description =
   return [`${typed} ${String(helpValue ?? options?.join('|') ?? 'VALUE')}`, description];
 }
 
+/** Wraps each line that is wider than `width`, and keeps the existing line breaks. */
 function paragraphs(text: string, width: number): string {
   return text
     .split('\n')
@@ -90,11 +104,11 @@ function paragraphs(text: string, width: number): string {
 interface PageOptions {
   readonly bin: string;
   readonly width: number;
-  /** Undefined: all flags, and the whole description. */
+  /** The flags to show on a short page, which also has at most two examples. Undefined for a full page. */
   readonly usual: readonly string[] | undefined;
 }
 
-/** The page of a command: what it does, examples, and then the details. */
+/** Renders the page of a command: its summary, examples, description, usage, arguments and flags. */
 function commandPage(command: Command.Loadable, { bin, width, usual }: PageOptions): string {
   const id = command.id.replaceAll(':', ' ');
   const args = Object.entries(command.args).filter(([, { hidden }]) => hidden !== true);
@@ -110,6 +124,7 @@ function commandPage(command: Command.Loadable, { bin, width, usual }: PageOptio
   const flags =
     usual?.flatMap((name) => all.filter(([one]) => one === name)) ??
     all.filter(([, { helpGroup }]) => helpGroup !== 'GLOBAL');
+  // A full page has a section for each `helpGroup`, after the flags without a group. A short page has a single list.
   const groups = groupBy(flags, ([, { helpGroup }]) => (usual === undefined ? helpGroup : undefined));
   const sections = [...groups]
     .toSorted(([a], [b]) => Number(a !== undefined) - Number(b !== undefined))
@@ -137,12 +152,12 @@ function commandPage(command: Command.Loadable, { bin, width, usual }: PageOptio
     .replaceAll('<%= command.id %>', id);
 }
 
-/** The first help page, and topics that are no commands. */
+/** Replaces oclif's root page and command pages, and adds `grp help commands` and the `helpTopics`. */
 export class GrpHelp extends Help {
   #argv: readonly string[] = [];
 
   constructor(config: Interfaces.Config, options: Partial<Interfaces.HelpOptions> = {}) {
-    // oclif takes `maxWidth` of package.json as the width of every terminal.
+    // oclif would use the `maxWidth` from package.json even on a narrower terminal.
     const { maxWidth = Infinity } = options;
     super(config, { ...options, maxWidth: Math.min(maxWidth, process.stdout.columns || maxWidth) });
   }
@@ -163,12 +178,15 @@ export class GrpHelp extends Help {
     this.log(`${topic.title}\n${rowsText(topic.rows)}${closing}`);
   }
 
-  /** The page of a command that starts nodes also has the roles that `--role` names, with their flags. */
+  /**
+   * Prints the page of a command. A command that starts nodes gets a short page unless `--all` is given. Its page also
+   * describes the custom roles that `--role` names, and lists their flags.
+   */
   override async showCommandHelp(command: Command.Loadable): Promise<void> {
     const page = { bin: this.config.bin, width: this.opts.maxWidth, usual: undefined };
     const [start] = await startCommands({ commands: [command] });
     if (start === undefined) return this.log(commandPage(command, page));
-    // A wrong config file must not keep people from the help.
+    // Ignore an invalid config file, so that the user can still read the help.
     const config = await readConfigFile(this.#argv, process.env).catch(() => undefined);
     const { roles, flags } = await loadGivenRoles(
       otherRolesIn(this.#argv, process.env, config?.table['role']),
@@ -185,11 +203,11 @@ export class GrpHelp extends Help {
 
   protected override async showRootHelp(): Promise<void> {
     const { bin, version } = this.config;
-    const leftWidth = Math.max(...Object.values(firstWeek).flatMap((rows) => rows.map(([left]) => left.length)));
+    const leftWidth = Math.max(...Object.values(rootPageSections).flatMap((rows) => rows.map(([left]) => left.length)));
     const padded = (rows: Rows): Rows => rows.map(([left, right]) => [left.padEnd(leftWidth), right]);
     const sections = [
       `${bin} ${version}: membership, multicast, consensus and replicated data for Node.js`,
-      ...Object.entries(firstWeek).map(([heading, rows]) => `${heading}\n${rowsText(padded(rows))}`),
+      ...Object.entries(rootPageSections).map(([heading, rows]) => `${heading}\n${rowsText(padded(rows))}`),
       `Add --help to any command, and --node HOST to ask another host.\nMore: ${bin} help commands | ${Object.keys(helpTopics).join(' | ')}`,
     ];
     this.log(sections.join('\n\n'));
@@ -205,7 +223,7 @@ export class GrpHelp extends Help {
     ].join('\n\n');
   }
 
-  /** One line for each topic with its verbs, then one for each command without a topic. */
+  /** Lists each topic with its description and its verbs, and each command without a topic with its summary. */
   #commandList(): string {
     const own = this.sortedCommands.filter(({ pluginName }) => pluginName === this.config.name);
     const topics = this.sortedTopics.filter(({ name }) => own.some(({ id }) => id.startsWith(`${name}:`)));
@@ -230,7 +248,7 @@ export class GrpHelp extends Help {
   }
 }
 
-/** Exit code → what it means; the same for every command. */
+/** The exit codes and their meanings, which are the same for every command. */
 const exitCodeRows: readonly (readonly [code: string, meaning: string])[] = [
   ['0', 'ok; also if the first SIGINT or SIGTERM ended a command that runs until it is stopped'],
   [String(exitCodes.failure), 'failure'],
@@ -268,7 +286,7 @@ interface HelpTopic {
   readonly closing?: string;
 }
 
-/** What `grp help TOPIC` explains besides commands. */
+/** The pages of `grp help NAME` that are not about a command. */
 const helpTopics: Readonly<Record<string, HelpTopic>> = {
   flags: { title: 'FLAGS OF EVERY COMMAND', rows: Object.entries<FlagFacts>(globalFlags).map(flagRow) },
   'exit-codes': { title: 'EXIT CODES', rows: exitCodeRows },
@@ -283,12 +301,12 @@ const helpTopics: Readonly<Record<string, HelpTopic>> = {
 
 const pageWidth = 80;
 
-/** A longer left side gets a line of its own. */
-const leftMax = 26;
+/** The maximum width of the left column. A longer entry gets its own line, and its text starts on the next line. */
+const leftWidthMax = 26;
 
-/** Rows as two columns. */
+/** Formats rows as two columns, and wraps the right column. */
 function rowsText(rows: Rows, lineWidth = pageWidth): string {
-  const width = Math.max(0, ...rows.map(([left]) => (left.length > leftMax ? 0 : left.length)));
+  const width = Math.max(0, ...rows.map(([left]) => (left.length > leftWidthMax ? 0 : left.length)));
   const indent = `\n${' '.repeat(width + 4)}`;
   return rows
     .map(([left, right]) => {
@@ -302,11 +320,12 @@ function listedIds({ commands }: Interfaces.Config): readonly string[] {
   return commands.filter(({ hidden }) => !hidden).map(({ id }) => id);
 }
 
-/** Refuses an unknown command. */
+/** oclif calls this hook for an unknown command. It throws an error that says what is probably wrong. */
 export const commandNotFound: Hook<'command_not_found'> = async ({ id, config }) => {
   if (id.startsWith('-')) throw cliError('CLI_UNKNOWN_FLAG', { context: { flags: id } });
   const words = id.split(':');
   const known = listedIds(config);
+  // `id` includes the arguments. If its first words are a command, then the remaining words are unexpected arguments.
   for (let length = words.length - 1; length > 0; length--) {
     const prefix = words.slice(0, length).join(':');
     if (!known.includes(prefix)) continue;

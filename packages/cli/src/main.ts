@@ -1,3 +1,9 @@
+// Runs one command line of `grp`. bin/run.js and bin/dev.ts call `runCli`, and so can other programs.
+//
+// oclif, the CLI framework, finds the command, parses its flags and runs it. This file does the work around that. It
+// prepares the process, rewrites the command line where oclif would misread it, and turns whatever is thrown into an
+// error message and an exit code. Afterwards it restores the process's exit code and colour setting, because a program
+// may run several commands in one process.
 import { fileURLToPath } from 'node:url';
 import { homedir, userInfo } from 'node:os';
 import { exitCodes, type GrpError } from '@grp/core';
@@ -17,32 +23,35 @@ export { sourceOptions } from './source-options.ts';
 export interface CliOptions {
   /** The package's directory, with package.json and, when built, oclif.manifest.json. */
   readonly root: URL;
-  /** Replaces package.json. The manifest is ignored then. */
+  /** The content to use instead of package.json. If this is given, oclif.manifest.json is ignored. */
   readonly pjson?: unknown;
 }
 
 /**
- * Runs a command line and returns its exit code: 0, or the code of the error's kind. Never throws. Errors are printed
- * as text on stderr, or with `--json` as a document on stdout.
+ * Runs a command line, such as `['kv', 'get', 'x']`, and returns its exit code, which is 0 on success. A failed command
+ * does not throw. Its error is printed as text on stderr, or with `--json` as JSON on stdout, and the error's kind
+ * determines the exit code.
  */
 export async function runCli(given: readonly string[], { root, pjson }: CliOptions): Promise<number> {
   const endOutput = guardOutput();
   const code = await runCommand(given, { root, pjson });
+  // Even a successful command fails if its output could not be written, for example to a full disk.
   const hasFailed = endOutput();
   return hasFailed && code === 0 ? exitCodes.failure : code;
 }
 
 async function runCommand(given: readonly string[], { root, pjson }: CliOptions): Promise<number> {
-  describeUser();
+  fillInUserEnvironment();
+  // oclif expects the command first, so `grp --json kv ls` becomes `grp kv ls --json`.
   const argv = given[0]?.startsWith('--') ? wordsFirst(given, (await import('./frame/flags.ts')).globalFlags) : given;
   const [noun = '', verb] = argv;
 
-  // A starting node must not end when logs are rotated. Later it has its own listener.
+  // Log rotation sends SIGHUP, which would kill a node that is still starting and has not installed its own listener.
   if (noun === 'node' && verb === 'start') process.on('SIGHUP', ignore);
   const restoreStreams = await guardAgainstHangs(argv);
-  // These load oclif's plugins, which would warn of Node.js 20 although they work there.
+  // These commands load oclif's plugins, which would print a warning on Node.js 20 although they work there.
   if (['completion', 'autocomplete', 'help'].includes(noun)) process.env['OCLIF_DISABLE_ENGINE_WARNING'] = '1';
-  const restoreColours = colourChoice(argv);
+  const restoreColours = applyNoColor(argv);
   const exitCodeBefore = process.exitCode;
   process.exitCode = undefined;
 
@@ -71,7 +80,10 @@ async function runCommand(given: readonly string[], { root, pjson }: CliOptions)
   }
 }
 
-/** Returns the command line for oclif, with `--help` where `-h` means help. A program's command may have its own `-h`. */
+/**
+ * Returns the command line for oclif, with `-h` replaced by `--help` where it asks for help. It is not replaced for a
+ * command that defines its own `-h`, as the command of another program may do.
+ */
 async function expandShortHelp(given: readonly string[], options: Interfaces.LoadOptions): Promise<readonly string[]> {
   const { globalFlags } = await import('./frame/flags.ts');
   const { Config } = await import('./frame/oclif.ts');
@@ -85,7 +97,8 @@ async function expandShortHelp(given: readonly string[], options: Interfaces.Loa
 }
 
 /**
- * oclif reads `grp kv --ttl 5s lock x -- backup` as the bare topic `kv`, so it would print the help and exit with 0.
+ * Rejects flags between a topic and its verb. oclif would read `grp kv --ttl 5s lock x -- backup` as the bare topic
+ * `kv`, print its help and exit with 0, so a script would not notice that nothing ran.
  * @throws GrpError CLI_USAGE
  */
 async function refuseFlagsBeforeVerb(argv: readonly string[], options: Interfaces.LoadOptions): Promise<void> {
@@ -98,10 +111,10 @@ async function refuseFlagsBeforeVerb(argv: readonly string[], options: Interface
 }
 
 /**
- * oclif asks the system for the user's shell and home, which fails for a user id without an entry in `/etc/passwd`. Such
- * a user gets the values that `login` and container runtimes use.
+ * Sets `SHELL` and `HOME` if they are unset and the system cannot supply them. oclif looks both up, and would fail for
+ * a user id without an entry in `/etc/passwd`. The fallbacks are the values that `login` and container runtimes use.
  */
-function describeUser(): void {
+function fillInUserEnvironment(): void {
   const lookUps = [
     ['SHELL', userInfo, '/bin/sh'],
     ['HOME', homedir, '/'],
@@ -120,8 +133,11 @@ function exitCodeSoFar(): number {
   return Number(process.exitCode ?? 0);
 }
 
-/** Passes `--no-color` to oclif's help, which reads the environment when it is loaded. Returns how to undo that. */
-function colourChoice(argv: readonly string[]): () => void {
+/**
+ * Passes `--no-color` on to oclif's help by setting `NO_COLOR`. This must happen before oclif is imported, because it
+ * reads the variable then. Returns a function that restores the variable.
+ */
+function applyNoColor(argv: readonly string[]): () => void {
   if (!beforeSeparator(argv).includes('--no-color') && !isOn(process.env['GRP_NO_COLOR'])) return ignore;
   const before = process.env['NO_COLOR'];
   process.env['NO_COLOR'] = '1';
@@ -131,7 +147,7 @@ function colourChoice(argv: readonly string[]): () => void {
   };
 }
 
-/** The exit code if oclif has thrown an exception for `this.exit(code)`. */
+/** oclif implements `this.exit(code)` by throwing. Returns the code of such an exception, and otherwise undefined. */
 function oclifExit(thrown: unknown): number | undefined {
   if (!(thrown instanceof Error) || (thrown as { code?: unknown }).code !== 'EEXIT') return undefined;
   return (thrown as { oclif?: { exit?: number } }).oclif?.exit ?? 0;
@@ -147,7 +163,8 @@ function printError(error: GrpError, json: boolean): void {
     return;
   }
   const width = tableWidth(process.stderr);
-  // An error may quote a name that somebody else has stored.
+  // An error may quote a name that somebody else has stored, so `visibleText` keeps control characters in it from
+  // reaching the terminal.
   const hint = error.hint === undefined ? '' : `${wrapAdvice('  ', visibleText(error.hint), width)}\n`;
   process.stderr.write(`${wrapAdvice('grp: ', visibleText(error.message), width, '     ')}\n${hint}`);
 }

@@ -1,4 +1,6 @@
-// One node of a local cluster, as a process of its own. Without oclif it starts in a third of the time and memory.
+// The process of one node of a local cluster, as `grp cluster up` starts it. It does not load oclif, and so it starts
+// in a third of the time and memory that `grp node start` needs.
+//
 // Usage: node node-main.js OPTIONS.json EXIT.json
 import { readFileSync, writeFileSync } from 'node:fs';
 import module from 'node:module';
@@ -6,12 +8,12 @@ import type { GrpError } from '@grp/core';
 import type { NodeSpec } from './commands/node/run.ts';
 
 (module as { enableCompileCache?(): unknown }).enableCompileCache?.(); // since Node.js 22
-process.on('SIGHUP', () => {}); // until the node has its own listener
+process.on('SIGHUP', () => {}); // survive SIGHUP until the node installs its own listener
 const [optionsFile = '', exitFile = ''] = process.argv.slice(2);
 const spec = JSON.parse(readFileSync(optionsFile, 'utf8')) as NodeSpec;
 process.title = `grp node ${spec.options.name ?? ''}`;
 let ended: GrpError | undefined;
-// Writes the exit code and the error to a file, because no process may be waiting for this one.
+// Record the exit code and the error in a file, because the command that started this process may be gone by then.
 process.on('exit', (code) => {
   writeFileSync(exitFile, `${JSON.stringify({ pid: process.pid, code, error: ended })}\n`);
 });

@@ -1,7 +1,7 @@
-// A hook for the module loader of Node.js, for the roles that people write. It works in the main thread and in a thread
-// of the loader, so it imports nothing.
+// A hook for the module loader of Node.js, which roles/load.ts installs before it loads a custom role. Depending on the
+// version of Node.js, the hook runs in the main thread or in a separate loader thread, so this file imports nothing.
 
-/** Begins the specifiers of `packageIn`. */
+/** The prefix of the specifiers that `packageIn` creates. */
 const fromFolder = 'grp-role:';
 
 interface ResolveContext {
@@ -9,8 +9,10 @@ interface ResolveContext {
 }
 
 /**
- * A role gets the `@grp/host` that runs it, also if it has another one or none. So a single file needs no installation,
- * and the helpers that a role imports fit its host.
+ * Changes how two kinds of specifier are resolved:
+ * - `@grp/host` resolves to the CLI's copy, even if the role has installed a different copy or none. A role in a single
+ *   file therefore needs no installation, and the helpers that it imports match the host that runs it.
+ * - A specifier from `packageIn` is resolved from the directory that it names.
  */
 export function resolve<Context extends ResolveContext, Result>(
   specifier: string,
@@ -25,7 +27,7 @@ export function resolve<Context extends ResolveContext, Result>(
   return next(name, { ...context, parentURL });
 }
 
-/** The specifier for which `resolve` finds the package `name` from the directory with this URL. */
+/** Returns a specifier that makes `resolve` look for the package `name` from the directory at `folderUrl`. */
 export function packageIn(folderUrl: string, name: string): string {
   return fromFolder + encodeURIComponent(JSON.stringify([name, folderUrl]));
 }

@@ -1,35 +1,45 @@
-// Where oclif finds the commands. A command line that names a topic loads only the commands of this topic.
+// Tells oclif where to find the commands, both in the built CLI (`builtOptions`) and in the sources (`sourceOptions`).
+//
+// To start quickly, the CLI avoids loading what it does not need. For `grp kv get x`, it imports only the commands of
+// the topic `kv`. If possible, it also skips oclif's manifest, a generated file that describes all commands.
 import { readFileSync } from 'node:fs';
 import { envName } from './frame/values.ts';
 import { otherRolesIn } from './roles/names.ts';
 
 /** The parts of `package.json` that say where the commands are. */
-interface Manifest {
+interface PackageJson {
   readonly oclif?: Readonly<Record<string, unknown>>;
   readonly grp?: { readonly programs?: readonly string[] };
 }
 
 interface LoadOptions {
   /** Replaces `package.json`. */
-  readonly pjson?: Manifest;
+  readonly pjson?: PackageJson;
   readonly ignoreManifest?: boolean;
 }
 
 /** The commands of a topic, by id. */
 type Commands = Readonly<Record<string, { readonly flags?: object; readonly baseFlags?: object }>>;
 
-function readManifest(root: URL): Manifest {
-  return JSON.parse(readFileSync(new URL('package.json', root), 'utf8')) as Manifest;
+function readPackageJson(root: URL): PackageJson {
+  return JSON.parse(readFileSync(new URL('package.json', root), 'utf8')) as PackageJson;
 }
 
-/** A topic can be loaded alone if its index is one of the programs of the build. It exports `TOPICCommands`. */
-function topicOf(manifest: Manifest, argv: readonly string[]): string | undefined {
+/**
+ * Returns the topic of the command line if that topic can be loaded alone. This requires that its index.ts is an entry
+ * point of the build, as listed in `grp.programs` in package.json. The index of `kv` must export `kvCommands`, and
+ * likewise for other topics.
+ */
+function topicOf(packageJson: PackageJson, argv: readonly string[]): string | undefined {
   const [noun = ''] = (argv[0] ?? '').split(':');
   const topic = noun === 'restore' ? 'backup' : noun;
-  return manifest.grp?.programs?.includes(`./src/commands/${topic}/index.ts`) === true ? topic : undefined;
+  return packageJson.grp?.programs?.includes(`./src/commands/${topic}/index.ts`) === true ? topic : undefined;
 }
 
-/** A config file is checked against the flags of all commands, and so are the flags of other people's roles. */
+/**
+ * Whether oclif has to know all commands. That is so if the command line has no verb, or if it uses a config file or a
+ * custom role, because the file's keys and the role's flags are checked against the flags of all commands.
+ */
 function needsAllCommands(argv: readonly string[]): boolean {
   const [, verb = '-'] = argv;
   const hasConfig = argv.some((word) => /^--config(?:=|$)/.test(word)) || Boolean(process.env['GRP_CONFIG']);
@@ -42,43 +52,49 @@ export function isSelfContained(argv: readonly string[], commands: Commands): bo
   if (command === undefined || needsAllCommands(argv)) return false;
   if (argv.includes('--help') || argv.includes('-h')) return false;
 
+  // A `GRP_*` variable that this command does not know may belong to another command, or may be a typo to warn about.
   const known = Object.keys({ ...command.baseFlags, ...command.flags }).map(envName);
   return Object.keys(process.env).every((name) => !/^GRP_/i.test(name) || known.includes(name));
 }
 
 /**
- * The options of oclif for a command line of the built command. oclif's manifest describes all commands, and takes a tenth
- * of the start. So only help, suggestions and the checks of config files and variables read it.
+ * Returns the options for oclif in the built CLI. An empty object makes oclif use package.json as it is.
+ *
+ * Reading oclif's manifest takes a tenth of the start-up time, so it is skipped if the command line is self-contained.
+ * Help, suggestions and the checks of config files and variables still need it.
  */
 export async function builtOptions(root: URL, argv: readonly string[]): Promise<LoadOptions> {
-  // A program can run its own commands from its own directory.
+  // A different root belongs to another program, which has its own commands.
   if (root.href !== new URL('..', import.meta.url).href) return {};
-  const manifest = readManifest(root);
-  const topic = topicOf(manifest, argv);
+  const packageJson = readPackageJson(root);
+  const topic = topicOf(packageJson, argv);
   if (topic === undefined) return {};
 
   const target = `./dist/commands/${topic}/index.js`;
   const identifier = `${topic}Commands`;
   const exported = (await import(new URL(target, root).href)) as Readonly<Record<string, Commands>>;
-  // The plugins only add the commands `help` and `autocomplete`.
-  const oclif = { ...manifest.oclif, commands: { strategy: 'explicit', target, identifier }, plugins: [] };
-  return { pjson: { ...manifest, oclif }, ignoreManifest: isSelfContained(argv, exported[identifier] ?? {}) };
+  // Skip the plugins, which only add the commands `help` and `autocomplete`.
+  const oclif = { ...packageJson.oclif, commands: { strategy: 'explicit', target, identifier }, plugins: [] };
+  return { pjson: { ...packageJson, oclif }, ignoreManifest: isSelfContained(argv, exported[identifier] ?? {}) };
 }
 
-/** Loads the commands from sources, if grp was not built. oclif has no manifest then, and knows only what it loads. */
+/**
+ * Returns the options for `runCli` that load the commands from the TypeScript sources, without a build. oclif has no
+ * manifest then, and knows only the commands that it loads.
+ */
 export function sourceOptions(argv: readonly string[] = []): { readonly root: URL; readonly pjson: unknown } {
   const root = new URL('..', import.meta.url);
-  const manifest = readManifest(root);
-  const topic = needsAllCommands(argv) ? undefined : topicOf(manifest, argv);
+  const packageJson = readPackageJson(root);
+  const topic = needsAllCommands(argv) ? undefined : topicOf(packageJson, argv);
   const table =
     topic === undefined
       ? { target: './src/commands.ts', identifier: 'COMMANDS' }
       : { target: `./src/commands/${topic}/index.ts`, identifier: `${topic}Commands` };
   const oclif = {
-    ...manifest.oclif,
+    ...packageJson.oclif,
     commands: { strategy: 'explicit', ...table },
     helpClass: { target: './src/help.ts', identifier: 'GrpHelp' },
     hooks: { command_not_found: { target: './src/help.ts', identifier: 'commandNotFound' } },
   };
-  return { root, pjson: { ...manifest, oclif } };
+  return { root, pjson: { ...packageJson, oclif } };
 }

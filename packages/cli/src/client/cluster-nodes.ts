@@ -1,4 +1,5 @@
-// The documents of all nodes, which one node collects for the commands that look at a whole cluster.
+// Fetches the state of a whole cluster with one request, for commands such as `grp top`. The node that is asked
+// collects the "documents" (JSON responses of the HTTP API) of all nodes.
 import {
   clusterApi,
   type BandwidthDocument,
@@ -10,7 +11,10 @@ import {
 import type { NodeClient, ResponseOf } from './http-client.ts';
 import type { NodeStatusDocument } from './node-status.ts';
 
-/** The documents of one node. It has only those of the roles that it runs, so the table gives them no types. */
+/**
+ * The documents of one node. A node has only the documents of the roles that it runs, so the route's definition leaves
+ * them untyped, and the types are added here.
+ */
 export interface NodeDocuments {
   readonly 'node.status'?: NodeStatusDocument;
   readonly 'swim.members'?: MembersDocument;
@@ -22,7 +26,7 @@ export interface NodeDocuments {
 
 type Reported = ResponseOf<typeof clusterApi.nodes>['nodes'][number];
 
-/** The response to `clusterApi.nodes`: the whole cluster, starting with the asked node. */
+/** The response to `clusterApi.nodes`. It lists all nodes of the cluster, starting with the node that was asked. */
 export interface NodesDocument {
   readonly nodes: readonly (Omit<Reported, 'documents'> & { readonly documents: NodeDocuments })[];
 }

@@ -1,4 +1,17 @@
-// The local cluster as its directory describes it: the nodes, their processes and their files.
+// Reads and writes the state of the "local cluster", the nodes that `grp cluster up` runs on this machine.
+//
+// The nodes are detached processes that can outlive the command that started them. Later commands find them through the
+// cluster's directory (`--dir`):
+//
+//   state.json            each node's process id, addresses and roles
+//   state.lock            held by a command while it changes state.json
+//   cluster_config.json   the first voters of the Raft groups
+//   nodes/n1/             the options and data of node n1, and the files in which it reports its start and exit
+//   logs/n1.log           its output
+//   recordings/           the nodes' traces, if they record any
+//
+// state.json may be stale, because a node can crash and the system can reuse its process id. Check a node with
+// `isAlive` before relying on its entry.
 import { readFileSync } from 'node:fs';
 import { open, readFile, rm, writeFile, readdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
@@ -11,9 +24,10 @@ import { groupOfRole } from '@grp/core/judgement';
 import { cliError, invocation } from '../frame/errors.ts';
 import { parseNodeUrl, portOffsets } from '../frame/values.ts';
 
+/** Identifies a process. The start time distinguishes it from a later process that reuses its id. */
 export interface ProcessMark {
   readonly pid: number;
-  /** The start time of the process, in clock ticks of the kernel since boot. Null: unknown on this system. */
+  /** The start time of the process, in kernel clock ticks since boot. Null if the system does not report it. */
   readonly startTicks: number | null;
 }
 
@@ -24,11 +38,11 @@ interface ProcessState {
 }
 
 /**
- * Information about a process. Undefined: there is none with this id, or it has ended. Without /proc (macOS, Windows),
- * only the existence is known.
+ * Returns the state of a process, or undefined if it does not exist or has exited. Without /proc (macOS, Windows), only
+ * its existence is known, and `paused` is always false.
  */
 export function lookUp(pid: number): ProcessState | undefined {
-  if (pid <= 0) return undefined; // for the system, these are process groups
+  if (pid <= 0) return undefined; // `kill` would interpret these ids as process groups
   let line: string;
   try {
     line = readFileSync(`/proc/${pid}/stat`, 'latin1');
@@ -39,8 +53,9 @@ export function lookUp(pid: number): ProcessState | undefined {
   return parseStat(line);
 }
 
-/** Reads a line of /proc/PID/stat, see proc(5): the name in parentheses may itself contain spaces and parentheses. */
+/** Parses /proc/PID/stat, see proc(5). Returns undefined for a zombie, a dead process or an invalid line. */
 export function parseStat(line: string): ProcessState | undefined {
+  // The process name is in parentheses, and may itself contain spaces and parentheses.
   const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
   const [state] = fields;
   const startTicks = Number(fields[19]); // field 22 of the line
@@ -48,12 +63,13 @@ export function parseStat(line: string): ProcessState | undefined {
   return { startTicks, paused: state === 'T' || state === 't' };
 }
 
-/** Whether the marked process still runs, and not another one with the same id. */
+/** Whether the process is still running. Returns false if a different process has reused its id. */
 export function isAlive(mark: ProcessMark): boolean {
   const running = lookUp(mark.pid);
   if (running === undefined) return false;
   if (mark.startTicks !== null && running.startTicks !== null) return running.startTicks === mark.startTicks;
-  // A node runs `node-main`, which then changes the title of its process.
+  // Without start times, check that the process looks like a node. Its command line names `node-main` at first, and
+  // becomes "grp node n1" once the node has set its process title.
   return /^grp node n\d+\b|[/\\]node-main\.[jt]s"? .*options\.json/.test(readCommandLine(mark.pid));
 }
 
@@ -73,7 +89,7 @@ function readCommandLine(pid: number): string {
   }
 }
 
-/** Sends a signal to the marked process. False: it has ended. */
+/** Sends a signal to the process. Returns false if the process has exited or the signal cannot be sent. */
 export function sendSignal(mark: ProcessMark, signal: NodeJS.Signals): boolean {
   if (!isAlive(mark)) return false;
   try {
@@ -95,22 +111,24 @@ function exists(pid: number): boolean {
 
 const schema = 'grp.cluster.state/1';
 
-/** The wanted state of a node, from the last command. `observe` returns the actual one. */
+/** The state in which the last command left a node. `observe` in commands/cluster/control.ts finds the actual state. */
 type Intention = 'up' | 'paused' | 'killed' | 'stopped';
 
 export interface ClusterNode extends ProcessMark {
-  /** `n1` … `nN`; also its name in the membership. */
+  /** `n1`, `n2` and so on. This is also the node's name in the membership. */
   readonly id: string;
   readonly intended: Intention;
   readonly roles: readonly string[];
-  /** True: one of the roles does not belong to grp, and keeps a replicated log. */
+  /** True if the node runs a custom role that has a Raft log. */
   readonly hasOwnLog?: boolean;
-  /** `host:port` of the base port. It stays the same after restarts. */
+  /** `host:port` of the base port, from which the node's other ports are derived. It is kept across restarts. */
   readonly bind: string;
+  /** The URL of the node's HTTP API. */
   readonly http: string;
   readonly ports: Readonly<Record<string, number>>;
 }
 
+/** The content of state.json. */
 export interface ClusterState {
   readonly schema: typeof schema;
   /** ISO time of `cluster up`. */
@@ -118,7 +136,7 @@ export interface ClusterState {
   readonly nodes: readonly ClusterNode[];
 }
 
-/** The directory for what a user keeps between commands, wherever they run. */
+/** Returns the directory for per-user state, such as chat logins, which does not depend on the working directory. */
 export function userStateDir(): string {
   return join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'), 'grp');
 }
@@ -127,7 +145,7 @@ function stateFile(dir: string): string {
   return join(dir, 'state.json');
 }
 
-/** The files of one node below the cluster's directory. */
+/** Returns the paths of one node's files in the cluster's directory. */
 export function nodeFiles(dir: string, id: string) {
   const folder = join(dir, 'nodes', id);
   return {
@@ -140,7 +158,10 @@ export function nodeFiles(dir: string, id: string) {
   };
 }
 
-/** The state in a directory; undefined when there is no cluster. @throws GrpError CLUSTER_STATE_INVALID */
+/**
+ * Reads the state of the cluster in `dir`. Returns undefined if there is no cluster.
+ * @throws GrpError CLUSTER_STATE_INVALID
+ */
 export async function readState(dir: string): Promise<ClusterState | undefined> {
   const file = stateFile(dir);
   const text = await readFile(file, 'utf8').catch(unlessMissing);
@@ -150,13 +171,13 @@ export async function readState(dir: string): Promise<ClusterState | undefined> 
   return value;
 }
 
-/** Like `readState`, but also undefined if no node of the cluster runs. */
+/** Like `readState`, but also returns undefined if none of the nodes is running. */
 export async function readRunningState(dir: string): Promise<ClusterState | undefined> {
   const state = await readState(dir);
   return state?.nodes.some((node) => isAlive(node)) === true ? state : undefined;
 }
 
-/** Like `readState`, but synchronous. Also undefined if the file cannot be read. */
+/** Like `readState`, but synchronous. Returns undefined instead of throwing. */
 export function readStateNow(dir: string): ClusterState | undefined {
   try {
     const value = parseRecord(readFileSync(stateFile(dir), 'utf8'));
@@ -166,7 +187,7 @@ export function readStateNow(dir: string): ClusterState | undefined {
   }
 }
 
-/** Like `readState`. @throws GrpError as `readState`, and CLUSTER_NONE */
+/** Like `readState`, but the cluster must exist. @throws GrpError CLUSTER_NONE, CLUSTER_STATE_INVALID */
 export async function requireState(dir: string): Promise<ClusterState> {
   checkValue('The cluster', 'dir', dir, is.string);
   const state = await readState(dir);
@@ -174,7 +195,7 @@ export async function requireState(dir: string): Promise<ClusterState> {
   return state;
 }
 
-/** The node with an id. @throws GrpError CLUSTER_NODE_UNKNOWN */
+/** @throws GrpError CLUSTER_NODE_UNKNOWN */
 export function requireNode(state: ClusterState, id: string): ClusterNode {
   const node = state.nodes.find((one) => one.id === id);
   if (node !== undefined) return node;
@@ -183,7 +204,8 @@ export function requireNode(state: ClusterState, id: string): ClusterNode {
 }
 
 /**
- * Replaces the state. Only one command at a time can do this, and readers see the old or the new file.
+ * Replaces the list of nodes with the result of `change`. A lock prevents concurrent commands from losing each other's
+ * updates. Readers need no lock, because the file is replaced atomically.
  * @throws GrpError CLUSTER_BUSY if another command holds the lock for 5 s
  */
 export async function updateState(
@@ -194,8 +216,8 @@ export async function updateState(
   const unlock = await lock(dir);
   try {
     const before = await readState(dir);
-    // If no node has a process yet, this is a new cluster.
     const nodes = change(before);
+    // Process id 0 marks a node that is planned but not started. If all nodes have it, this is a new cluster.
     const fresh = before === undefined || nodes.every(({ pid }) => pid === 0);
     const startedAt = fresh ? new Date().toISOString() : before.startedAt;
     const state: ClusterState = { schema, startedAt, nodes };
@@ -206,33 +228,36 @@ export async function updateState(
   }
 }
 
-/** Changes one node's entry. */
 export async function updateNode(dir: string, id: string, change: Partial<ClusterNode>): Promise<ClusterState> {
   return updateState(dir, (state) =>
     (state?.nodes ?? []).map((node) => (node.id === id ? { ...node, ...change } : node)),
   );
 }
 
-/** Creates a directory and its parents. Most commands create none, and so do not load the package. */
+/** Calls `makeFolder` of @grp/storage. The package is imported lazily, because most commands create no directory. */
 export async function makeFolder(folder: string, options?: { readonly isPlain: boolean }): Promise<void> {
   await (await import('@grp/storage/node')).makeFolder(folder, options);
 }
 
-/** Writes a document so that readers see the complete file or none. */
+/** Writes `value` as JSON through a temporary file, so that readers never see a partly written file. */
 export async function writeAtomically(file: string, value: unknown, mode = 0o666): Promise<void> {
   const part = `${file}.${process.pid}.part`;
   await writeFile(part, `${JSON.stringify(value, null, 2)}\n`, { mode });
   await (await import('@grp/storage/node')).renameFile(part, file);
 }
 
-/** Reads a JSON file that another process writes. Undefined: it is missing or incomplete. */
+/** Reads a JSON file that another process writes. Returns undefined if the file is missing or incomplete. */
 export async function readJsonFile(file: string): Promise<Record<string, unknown> | undefined> {
   return parseRecord(await readFile(file, 'utf8').catch(() => ''));
 }
 
-/** Resolves when this process has no lock. Its own changes wait for each other without a limit, as a slow disk needs. */
+/**
+ * Resolves when the latest caller of `lock` in this process has released the lock. Callers within the process queue up
+ * here without a timeout, so that a slow disk does not make them fail with CLUSTER_BUSY.
+ */
 let unlocked: Promise<void> = Promise.resolve();
 
+/** Locks the state against other processes and other callers in this one. Returns a function that unlocks it. */
 async function lock(dir: string): Promise<() => Promise<void>> {
   const file = join(dir, 'state.lock');
   const before = unlocked;
@@ -259,7 +284,9 @@ async function createLockFile(file: string): Promise<void> {
       if ((cause as NodeJS.ErrnoException).code !== 'EEXIST') throw cause;
     }
     const holder = Number(await readFile(file, 'utf8').catch(() => ''));
-    // A killed command leaves its lock file, in a container even with our id. An empty file is just being written.
+    // Remove a stale lock file that a killed command has left behind. A file with our own process id is stale too:
+    // callers in this process take turns, and a container may give each command the same id. An empty file (`holder` is
+    // 0) is assumed to belong to a command that is about to write its id.
     if (holder === process.pid || (holder > 0 && lookUp(holder) === undefined)) await rm(file, { force: true });
     else if (performance.now() > deadline) throw cliError('CLUSTER_BUSY', { context: { file } });
     else await sleep(20);
@@ -277,10 +304,10 @@ function isState(value: unknown): value is ClusterState {
   );
 }
 
-/** Where the nodes of a cluster record, below its directory. */
+/** The subdirectory in which the nodes of a cluster write their traces. */
 const recordingsFolder = 'recordings';
 
-const ending = '.trace';
+const recordingSuffix = '.trace';
 
 /** Removes the recordings of the last cluster in this directory, and creates an empty directory for new ones. */
 export async function clearRecordings(dir: string): Promise<void> {
@@ -289,15 +316,16 @@ export async function clearRecordings(dir: string): Promise<void> {
   await makeFolder(folder);
 }
 
-/** The file for the next recording of a node. Each start has its own file. */
+/** Returns the path for a node's next recording. Each start of the node gets a new file, such as `n1-2.trace`. */
 export async function nextRecording(dir: string, id: string): Promise<string> {
   const folder = join(dir, recordingsFolder);
   const runs = (await listRecordings(folder)).filter((file) => file.startsWith(`${id}-`)).length;
-  return join(folder, `${id}-${runs + 1}${ending}`);
+  return join(folder, `${id}-${runs + 1}${recordingSuffix}`);
 }
 
 /**
- * The recordings in a directory, or in the directory of a cluster, sorted by name. Numbers in names are compared as numbers.
+ * Returns the paths of the recordings in `folder`, which is either a cluster's directory or contains the recordings
+ * itself. They are in natural order, so n2 comes before n10.
  */
 export async function findRecordings(folder: string): Promise<readonly string[]> {
   const inner = join(folder, recordingsFolder);
@@ -308,27 +336,30 @@ export async function findRecordings(folder: string): Promise<readonly string[]>
 
 async function listRecordings(folder: string): Promise<readonly string[]> {
   const files = await readdir(folder).catch((): string[] => []);
-  return files.filter((file) => file.endsWith(ending)).toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+  return files
+    .filter((file) => file.endsWith(recordingSuffix))
+    .toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
 }
 
+/** The offset of a node's Raft port from its base port. */
 const raftOffset = 4;
 
-/** The file with the servers of the local cluster, for `--cluster-config` of other commands. */
+/** Returns the path of the file that lists the local cluster's servers, in the format of `--cluster-config`. */
 export function clusterConfigFile(dir: string): string {
   return join(dir, 'cluster_config.json');
 }
 
-/** Whether a node has a role with a raft log, and so needs the file. */
+/** Whether a node runs a role with a Raft log, and therefore needs the `clusterConfigFile`. */
 export function hasRaft({ roles, hasOwnLog }: Pick<ClusterNode, 'roles' | 'hasOwnLog'>): boolean {
   return hasOwnLog === true || roles.some((role) => groupOfRole(role) !== undefined);
 }
 
-/** As many voters as a Raft group gets by itself. */
+/** The maximum number of voters that a Raft group gets automatically. */
 export const firstVotersMax = 7;
 
 /**
- * The first nodes of a new cluster are its first voters, and the others join as learners. For the metadata of dfs, the
- * voters are the nodes of `--dfs-voters`.
+ * Writes the `clusterConfigFile`, which makes the first `firstVotersMax` nodes the initial voters. The other nodes join
+ * as learners. The metadata group of dfs is an exception: `--dfs-voters` names its voters.
  */
 export async function writeClusterConfig(dir: string, nodes: readonly ClusterNode[]): Promise<void> {
   const servers = nodes.slice(0, firstVotersMax).map(({ id, bind }) => {
@@ -339,11 +370,15 @@ export async function writeClusterConfig(dir: string, nodes: readonly ClusterNod
 }
 
 /**
- * Finds the node for a command: the one of `--node` (a URL, a host with or without a port, or the id of a local node),
- * otherwise the first running node of the cluster in `dir`, otherwise the default address on this host.
- * `isInstead`: the directory has a cluster that has ended without `cluster down`.
- * @throws GrpError CLI_VALUE, CLUSTER_NONE, CLUSTER_NODE_UNKNOWN, CLI_NODE_UNREACHABLE for a local node that does not
- * run
+ * Returns the URL of the HTTP API that a command should use. The first case that applies wins:
+ * 1. The node in `--node`: a URL, a host with or without a port, or the id of a node of the local cluster.
+ * 2. The first running node of the local cluster in `dir`.
+ * 3. The default port on this host.
+ *
+ * `isInstead` is true if the default port is used instead of a local cluster that ended without `cluster down`. The
+ * caller then tells the user which node it is talking to.
+ * @throws GrpError CLI_VALUE, CLUSTER_NONE, CLUSTER_NODE_UNKNOWN, and CLI_NODE_UNREACHABLE if the chosen local node is
+ *   not running
  */
 export async function resolveNode(
   node: string | undefined,
@@ -352,7 +387,8 @@ export async function resolveNode(
   if (node !== undefined && !/^n\d+$/.test(node)) return { url: parseNodeUrl(node), isInstead: false };
   const state = await readState(dir);
   const nodes = state?.nodes ?? [];
-  // Until `cluster down`, a cluster whose nodes were all killed is still meant. A write must not go to another one.
+  // If the user has killed all nodes, commands still address this cluster until `cluster down`, and fail below. Falling
+  // back to the default port could send a write to a different cluster.
   const isKilled = nodes.every(({ intended }) => intended === 'killed');
   const first = nodes.find((one) => isAlive(one)) ?? (isKilled ? nodes[0] : undefined);
   if (node === undefined && first === undefined) {

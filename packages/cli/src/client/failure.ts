@@ -1,4 +1,9 @@
-// Finds out what listens at an address, and why a connection has failed. The clients of all protocols use this.
+// Turns a failed connection into an error that tells the user what to do. The CLI's clients for the HTTP API, the chat
+// and the tracker all use it.
+//
+// An error such as ECONNRESET does not say whether the node is down, requires TLS, or is a different service on that
+// port. So after a failure, `explainFailure` probes the address: it connects again, sends a harmless request, and
+// recognizes the server by the first bytes of its response. locate.ts uses the same probe to find a node's ports.
 import { connect } from 'node:net';
 import { GrpError, parseAddress, sanitizeText, systemErrorCode, type HostPort } from '@grp/core';
 import { bindHint } from '@grp/core/internal';
@@ -7,18 +12,26 @@ import type { NodeStatus } from '@grp/node';
 import { cliError, startCommandOf } from '../frame/errors.ts';
 import { probeRefusal, speaksTls, tlsNeeded, tlsProblem, type TlsMaterial, type TlsProblem } from './tls.ts';
 
-/** The protocols of a node's ports for clients, each with the first bytes that its server sends, in hexadecimal. */
+/**
+ * The protocols that a node offers to clients, each with the first bytes that its server sends, in hexadecimal: the
+ * text `HTTP/1`, the header of an HTTP/2 SETTINGS frame (the chat uses gRPC), and the `{` of a JSON object.
+ */
 const greetings = { http: /^485454502f31/, chat: /^0000..04/, tracker: /^7b/ } as const;
 
 export type Protocol = keyof typeof greetings;
 
-/** `other`: it sends other bytes or closes the connection, as servers with TLS do. An error: there is no connection. */
+/**
+ * What a probe has found at an address, if it is not a known protocol:
+ * - `other`: the server sent unknown bytes or closed the connection. A server that requires TLS does this.
+ * - `silent`: the server accepted the connection, but sent nothing in time.
+ * - An `Error`: no connection could be made.
+ */
 type Listener = Protocol | 'other' | 'silent' | Error;
 
-/** A running server responds within a few round trips. */
+/** The timeout of a probe. It is short, because a running server responds within a few round trips. */
 export const probeMs = 2_000;
 
-/** Sends a request without secrets or effects, and looks at the first bytes of the response. */
+/** Probes an address to find out what listens there. The request contains no secrets and has no side effects. */
 export function listenerAt({ host, port }: HostPort, timeoutMs = probeMs): Promise<Listener> {
   return new Promise((resolve) => {
     const socket = connect({ host, port });
@@ -42,7 +55,7 @@ export function listenerAt({ host, port }: HostPort, timeoutMs = probeMs): Promi
   });
 }
 
-/** Whether the host says at once that nothing listens there. */
+/** Whether the host refuses connections to the port. Returns false after a timeout or any other error. */
 export function isClosed({ host, port }: HostPort): Promise<boolean> {
   const socket = connect({ host, port, timeout: probeMs });
   return new Promise<boolean>((resolve) => {
@@ -51,40 +64,43 @@ export function isClosed({ host, port }: HostPort): Promise<boolean> {
   }).finally(() => socket.destroy());
 }
 
-/** The host and port of `host:port` or of a URL. */
+/** Returns the host and port of an address that is either `host:port` or a URL. */
 export function parsePlace(address: string): HostPort {
   if (!address.includes('://')) return parseAddress(address);
   const { host, protocol } = new URL(address);
   return parseAddress(host, protocol === 'https:' ? 443 : 80);
 }
 
-/** A server that a client has failed to use. */
+/** Describes a client's failed attempt to use a server. */
 interface Attempt {
   /** A URL, or `host:port`. */
   readonly url: string;
   readonly protocol: Protocol;
-  /** Undefined: the client did not use TLS. */
+  /** Undefined if the client did not use TLS. */
   readonly tls: TlsMaterial | undefined;
   readonly timeoutMs: number;
 }
 
 /**
- * The reason for a failure: nothing listens, another protocol, TLS, or too slow. Undefined: the server seems to work.
- * Refusals, such as for a token, a role or a quorum, come from the node: see `errorFromResponse`.
+ * Finds out why a connection has failed, and returns an error that says so: nothing listens, the server is silent, it
+ * speaks a different protocol, or the TLS settings don't match. Returns undefined if the server seems to work.
+ *
+ * This is not for requests that a node has rejected, for example because of a wrong token. See `errorFromResponse`.
  */
 export async function explainFailure(attempt: Attempt, cause: Error): Promise<GrpError | undefined> {
   const { url, protocol, tls, timeoutMs } = attempt;
   const known = tlsProblem(`${systemErrorCode(cause)} ${cause.message}`);
-  if (known !== undefined) return running(url, known, cause);
+  if (known !== undefined) return tlsFailure(url, known, cause);
   const place = parsePlace(url);
   const found = await listenerAt(place);
   if (found instanceof Error) return absent(attempt, found);
   if (found === 'silent') return cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs }, cause });
   if (found === 'other' && (await speaksTls(place.host, place.port))) {
     const problem = tls === undefined ? tlsNeeded : await probeRefusal(place, tls);
-    return problem && running(url, problem, cause);
+    return problem && tlsFailure(url, problem, cause);
   }
-  if (found === protocol) return tls && running(url, noTls, cause);
+  // The server has answered the unencrypted probe. That explains the failure only if the client used TLS.
+  if (found === protocol) return tls && tlsFailure(url, noTls, cause);
   const reason =
     found === 'other' ? 'it closes the connection, or speaks another protocol' : 'it speaks another protocol';
   const allowed = found === 'other' ? ' If this is the right port, the node may not allow this host as a client.' : '';
@@ -100,7 +116,10 @@ const portHints: Readonly<Record<Protocol, string>> = {
   tracker: "Give --tracker the tracker's host, and its port if that is not 7949.",
 };
 
-/** For a URL that has refused the connection. Undefined: nothing listens at the base port of its node either. */
+/**
+ * Returns a hint for an HTTP URL that has refused the connection, in case a program runs a node there without the HTTP
+ * API. Returns undefined if the node's base port refuses connections too.
+ */
 export async function missingApiHint(url: string): Promise<string | undefined> {
   const { host, port } = parsePlace(url);
   const base = { host, port: port - httpOffset };
@@ -108,10 +127,13 @@ export async function missingApiHint(url: string): Promise<string | undefined> {
   return `Port ${base.port} is open, so a program may run there without the HTTP API: ${addHttpApi}`;
 }
 
-/** No other host can guess a port such as 8001. */
+/** A cluster file can give a server any port, such as 8001, which a client cannot derive from the host alone. */
 export const clusterPortsHint = 'For the servers of a cluster file, give --cluster-config FILE.';
 
-/** Nothing listens. The users of the chat and the tracker do not need the HTTP API, so the hint leaves it out. */
+/**
+ * Returns the error for an address at which nothing listens. For the chat and the tracker, the error does not mention
+ * the HTTP API, because their users do not need it.
+ */
 export function absent({ url, protocol }: Pick<Attempt, 'url' | 'protocol'>, cause: Error): GrpError {
   const error = unreachable(url, cause, true);
   if (protocol === 'http') return error;
@@ -126,8 +148,8 @@ export function absent({ url, protocol }: Pick<Attempt, 'url' | 'protocol'>, cau
 }
 
 /**
- * For the clients of the chat and the tracker: gives an error for servers that were not reached the reason of the first
- * one that fails. The error keeps its code.
+ * Adds a diagnosis to an `unreachable` error of a chat or tracker client, by probing all its servers. The error keeps
+ * its code. Returns `cause` unchanged if it is a different kind of error, or if any server seems to work.
  */
 export async function withReason(
   cause: unknown,
@@ -137,18 +159,25 @@ export async function withReason(
   if (!(cause instanceof GrpError) || cause.kind !== 'unreachable') return cause;
   const found = await Promise.all(servers.map((url) => explainFailure({ ...how, url }, cause)));
   if (found.includes(undefined)) return cause;
-  // A server that runs says more than one that is down.
+  // Prefer the diagnosis of a server that accepts connections, because it tells the user more than "nothing listens".
+  // Only such a diagnosis wraps the original `cause`.
   const { message, hint } = found.find((one) => one?.cause === cause) ?? found[0] ?? cause;
   return reworded(cause, { message, hint });
 }
 
-/** Gives an error a better explanation. It keeps its code and context, because scripts read them. */
+/**
+ * Returns a copy of an error with a better explanation. The code and context are kept, because scripts read them. The
+ * hint is not kept unless `better` repeats it.
+ */
 export function reworded(cause: GrpError, better: Partial<Pick<GrpError, 'kind' | 'message' | 'hint'>>): GrpError {
   const { kind = cause.kind, message = cause.message, hint } = better;
   return new GrpError({ code: cause.code, kind, message, hint, context: cause.context, cause });
 }
 
-/** The node's response is the same for a missing token and for a wrong one. Other errors stay as they are. */
+/**
+ * Names the token file in a NODE_TOKEN_REFUSED error, because the node's own message is the same for a missing token
+ * and a wrong one. Returns other errors unchanged.
+ */
 export function withTokenFile(cause: GrpError, file: string | undefined): GrpError {
   if (cause.code !== 'NODE_TOKEN_REFUSED' || file === undefined) return cause;
   const hint = "Give --token-file a file with one of the node's tokens.";
@@ -156,8 +185,9 @@ export function withTokenFile(cause: GrpError, file: string | undefined): GrpErr
 }
 
 /**
- * A node without a quorum holds requests back, and so seems slow. Undefined: its status shows no such reason.
- * @param role undefined: any
+ * Returns a CLI_NODE_NO_QUORUM error if a node's status shows that it lacks a quorum, and otherwise undefined. Such a
+ * node holds requests back, so without this check it would merely seem slow.
+ * @param role the role to check, or undefined for all roles
  */
 export function quorumFailure(
   url: string,
@@ -181,19 +211,23 @@ const reasons: Readonly<Record<string, string>> = {
   ABORT_ERR: 'interrupted',
 };
 
-/** The error for a connection that was not made, or has broken. @param isConnected the request may have arrived */
+/**
+ * Returns the error for a connection that could not be made or has broken.
+ * @param isConnected true if the request may have reached the node, so that it may be unsafe to send it again
+ */
 export function unreachable(url: string, cause: Error, isConnected: boolean): GrpError {
   return cliError('CLI_NODE_UNREACHABLE', { context: { url, reason: reasonOf(cause), isConnected }, cause });
 }
 
-/** Why a connection has failed, in a few words. */
+/** Describes a socket error in a few words. */
 export function reasonOf({ code, message }: NodeJS.ErrnoException): string {
   return reasons[code ?? ''] ?? code ?? message;
 }
 
 const noTls: TlsProblem = { reason: 'it does not use TLS', hint: 'Leave out --tls-ca and the other flags for TLS.' };
 
-function running(url: string, { reason, hint }: TlsProblem, cause: Error): GrpError {
+/** Returns the error for a node that is running, but whose TLS settings don't match those of the client. */
+function tlsFailure(url: string, { reason, hint }: TlsProblem, cause: Error): GrpError {
   const message = `The node at ${url} is running, but the connection failed: ${reason}.`;
   const context = { url, reason, isConnected: false, isTls: true };
   return new GrpError({ code: 'CLI_NODE_UNREACHABLE', kind: 'unreachable', message, hint, context, cause });

@@ -1,4 +1,7 @@
-// How a command chooses among several nodes: any that responds, or the one that can execute a request to a group.
+// Chooses a node when a command has several to choose from, as with `--node a,b,c`. There are three ways:
+// - `firstResponse` tries the nodes one after another, each of them once.
+// - `liveNode` and `leadingNode` pick one node up front, for a command that then talks only to that node.
+// - `GroupClient` sends a request to a Raft group. It follows redirects to the leader, and retries until a timeout.
 import {
   callServers,
   failoverDefaults,
@@ -22,24 +25,27 @@ export type NodeClients = readonly [NodeClient, ...NodeClient[]];
 
 /** Options of a request to a group. */
 export interface GroupRequest {
-  /** The request may be repeated if its result is unknown, because it changes nothing or has an id. */
+  /** Whether the request may be sent again after an unknown outcome, because it changes nothing or has an id. */
   readonly isRepeatable: boolean;
   readonly timeoutMs: number;
-  /** Raft group whose leader can execute it (default: the first one of the node). */
+  /** The Raft group whose leader must execute the request (default: the node's first group). */
   readonly group?: string | undefined;
 }
 
 type StatusDocument = WithOptional<RaftStatusDocument, 'servers'>;
 
-/** After a start, a node may read from its disk for a while before it responds over HTTP. */
+/**
+ * If a node is silent for this long, a repeatable request is also sent to the next node. This is longer than the
+ * default, because a node that has just started may read from its disk for a while before it responds over HTTP.
+ */
 const hedgeMs = 1_000;
-const statusMs = 1_000;
+const statusTimeoutMs = 1_000;
 
 /**
- * Asks the nodes in turn, each URL once, and returns the first response. Unlike `GroupClient`, it has no time limit and
- * never asks two at once, as transfers need.
- * @param movesOn whether the next node is asked after this error (default: always)
- * @throws if all fail: the first refusal of a running node, otherwise the first error
+ * Asks the nodes in turn, each URL once, and returns the first successful response. Unlike `GroupClient`, this has no
+ * timeout and never asks two nodes concurrently, which makes it suitable for long transfers.
+ * @param movesOn whether to try the next node after this error (default: always). If not, the error is thrown.
+ * @throws if all nodes fail, the first error that is not of kind `unreachable`, or else the first error
  */
 export async function firstResponse<Node extends { readonly url: string }, Response>(
   nodes: readonly Node[],
@@ -59,7 +65,7 @@ export async function firstResponse<Node extends { readonly url: string }, Respo
   throw causes.find((cause) => !isUnreachable(cause)) ?? causes[0];
 }
 
-/** Whether a node has not responded, or has not reached others. */
+/** Whether the error means that a node did not respond, or that it could not reach other nodes. */
 export function isUnreachable(cause: unknown): cause is GrpError {
   return cause instanceof GrpError && cause.kind === 'unreachable';
 }
@@ -67,31 +73,34 @@ export function isUnreachable(cause: unknown): cause is GrpError {
 /** Whether another node may succeed with a repeatable request after this error. */
 export function isNodeLost(cause: unknown): cause is GrpError {
   if (!(cause instanceof GrpError)) return false;
-  // A node that stops cancels its requests.
+  // A node that is shutting down cancels its requests with DFS_ABORTED.
   return mayRetry(cause, { isRepeatable: true, canFailOver: true }) || cause.code === 'DFS_ABORTED';
 }
 
-/** A stopped node of the local cluster gets no client. That is an error only if no other node is named. */
+/**
+ * Waits for the clients that are being opened, and leaves out those of stopped nodes of the local cluster, which fail
+ * as unreachable. Throws if no client is left, or if a client fails for a different reason.
+ */
 export async function withoutStopped(opening: readonly Promise<NodeClient>[]): Promise<readonly NodeClient[]> {
   const tried = opening.map((one) => one.catch((cause: unknown) => (isUnreachable(cause) ? undefined : one)));
   const clients = (await Promise.all(tried)).filter((client) => client !== undefined);
   return clients.length > 0 ? clients : Promise.all(opening);
 }
 
-/** The first of these nodes that responds, or the first one if none does. */
+/** Returns the first of these nodes that responds. If none does, returns the first node. */
 export async function liveNode(clients: NodeClients): Promise<NodeClient> {
   if (clients.length === 1) return clients[0];
   const probe = (client: NodeClient) => client.get('/livez', AbortSignal.timeout(probeMs)).then(() => client);
   return firstResponse(clients, probe).catch(() => clients[0]);
 }
 
-/** The leader of a Raft group among these nodes. Without a leader, one that responds. */
+/** Returns the leader of a Raft group if it is among these nodes, and otherwise preferably a node that responds. */
 export async function leadingNode(clients: NodeClients, group: string | undefined): Promise<NodeClient> {
   if (clients.length === 1) return clients[0];
 
   const found = new AbortController();
   const signal = anySignal([found.signal, AbortSignal.timeout(probeMs)]);
-  // Asks all at once, because a frozen node accepts the request and never responds.
+  // Ask all nodes concurrently, because a frozen node accepts the request and never responds.
   const roles = await Promise.all(
     clients.map(async (client) => {
       const role = (await groupStatus(client, group, signal))?.role;
@@ -111,20 +120,22 @@ function groupStatus(
 }
 
 /**
- * Sends requests to the nodes of a group until one succeeds, like all clients of grp with failover. The address of one
- * running node is enough, because it knows the others.
+ * Sends a request to the nodes of a Raft group until one of them executes it. The retry rules are those of
+ * `callServers` in @grp/core, which grp's other clients use too. The address of one running node is enough: if that
+ * node refuses the request, the client asks it for the addresses of the others.
  */
 export class GroupClient {
+  /** The clients of the given nodes and of all others that were tried, by `host:port`. */
   readonly #clients = new Map<string, NodeClient>();
   readonly #first: NodeClient;
+  /** The addresses that the user gave, as opposed to those learnt from a node. */
   readonly #given: readonly string[];
   readonly #servers: FailoverServers;
   readonly #clock: Clock = systemClock();
   readonly #random = systemRandom();
-  /** The last status of a given node that had a group id. */
-  #own: StatusDocument | undefined;
+  /** The latest status with a group id that a given node has reported. It identifies the group that the user means. */
+  #givenStatus: StatusDocument | undefined;
 
-  /** @param clients for the first nodes, at least one */
   constructor(clients: NodeClients) {
     [this.#first] = clients;
     for (const client of clients) this.#clients.set(new URL(client.url).host, client);
@@ -133,19 +144,21 @@ export class GroupClient {
   }
 
   /**
-   * The response of the first node that succeeds. @param send must use the given client once
-   * @throws GrpError the error of a node that refuses, or after `timeoutMs` the last error
+   * Returns the response of the first node that succeeds.
+   * @param send makes one attempt. It must send exactly one request with the client that it is given.
+   * @throws GrpError an error that a retry cannot fix, or the most informative error once the client gives up
    */
   async ask<Document extends object>(
     send: (client: NodeClient, signal: AbortSignal) => Promise<Document>,
     { isRepeatable, timeoutMs, group }: GroupRequest,
   ): Promise<Document> {
+    // What the attempts have run into. `errorOf` below chooses from these.
     let last: unknown;
     let noLeader: GrpError | undefined;
     let exhausted: GrpError | undefined;
     let otherStore: string | undefined;
     const attempt = async (server: string, signal: AbortSignal): Promise<Document | Setback> => {
-      const client = this.#at(server);
+      const client = this.#clientFor(server);
       if (!this.#given.includes(server) && (await this.#isOtherGroup(client))) {
         otherStore = otherStoreProblem(server);
         return { type: 'setback', outcome: 'unreached', problem: otherStore };
@@ -163,7 +176,8 @@ export class GroupClient {
     };
     return callServers<Document>(attempt, {
       ...failoverDefaults,
-      // Each command begins with a new client, so it must get past a silent node within its own timeout.
+      // Each command starts with a new client, which does not know which nodes were silent before. So it must have time
+      // to get past a silent node within this one timeout.
       hedgeMs: Math.min(hedgeMs, timeoutMs / 2),
       isRepeatable,
       timeoutMs,
@@ -171,10 +185,11 @@ export class GroupClient {
       clock: this.#clock,
       random: this.#random,
       errorOf: ({ reason }) => {
-        // The response of a running node says more than the silence of those that are down.
-        // The leader's reason says more than a follower that only points to it.
-        const isPointer = last instanceof GrpError && last.code === 'RAFT_NOT_LEADER';
-        const cause = (reason === 'no-quorum' && noLeader) || (isPointer && exhausted) || last;
+        // Usually the last error is reported. But "no leader" from a running node explains more than the silence of
+        // nodes that are down, and a leader that is out of space or overloaded explains more than a follower's redirect
+        // to it.
+        const isRedirect = last instanceof GrpError && last.code === 'RAFT_NOT_LEADER';
+        const cause = (reason === 'no-quorum' && noLeader) || (isRedirect && exhausted) || last;
         if (cause instanceof GrpError && otherStore !== undefined) {
           return reworded(cause, { message: `${cause.message} ${otherStore}.`, hint: cause.hint });
         }
@@ -185,7 +200,7 @@ export class GroupClient {
     });
   }
 
-  #at(server: string): NodeClient {
+  #clientFor(server: string): NodeClient {
     const known = this.#clients.get(server);
     if (known !== undefined) return known;
     const client = this.#first.at(`${new URL(this.#first.url).protocol}//${server}`);
@@ -193,7 +208,10 @@ export class GroupClient {
     return client;
   }
 
-  /** @throws the cause, if other nodes would give the same response */
+  /**
+   * Converts the error of an attempt into a `Setback`, which tells `callServers` how to continue.
+   * @throws `cause`, if another attempt would be useless or unsafe
+   */
   async #setback(client: NodeClient, cause: unknown, group: string | undefined): Promise<Setback> {
     if (!(cause instanceof GrpError)) throw cause;
     const { code, message: problem } = cause;
@@ -202,32 +220,40 @@ export class GroupClient {
       return { type: 'setback', outcome: cause.context['isConnected'] === false ? 'unreached' : 'unknown', problem };
     }
     if (code === 'CLI_NODE_TIMEOUT') return { type: 'setback', outcome: 'unknown', problem };
-    // A node that does not know the outcome has already waited, so not even a repeatable request is sent again.
+    // `isRepeatable` is left out on purpose. A node that reports an unknown outcome has already waited for the result,
+    // so not even a repeatable request is sent again.
     if (!mayRetry(cause, { canFailOver: true })) throw cause;
 
-    const servers = await this.#learn(client, group);
+    const servers = await this.#learnServers(client, group);
+    // The error needs a different node, but the group has only this one.
     if (servers.length === 1 && !mayRetry(cause)) throw cause;
     const server = servers.find((one) => one.leader);
     const leader = server?.http ?? undefined;
-    // A node that has just started may not have the leader's address yet. A node of an older version never has it.
+    // Give up on a redirect if there is no address to follow and no other node to ask. This happens with a node of an
+    // older version, which never reports the leader's HTTP address. Keep trying if the address may still turn up: the
+    // node has just started and not yet heard from the leader (`answeredAt` is null), or an election is in progress.
     const isHopeless = leader === undefined && server?.answeredAt !== null && this.#clients.size === 1;
     const isElecting = server === undefined && servers.length > 0;
     if (code === 'RAFT_NOT_LEADER' && isHopeless && !isElecting) throw cause;
     return { type: 'setback', outcome: 'refused', problem, leader, noQuorum: code === 'RAFT_NO_LEADER' };
   }
 
-  /** Behind a tunnel, a learnt address can be that of a local node. */
+  /**
+   * Whether the node at a learnt address belongs to a different cluster. For example, if the user reaches a cluster
+   * through a tunnel, an address that its nodes advertise may lead to an unrelated node on the user's side. Returns
+   * false if either group id is unknown.
+   */
   async #isOtherGroup(client: NodeClient): Promise<boolean> {
-    const own = this.#own;
+    const own = this.#givenStatus;
     if (own === undefined) return false;
-    const status = await groupStatus(client, own.group, AbortSignal.timeout(statusMs));
+    const status = await groupStatus(client, own.group, AbortSignal.timeout(statusTimeoutMs));
     return status?.groupId !== undefined && status.groupId !== own.groupId;
   }
 
-  /** Asks a node for the servers of its group. */
-  async #learn(client: NodeClient, group: string | undefined): Promise<RaftStatusDocument['servers']> {
-    const status = await groupStatus(client, group, AbortSignal.timeout(statusMs));
-    if (status?.groupId !== undefined && this.#given.includes(new URL(client.url).host)) this.#own = status;
+  /** Asks a node for the servers of its group, and adds their addresses to those that the client tries. */
+  async #learnServers(client: NodeClient, group: string | undefined): Promise<RaftStatusDocument['servers']> {
+    const status = await groupStatus(client, group, AbortSignal.timeout(statusTimeoutMs));
+    if (status?.groupId !== undefined && this.#given.includes(new URL(client.url).host)) this.#givenStatus = status;
 
     const servers = status?.servers ?? [];
     this.#servers.learn(servers.flatMap(({ http }) => http ?? []));

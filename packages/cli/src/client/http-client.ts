@@ -1,3 +1,10 @@
+// `NodeClient`, the client for the HTTP API of one node. Most commands use it, and it is exported for programs.
+//
+// It sends JSON requests, uploads and downloads streams, and subscribes to server-sent events. Each request opens its
+// own connection. If that connection fails, failure.ts finds out why, so that the error can say what to do.
+//
+// The client does not fail over, and it retries only after its token has been rotated. For a request that any of
+// several nodes can handle, see group-client.ts.
 import type { IncomingMessage, ClientRequest } from 'node:http';
 import { isIP } from 'node:net';
 import type { Readable } from 'node:stream';
@@ -9,16 +16,16 @@ import { openTokenFile } from '../frame/input.ts';
 import { explainFailure, unreachable } from './failure.ts';
 import { readTls, secured, tlsProblem, type TlsFiles, type TlsMaterial } from './tls.ts';
 
-/** The response to an entry of the API's table. */
+/** The response type of a route of the HTTP API, such as `nodeApi.status`. */
 export type ResponseOf<Entry extends { readonly answer: (...given: never) => unknown }> = Awaited<
   ReturnType<Entry['answer']>
 >;
 
-/** A response in which older nodes leave out these fields. */
+/** Makes fields of a response optional, because nodes of older versions leave them out. */
 export type WithOptional<Response, Field extends keyof Response> = Omit<Response, Field> &
   Partial<Pick<Response, Field>>;
 
-/** An event of a node. `noun` is the part of the node, and `type` says what happened. */
+/** An event of a node. `noun` names the part of the node that reports it, and `type` says what happened. */
 export interface NodeEvent {
   readonly schema: string;
   readonly at: string;
@@ -35,7 +42,7 @@ export interface NodeEvent {
 
 const lineBytesMax = 1_048_576;
 
-/** The events of an open stream, until `signal` or its end. Invalid lines are ignored. */
+/** Yields the server-sent events of a response until it ends or `signal` is aborted. Skips invalid events. */
 async function* readEvents(response: IncomingMessage, signal: AbortSignal): AsyncGenerator<NodeEvent, void, void> {
   const { createParser } = await import('eventsource-parser');
   const ready: NodeEvent[] = [];
@@ -53,7 +60,7 @@ async function* readEvents(response: IncomingMessage, signal: AbortSignal): Asyn
       yield* ready.splice(0);
     }
   } catch (cause) {
-    // A node that stops ends its streams. The caller decides whether this is an error.
+    // A reset is a normal end, because a node that stops closes its streams. The caller decides if that is an error.
     if (!signal.aborted && (cause as NodeJS.ErrnoException).code !== 'ECONNRESET') throw cause;
   }
 }
@@ -63,23 +70,24 @@ function readEvent(text: string): NodeEvent | undefined {
   return typeof value?.['noun'] === 'string' && typeof value['type'] === 'string' ? (value as NodeEvent) : undefined;
 }
 
-/** Additional time for the response after the node's time limit. */
+/** How much longer the client waits for a response than the timeout that it has given the node. */
 const responseTimeoutMs = 2_000;
-/** A larger response is refused: 10,000 members take about 4 MB. */
+/** Larger JSON responses are rejected. For comparison, a list of 10,000 members takes about 4 MB. */
 const responseBytesMax = 64 * 1_024 * 1_024;
 
 /** The options of `NodeClient.open`. */
 export interface NodeClientOptions {
   /** The URL of the node's HTTP API. */
   readonly url: string;
+  /** A request fails if its connection is idle for this long. 0 means no limit. */
   readonly timeoutMs: number;
   /** The file with the token of the node's API. */
   readonly tokenFile?: string | undefined;
-  /** The certificate of the trusted CA. */
+  /** The file with the certificate of the CA to trust. */
   readonly caFile?: string | undefined;
-  /** The client's certificate. */
+  /** The file with the client's certificate. Requires `keyFile`. */
   readonly certFile?: string | undefined;
-  /** Its private key, which nobody else may read. */
+  /** The file with the client's private key. Other users must not be able to read it. */
   readonly keyFile?: string | undefined;
 }
 
@@ -107,6 +115,7 @@ const callChecks: OptionChecks<CallOptions> = {
   timeoutMs: timeoutCheck,
 };
 
+/** The command-line flags that name the files for authentication and TLS. */
 export type FileFlags = TlsFiles & { readonly 'token-file'?: string | undefined };
 
 function asFlags(options: NodeClientOptions): [url: string, timeoutMs: number, files: FileFlags] {
@@ -117,11 +126,11 @@ function asFlags(options: NodeClientOptions): [url: string, timeoutMs: number, f
 interface Connection {
   readonly url: string;
   readonly timeoutMs: number;
-  /** The time limit for the connection (default: `timeoutMs`). */
+  /** The timeout for establishing a connection (default: `timeoutMs`). */
   readonly connectMs?: number;
-  /** The value of this header. */
+  /** A fixed value for the `authorization` header. */
   readonly authorization?: string | undefined;
-  /** Instead of `authorization`. */
+  /** Supplies a bearer token, which takes precedence over `authorization`. */
   readonly tokenFile?: TokenFile | undefined;
   readonly tls?: TlsMaterial;
 }
@@ -130,14 +139,17 @@ interface CallOptions {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   readonly path: string;
   readonly body?: unknown;
-  /** Sent as it is, instead of `body`. */
+  /** Raw bytes to send instead of the JSON `body`. */
   readonly source?: Readable | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly timeoutMs?: number | undefined;
 }
 
-/** A client for the HTTP API of a node. Every failure is a GrpError. Errors of the node keep their code. */
+/**
+ * A client for the HTTP API of one node. Create it with `NodeClient.open`. A failed request throws a GrpError, and an
+ * error that the node reports keeps its code.
+ */
 export class NodeClient {
   readonly #connection: Connection;
 
@@ -145,9 +157,13 @@ export class NodeClient {
     this.#connection = connection;
   }
 
-  /** Reads the token and the files for TLS. @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, CLI_TLS_FILE */
+  /**
+   * Creates a client, and reads its token and TLS files. With `caFile`, an `http:` URL is changed to `https:` if the
+   * node uses TLS.
+   * @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, CLI_TLS_FILE, CLI_TLS_PAIR
+   */
   static async open(options: NodeClientOptions): Promise<NodeClient>;
-  /** The same, with the files named as the flags of a command are. */
+  /** Creates a client from command-line flags. The keys of `files` are flag names, such as `token-file`. */
   static async open(url: string, timeoutMs: number, files: FileFlags): Promise<NodeClient>;
   static async open(...given: [NodeClientOptions] | [string, number, FileFlags]): Promise<NodeClient> {
     const [url, timeoutMs, files] = given.length === 1 ? asFlags(given[0]) : given;
@@ -156,13 +172,17 @@ export class NodeClient {
   }
 
   /**
-   * Creates a client for a node without TLS, such as one on this machine. The node may require an authorization header.
+   * Creates a client for a node without TLS, such as one on this machine.
+   * @param authorization the value of the `authorization` header, if the node requires one
    */
   static local(url: string, timeoutMs: number, authorization?: string): NodeClient {
     return new NodeClient({ url, timeoutMs, authorization });
   }
 
-  /** The same client for another node of the group, with a time limit for the connection. */
+  /**
+   * Returns a client for another node, with the same credentials and request timeout. It uses a short timeout for
+   * connecting, so that a caller can quickly move on from a host that is down.
+   */
   at(url: string): NodeClient {
     checkValue('NodeClient.at', 'url', url, urlCheck);
     return new NodeClient({ ...this.#connection, url, connectMs: failoverDefaults.connectMs });
@@ -172,22 +192,28 @@ export class NodeClient {
     return this.#connection.url;
   }
 
-  /** @throws GrpError CLI_NODE_UNREACHABLE, CLI_NODE_TIMEOUT, CLI_NODE_ANSWER, or the error of the node */
+  /**
+   * Sends a GET request, and returns the JSON object in the response.
+   * @throws GrpError CLI_NODE_UNREACHABLE, CLI_NODE_TIMEOUT, CLI_NODE_ANSWER, or the error that the node reports
+   */
   async get<Document extends object>(path: string, signal?: AbortSignal): Promise<Document> {
     return (await this.#call({ method: 'GET', path, signal })) as Document;
   }
 
-  /** Like `get`. `timeoutMs` replaces the client's limit, for requests that take long. */
+  /** Like `get`, but posts `body` as JSON. `timeoutMs` overrides the client's timeout, for slow requests. */
   async post<Document extends object>(path: string, body: object, timeoutMs?: number): Promise<Document> {
     return (await this.#call({ method: 'POST', path, body, timeoutMs })) as Document;
   }
 
-  /** Like `get`. */
+  /** Like `get`, but sends a DELETE request. */
   async delete<Document extends object>(path: string, headers = {}): Promise<Document> {
     return (await this.#call({ method: 'DELETE', path, headers })) as Document;
   }
 
-  /** Sends the bytes of a stream. If the source fails, throws its error, and the node stores nothing. */
+  /**
+   * Sends the bytes of `source` in a PUT request, and returns the JSON object in the response. If `source` fails, the
+   * request is aborted and throws, and the node stores nothing.
+   */
   async upload<Document extends object>(
     path: string,
     source: Readable,
@@ -198,7 +224,10 @@ export class NodeClient {
     return (await this.#call(call)) as Document;
   }
 
-  /** Resolves when the head of the response has arrived. The caller reads the content. @throws GrpError as `get` */
+  /**
+   * Sends a GET request, and returns the response as soon as its headers have arrived. The caller must read the body.
+   * @throws GrpError as `get`
+   */
   async download(
     path: string,
     options: { readonly headers?: Readonly<Record<string, string>>; readonly signal?: AbortSignal } = {},
@@ -206,13 +235,15 @@ export class NodeClient {
     const { headers, signal } = checkOptions('NodeClient.download', options, transferChecks);
     const response = await this.#send({ method: 'GET', path, headers, signal });
     const status = response.statusCode ?? 0;
-    if (status < 200 || status > 299) throw await this.#refusal(response);
+    if (status < 200 || status > 299) throw await this.#readError(response);
     return response;
   }
 
   /**
-   * Sends a request of the API's table. The node gets the time limit, and the client waits a little longer, so that the
-   * node can report the reason of a timeout.
+   * Calls a route of the HTTP API, such as `raftApi.status`, and returns its typed response.
+   *
+   * `signal` applies only to GET routes, and `timeoutMs` only to the others. If the route accepts a timeout, the node
+   * is given `timeoutMs` and the client waits a little longer, so that the node can report why it timed out.
    * @throws GrpError as `get`
    */
   async ask<Args extends Fields, Flags extends Fields, Result extends object>(
@@ -227,18 +258,18 @@ export class NodeClient {
     return this.post<Result>(path, { ...input, timeoutMs: nodeMs }, timeoutMs + responseTimeoutMs);
   }
 
-  /** Whether the node is ready. Also false if it does not respond. */
+  /** Whether the node is ready. Returns false if the request fails for any reason. */
   async ready(): Promise<boolean> {
     return (await this.get('/readyz').catch(() => undefined)) !== undefined;
   }
 
   /**
-   * Subscribes to the node's events. Resolves when the node has accepted, and later events are not missed. The
-   * iteration ends with `signal` or when the node ends the stream.
+   * Subscribes to the node's events. Resolves once the node has accepted the subscription, so that no later event is
+   * missed. The iteration ends when `signal` is aborted or the node closes the stream.
    */
   async events(options: {
     readonly kinds?: readonly string[];
-    /** Another route with events, such as `/v1/cluster/events` (default: those of the node itself). */
+    /** The route to subscribe to, such as `/v1/cluster/events` (default: the events of this node alone). */
     readonly path?: string;
     readonly signal: AbortSignal;
   }): Promise<AsyncIterable<NodeEvent>> {
@@ -246,8 +277,8 @@ export class NodeClient {
     const { kinds = [], path = '/v1/events', signal } = checkOptions('NodeClient.events', options, checks);
     const query = kinds.length === 0 ? '' : `?kinds=${kinds.map(encodeURIComponent).join(',')}`;
     const response = await this.#send({ method: 'GET', path: `${path}${query}`, signal });
-    if (response.statusCode !== 200) throw await this.#refusal(response);
-    // The time limit is only for the start of the stream.
+    if (response.statusCode !== 200) throw await this.#readError(response);
+    // The timeout applies only to subscribing. After that, the stream may be idle for any length of time.
     response.socket.setTimeout(0);
     return readEvents(response, signal);
   }
@@ -255,18 +286,21 @@ export class NodeClient {
   async #call(options: CallOptions): Promise<object> {
     const response = await this.#send(options);
     const status = response.statusCode ?? 0;
-    if (status < 200 || status > 299) throw await this.#refusal(response);
-    const body = await this.#json(response);
+    if (status < 200 || status > 299) throw await this.#readError(response);
+    const body = await this.#readJson(response);
     if (!isRecord(body)) throw this.#badResponse('no JSON object');
     return body;
   }
 
-  async #refusal(response: IncomingMessage): Promise<Error> {
-    const body = await this.#json(response).catch(() => undefined);
+  async #readError(response: IncomingMessage): Promise<Error> {
+    const body = await this.#readJson(response).catch(() => undefined);
     return errorFromResponse(response.statusCode ?? 0, body, this.url);
   }
 
-  /** After a rotation, the token file has another token. The bytes of a stream cannot be sent twice. */
+  /**
+   * Sends a request. If the node rejects the token and the token file now holds a different one, sends the request
+   * again with the new token. An upload is not repeated, because its stream cannot be read twice.
+   */
   async #send(call: CallOptions): Promise<IncomingMessage> {
     const { tokenFile, authorization } = this.#connection;
     const token = tokenFile?.token;
@@ -289,7 +323,7 @@ export class NodeClient {
     const payload = body === undefined ? undefined : JSON.stringify(body);
     const headers: Record<string, string> = {
       accept: 'application/json, text/event-stream',
-      // If the node knows the time limit, it can report in time why it has to wait.
+      // Tell the node our timeout, so that it can report what it is waiting for before we give up.
       ...(timeoutMs > 0 && { 'grp-timeout-ms': String(Math.ceil(timeoutMs)) }),
       ...call.headers,
     };
@@ -297,8 +331,8 @@ export class NodeClient {
     if (authorization !== undefined) headers['authorization'] = authorization;
     const isSecure = url.startsWith('https:');
     const { Agent, request } = httpModule(url);
-    // A node may refuse an upload before all bytes have arrived. With this, it does not close the connection before its
-    // response is read.
+    // A node may reject an upload before all bytes have arrived. Keep-alive prevents it from closing the connection
+    // before we have read that response.
     const keepAlive = { keepAlive: true, maxSockets: 1 };
     const agent = source === undefined ? false : new Agent(keepAlive);
     return new Promise((resolve, reject) => {
@@ -308,30 +342,31 @@ export class NodeClient {
         resolve(response);
       });
       let isConnected = false;
-      const late = cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs } });
-      sent.setTimeout(timeoutMs, () => sent.destroy(isConnected ? late : new Error('no response')));
+      const timeoutError = cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs } });
+      sent.setTimeout(timeoutMs, () => sent.destroy(isConnected ? timeoutError : new Error('no response')));
       if (connectMs !== undefined && connectMs < timeoutMs) {
         const timer = setTimeout(() => isConnected || sent.destroy(new Error('no connection')), connectMs);
         sent.once('close', () => clearTimeout(timer));
       }
       sent.once('socket', (socket) => {
         socket.once('connect', () => (isConnected = true));
-        // Node.js starts the time limit with the connection, for which the system waits minutes if packets are dropped.
-        // A lookup does not count, because it takes seconds whenever the first name server is down.
+        // `sent.setTimeout` takes effect only once the socket has connected, and connecting can take minutes if packets
+        // are dropped. So start the timeout on the socket now. For a host name, start it after the DNS lookup, which
+        // takes seconds whenever the first name server is down.
         if (isIP(sent.host) === 0) socket.once('lookup', () => socket.setTimeout(timeoutMs));
         else socket.setTimeout(timeoutMs);
       });
       sent.on('error', (cause: NodeJS.ErrnoException) => {
         if (agent !== false) agent.destroy();
-        if (cause === late || cause instanceof GrpError) reject(cause);
-        else void this.#explained(cause, isConnected, timeoutMs).then(reject);
+        if (cause === timeoutError || cause instanceof GrpError) reject(cause);
+        else void this.#explainError(cause, isConnected, timeoutMs).then(reject);
       });
       if (source === undefined) sent.end(payload);
       else sendFrom(source, sent);
     });
   }
 
-  async #json(response: IncomingMessage): Promise<unknown> {
+  async #readJson(response: IncomingMessage): Promise<unknown> {
     const bytes = await readWhole(response, responseBytesMax).catch((cause: NodeJS.ErrnoException) => {
       throw cause instanceof GrpError ? cause : unreachable(this.url, cause, true);
     });
@@ -347,24 +382,27 @@ export class NodeClient {
     return cliError('CLI_NODE_ANSWER', { context: { url: this.url, reason } });
   }
 
-  /** A broken connection has several possible reasons, such as wrong TLS settings. */
-  async #explained(cause: NodeJS.ErrnoException, isConnected: boolean, timeoutMs: number): Promise<Error> {
+  /**
+   * Converts a socket error into a GrpError. A TLS error, or a connection that was cut off or got an invalid response,
+   * can have several causes, so `explainFailure` diagnoses those.
+   */
+  async #explainError(cause: NodeJS.ErrnoException, isConnected: boolean, timeoutMs: number): Promise<Error> {
     const { url, tls = {} } = this.#connection;
     const isCutOff = isConnected && /^(?:ECONNRESET|EPIPE|HPE_)/.test(cause.code ?? '');
     const attempt = { url, protocol: 'http', tls: url.startsWith('https:') ? tls : undefined, timeoutMs } as const;
-    const isOpen = isCutOff || tlsProblem(`${cause.code} ${cause.message}`) !== undefined;
-    return (isOpen ? await explainFailure(attempt, cause) : undefined) ?? unreachable(url, cause, isConnected);
+    const needsDiagnosis = isCutOff || tlsProblem(`${cause.code} ${cause.message}`) !== undefined;
+    return (needsDiagnosis ? await explainFailure(attempt, cause) : undefined) ?? unreachable(url, cause, isConnected);
   }
 }
 
-/** Adds the defined values to a path as its query. */
+/** Appends `values` to a path as a query string, leaving out those that are undefined. */
 export function withQuery(path: string, values: Readonly<Record<string, unknown>>): string {
   const given = Object.entries(values).filter(([, value]) => value !== undefined);
   if (given.length === 0) return path;
   return `${path}?${given.map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`).join('&')}`;
 }
 
-/** If the source fails, the request fails. After a response, the rest of the source is ignored. */
+/** Pipes `source` into a request. If either fails, the other is destroyed. Stops sending once the node responds. */
 function sendFrom(source: Readable, sent: ClientRequest): void {
   source.once('error', (cause) => sent.destroy(cause));
   sent.once('response', () => {

@@ -1,4 +1,4 @@
-// The status of a node, which commands of all topics ask for.
+// Fetches the status of a node, which many commands need.
 import type { nodeApi } from '@grp/node/api';
 import type { NodeClient, ResponseOf, WithOptional } from './http-client.ts';
 
@@ -9,7 +9,8 @@ export type NodeStatusDocument = WithOptional<Status, 'notReady' | 'disk'>;
 
 /** @throws GrpError as `NodeClient.get` */
 export async function nodeStatus(client: NodeClient, signal?: AbortSignal): Promise<NodeStatusDocument> {
-  // `nodeApi` would load the tables of all roles. Its entry is that of the host, with the fields that the roles add.
+  // Importing `nodeApi` would load the routes of all roles. `hostApi.status` is the same route, except that its type
+  // lacks the fields that the roles add.
   const { hostApi } = await import('@grp/http-server/api');
   return (await client.ask(hostApi.status, {}, signal && { signal })) as Status;
 }

@@ -1,19 +1,24 @@
+// TLS for the CLI's clients. This file reads the files that `--tls-ca`, `--tls-cert` and `--tls-key` name, and
+// translates TLS errors into advice for the user.
+//
+// It also has two probes, which perform a handshake and send no data. `speaksTls` finds out whether a server uses TLS,
+// and `probeRefusal` finds out why a TLS connection to it fails.
 import { readFile } from 'node:fs/promises';
 import { parseCertificates, chainFor, parsePrivateKey } from '@grp/host/api';
 import { cliError, unreadable } from '../frame/errors.ts';
 import { readSecret } from '../frame/input.ts';
 
-/** The files for TLS, as in the flags. */
+/** The paths of the TLS files, by the names of their flags. */
 export interface TlsFiles {
   /** The certificate of the trusted CA. */
   readonly 'tls-ca'?: string | undefined;
   /** The client's certificate. */
   readonly 'tls-cert'?: string | undefined;
-  /** Its private key, which nobody else may read. */
+  /** The client's private key. Other users must not be able to read it. */
   readonly 'tls-key'?: string | undefined;
 }
 
-/** Their contents, in PEM. */
+/** The contents of the `TlsFiles`, in PEM format. */
 export interface TlsMaterial {
   readonly ca?: string;
   readonly cert?: string;
@@ -46,13 +51,13 @@ async function readCertificates(file: string, flag: string): Promise<string> {
   );
 }
 
-/** A problem with TLS, in words for people, and its solution. */
+/** A TLS problem in plain words, and a hint on how to fix it. */
 export interface TlsProblem {
   readonly reason: string;
   readonly hint: string;
 }
 
-/** By the code or text of an error from OpenSSL, Node.js or gRPC. */
+/** The known problems, each with a pattern for the code or message of an error from OpenSSL, Node.js or gRPC. */
 const problems: readonly (readonly [RegExp, TlsProblem])[] = [
   [
     /self[- ]signed certificate|SELF_SIGNED|unable to (?:verify|get)|UNABLE_TO_(?:VERIFY|GET)/i,
@@ -82,14 +87,14 @@ export const tlsNeeded: TlsProblem = {
   hint: 'Give the CA that signed its certificate: --tls-ca FILE.',
 };
 
-/** Undefined: the text is not about TLS. */
+/** Returns the known TLS problem that an error's code or message describes, if there is one. */
 export function tlsProblem(text: string): TlsProblem | undefined {
   return problems.find(([pattern]) => pattern.test(text))?.[1];
 }
 
 const handshakeMs = 1_000;
 
-/** Whether a server that refused a request without TLS uses TLS. Only the handshake is sent. */
+/** Whether a server uses TLS. Its certificate is not verified, which is safe because no data is sent. */
 export function speaksTls(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = process.getBuiltinModule('node:tls').connect({ host, port, rejectUnauthorized: false });
@@ -100,19 +105,21 @@ export function speaksTls(host: string, port: number): Promise<boolean> {
     };
     const timer = setTimeout(() => end(false), handshakeMs);
     socket.once('secureConnect', () => end(true));
+    // A server that rejects the handshake with a TLS alert evidently uses TLS.
     socket.once('error', (cause) => end(/alert/.test(cause.message)));
     socket.once('close', () => end(false));
   });
 }
 
 /**
- * A server refuses a wrong or missing certificate after the client is already connected. So the client waits this long.
+ * How long `probeRefusal` waits for an alert. A server may reject a wrong or missing client certificate only after the
+ * client considers the handshake complete.
  */
 const refusalMs = 1_000;
 
 /**
- * Why a server with TLS refuses this client, from its TLS alert. Undefined: there was no alert. Only the handshake is
- * sent.
+ * Connects with the client's TLS settings, and returns the problem that this runs into, such as a rejected client
+ * certificate. Returns undefined if no known problem occurs within `refusalMs`.
  */
 export function probeRefusal(
   { host, port }: { readonly host: string; readonly port: number },
@@ -138,7 +145,7 @@ export async function needsTls(url: string): Promise<boolean> {
   return protocol === 'http:' && speaksTls(hostname.replace(/^\[|\]$/g, ''), Number(port) || 80);
 }
 
-/** The URL of a node. With a CA to trust, users need not write `https:`. */
+/** Changes an `http:` URL to `https:` if `--tls-ca` is given and the server uses TLS, so users need not type it. */
 export async function secured(url: string, files: TlsFiles): Promise<string> {
   return files['tls-ca'] !== undefined && (await needsTls(url)) ? url.replace('http:', 'https:') : url;
 }

@@ -1,21 +1,25 @@
-// Clients with failover try until their time is over. Meanwhile, a command says what it waits for.
+// Tells the user what a command is waiting for. The clients of the chat, the tracker and the key-value store retry
+// until their timeout, so without a note, a command whose servers are all down would seem to hang.
 import { GrpError, systemErrorCode } from '@grp/core';
 import type { KvTransport } from '@grp/kv';
 import { tableWidth, wrapAdvice } from '../frame/output.ts';
 import { listenerAt, parsePlace, reasonOf } from './failure.ts';
 
-/** The note for a command that has begun to wait. @param what such as `a tracker at 127.0.0.1:7949` */
+/**
+ * Formats the note for a command that has begun to wait.
+ * @param what for example `a tracker at 127.0.0.1:7949`
+ */
 export function waitingText(what: string, timeoutMs: number): string {
   return wrapAdvice('', `Waiting up to ${timeoutMs / 1_000} s for ${what}.`, tableWidth(process.stderr));
 }
 
-/** A server that runs has usually responded by then. */
+/** A running server usually responds within this time. */
 const slowMs = 1_000;
 
 /**
- * Waits for the work of a client that does not report its attempts. If that is slow because none of the servers accepts
- * a connection, a person at a terminal gets a note.
- * @param what such as `a tracker`
+ * Returns the result of `work`. If that takes longer than `slowMs` and stderr is a terminal, probes the servers, and
+ * passes a note to `say` if none accepts a connection. This is for clients that do not report their attempts.
+ * @param what for example `a tracker`
  */
 export async function withWaitingNote<Value>(
   work: Promise<Value>,
@@ -34,7 +38,7 @@ export async function withWaitingNote<Value>(
       say(waitingText(`${what} at ${[...new Set(servers)].join(' or ')} (${reasonOf(first)})`, timeoutMs));
     }
   };
-  // The client itself reports an address that is invalid.
+  // The probe fails for an invalid address. Ignore that, because the client reports it.
   const timer = process.stderr.isTTY ? setTimeout(() => void poll().catch(() => {}), slowMs) : undefined;
   try {
     return await work;
@@ -44,15 +48,16 @@ export async function withWaitingNote<Value>(
   }
 }
 
-/** A transport that knows whether a node may have got one of its requests. */
+/** A transport that knows whether any of its requests may have reached a node. */
 export interface WatchedTransport extends KvTransport {
-  /** False: no attempt has had a connection. */
+  /** Returns false if no attempt has established a connection, so that no write can have taken effect. */
   readonly mayHaveSent: () => boolean;
 }
 
 /**
- * Watches the attempts of a client of the store.
- * @param onWait called once, if each server has refused a connection or is slow to accept it, and none has accepted one
+ * Wraps the transport of a key-value client in order to observe its connection attempts.
+ * @param onWait called at most once, when connecting to every server has failed or taken longer than `slowMs`, provided
+ *   that no connection has succeeded
  */
 export function watchTransport(
   transport: KvTransport,
@@ -87,7 +92,10 @@ export function watchTransport(
   };
 }
 
-/** A name with several addresses, such as `localhost`, has an error for each. */
+/**
+ * Whether an error occurred before a connection was established. For a name with several addresses, such as
+ * `localhost`, Node.js throws an `AggregateError` with one error per address.
+ */
 function isUnconnected(cause: unknown): cause is Error {
   if (cause instanceof AggregateError) return cause.errors.every(isUnconnected);
   if (cause instanceof GrpError || systemErrorCode(cause) === undefined) return false;

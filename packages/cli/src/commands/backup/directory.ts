@@ -1,5 +1,17 @@
-// The directory of `grp backup`. Each run writes a subdirectory, which gets its final name when everything is on disk.
-// Until then, the run holds a lock of its own, by which other runs tell it from the remains of a killed one.
+// Manages the directory that `grp backup` writes to and `grp restore` reads from.
+//
+// Each execution of `grp backup` is a "run". It writes one subdirectory, which holds a file for each saved group and a
+// manifest (backup.json). The name of the subdirectory shows the state of the run:
+//
+//   NAME.partial    is being written, or was left behind by a killed run
+//   NAME            is finished, and all its files are on disk
+//   NAME.deleting   is being deleted
+//
+// A run changes state by an atomic rename, so a crash never leaves half a backup under a final name. Several runs may
+// use the directory concurrently. Each holds its own lock, NAME.lock, while it writes, which lets the others tell a
+// live run from the remains of a killed one.
+//
+// save.ts calls `beginRun`, `Draft.finish` and then `prune`. The rules for which runs to keep are in runs.ts.
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GrpError, isRecord, parseRecord, problemOf, systemErrorCode, unlessMissing } from '@grp/core';
@@ -23,17 +35,17 @@ import {
 const schema = 'grp.backup.manifest/1';
 const partial = '.partial';
 const deleting = '.deleting';
-/** The name of a run is its start in UTC, such as `2026-12-20T180405.123Z`. */
+/** Matches the entries that belong to a run. Its name is its start time in UTC, such as `2026-12-20T180405.123Z`. */
 const entryName = /^(\d{4}-\d\d-\d\dT\d{6}\.\d{3}Z)(?:\.partial|\.deleting|\.lock(?:\..+)?)?$/;
-/** An unfinished run that has written nothing for a day counts as killed, whatever its lock says. */
+/** An unfinished run that has written nothing for a day is treated as killed, even if its lock is still held. */
 const idleMsMax = 86_400_000;
 
-/** A finished run that can be read. */
+/** A finished run whose manifest is readable. */
 export interface Backup extends Manifest {
   readonly path: string;
 }
 
-/** Another run in the directory, and why it matters. */
+/** Another run in the directory, with the reason why it was kept or may be the better one to restore. */
 export interface OtherRun {
   readonly path: string;
   readonly reason: KeepReason;
@@ -54,12 +66,12 @@ export function fileOfGroup(group: string): string {
   return group === filesGroup ? 'files.backup' : `raft-${encodeURIComponent(group)}.backup`;
 }
 
-/** The run to which an entry of the directory belongs; undefined: grp has not written it. */
+/** Returns the name of the run to which a directory entry belongs, or undefined if the entry is not from grp. */
 function parseRun(entry: string): string | undefined {
   return entryName.exec(entry)?.[1];
 }
 
-/** The finished runs in a directory. */
+/** Returns the finished runs in a directory, sorted by name, including those whose manifest is unreadable. */
 export async function readRuns(dir: string): Promise<readonly Run[]> {
   const runs: Run[] = [];
   for (const name of (await readdir(dir)).filter((entry) => parseRun(entry) === entry).toSorted()) {
@@ -70,16 +82,19 @@ export async function readRuns(dir: string): Promise<readonly Run[]> {
 }
 
 /**
- * Deletes the remains of killed runs, whose space it may need, and creates the subdirectory for a new run.
+ * Creates and locks the subdirectory for a new run. First deletes the remains of killed runs, to free their space.
  * @throws GrpError DFS_TARGET_UNWRITABLE
  */
 export async function beginRun(dir: string, nowMs: number, onDeleted: OnDeleted): Promise<Draft> {
   try {
     await makeFolder(dir);
     await clearRemains(dir, onDeleted);
+    // The manifest lists the runs that exist now as `follows`, which orders runs even if the clock jumps. The new run
+    // must not reuse a name from any such list, or it would seem older than the run that lists it.
     const follows = [...new Set((await readdir(dir)).flatMap((entry) => parseRun(entry) ?? []))].toSorted();
     const used = new Set([...follows, ...(await readRuns(dir)).flatMap(({ manifest }) => manifest?.follows ?? [])]);
 
+    // If the name is taken, try that of the next millisecond.
     for (let ms = nowMs; ; ms++) {
       const at = new Date(ms).toISOString();
       const name = at.replaceAll(':', '');
@@ -119,8 +134,12 @@ function createDraft(
 }
 
 /**
- * Tries to lock a run. `unknown`: the file system has no locks, which is no reason to take no backup. `release` also
- * deletes the files of the lock.
+ * Tries to lock a run. The resulting `state` is one of:
+ * - `free`: the lock was acquired, or the disk is full (see below).
+ * - `busy`: another run holds the lock.
+ * - `unknown`: locking failed, for example because the file system has no locks. A backup goes ahead anyway.
+ *
+ * `release` unlocks the run and deletes its lock files.
  */
 async function lockRun(dir: string, name: string) {
   const file = `${name}.lock`;
@@ -130,7 +149,8 @@ async function lockRun(dir: string, name: string) {
     unlock = await lockFolder(dir, file);
   } catch (cause) {
     if (cause instanceof GrpError && cause.code === 'DISK_LOCKED') state = 'busy';
-    // A full disk has no space for the record of the lock, and none for a run that might still hold it.
+    // On a full disk, the lock file cannot be written. Treat the lock as free, so that the remains that fill the disk
+    // can be deleted. A run that still held the lock would have no space to finish anyway.
     else if (!['ENOSPC', 'EDQUOT'].includes(systemErrorCode(cause) ?? '')) state = 'unknown';
   }
 
@@ -141,6 +161,7 @@ async function lockRun(dir: string, name: string) {
   return { state, release };
 }
 
+/** Deletes what killed runs have left behind: unfinished and half-deleted subdirectories, and lock files. */
 async function clearRemains(dir: string, onDeleted: OnDeleted): Promise<void> {
   const clear = async (name: string): Promise<void> => {
     const draft = join(dir, `${name}${partial}`);
@@ -149,7 +170,7 @@ async function clearRemains(dir: string, onDeleted: OnDeleted): Promise<void> {
     if (state === 'free' || (await isIdle(draft))) await deleteRun(draft, join(dir, name), onDeleted).finally(release);
   };
   const names = (await readdir(dir)).flatMap((entry) => (parseRun(entry) === entry ? [] : (parseRun(entry) ?? [])));
-  // For example, the remains belong to another user. `prune` names them.
+  // Ignore failures, such as remains that belong to another user. `prune` reports the subdirectories that are left.
   for (const name of new Set(names)) await clear(name).catch(() => {});
 }
 
@@ -158,7 +179,10 @@ async function isIdle(draft: string): Promise<boolean> {
   return files.every(({ mtimeMs }) => Date.now() - mtimeMs > idleMsMax);
 }
 
-/** Renames first, so that no half of a backup has or gets a final name. Another run may have deleted it already. */
+/**
+ * Deletes the subdirectory at `path`, unless a concurrent run has already done so. Renames it first, so that a
+ * half-deleted backup neither keeps its final name nor gets one from a run that is still writing it.
+ */
 async function deleteRun(path: string, finalPath: string, onDeleted: OnDeleted): Promise<void> {
   const isOwn = await renameFile(path, `${finalPath}${deleting}`).then(() => true, unlessMissing);
   if (isOwn !== true) return;
@@ -166,7 +190,10 @@ async function deleteRun(path: string, finalPath: string, onDeleted: OnDeleted):
   await rm(`${finalPath}${deleting}`, { recursive: true, force: true });
 }
 
-/** Deletes the earlier runs that are no longer needed after `latest`. Returns the others. */
+/**
+ * Deletes the earlier runs that `latest` makes unnecessary (see `reasonToKeep`), except those that are being restored.
+ * Returns all other runs that remain in the directory, including unfinished ones.
+ */
 export async function prune(
   dir: string,
   latest: Backup,
@@ -189,8 +216,11 @@ export async function prune(
 }
 
 /**
- * The newest finished run in a directory, or the run that the directory is itself. Checks that its files are there.
- * `others` are the runs that the user may want instead.
+ * Returns the backup to restore: the newest finished run in `dir`, or `dir` itself if it is a run's subdirectory.
+ * Checks that all its files exist and have the right size, but does not read them.
+ *
+ * `others` lists the runs that the user may want instead: those that this backup cannot replace, or all other runs if
+ * this backup is incomplete.
  * @throws GrpError BACKUP_NONE, BACKUP_INVALID
  */
 export async function findBackup(dir: string): Promise<Backup & { readonly others: readonly OtherRun[] }> {

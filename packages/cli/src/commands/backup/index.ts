@@ -1,4 +1,9 @@
-// `grp backup` and `grp restore`.
+// The commands `grp backup` and `grp restore`. This file defines their flags and their output. The work is done in
+// save.ts and restore.ts, and directory.ts describes the layout on disk.
+//
+// `grp backup` saves each Raft group of a running cluster, and the files of dfs, into a new subdirectory, called a
+// "run". `grp restore` writes the Raft groups of a run into the data directory of one stopped node, from which a new
+// cluster starts. The files can only be restored into a running cluster, so the command prints that as a later step.
 import { join } from 'node:path';
 import { sanitizeText, shellWord } from '@grp/core';
 import { filesGroup } from '@grp/core/judgement';
@@ -13,7 +18,7 @@ import type { Backup, OtherRun } from './directory.ts';
 import type { NotLoaded } from './restore.ts';
 import { groupText, type KeepReason, type SavedPart } from './runs.ts';
 
-/** A server first writes the state to its disk, which takes long for a large one. */
+/** The default timeout is long, because a server writes its whole state to its own disk before it sends a backup. */
 export const backupTimeoutMs = 120_000;
 
 const safe = (line: string): string => sanitizeText(line, { lengthMax: 2_000 });
@@ -22,13 +27,15 @@ function partText({ group, bytes }: SavedPart): string {
   return safe(`${groupText(group)} (${bytesText(bytes)})`);
 }
 
-/** Names what a backup lacks. A script learns this from the exit code. */
-function noteMissing({ missing, notes }: Backup): readonly string[] {
+/**
+ * Returns the backup's notes and a line for each thing that it lacks. If it lacks anything, sets the exit code to 1.
+ */
+function reportMissing({ missing, notes }: Backup): readonly string[] {
   if (missing.length > 0) process.exitCode = 1;
   return [...notes, ...missing.map((what) => `MISSING ${what}`)].map(safe);
 }
 
-/** Each continues a sentence about another run in the directory. */
+/** Each text completes a sentence about another run, such as "Kept PATH, because it …". */
 const reasonTexts: Readonly<Record<KeepReason, string>> = {
   recent: 'is one of the newest',
   'more-data': 'may have data that this backup lacks',
@@ -39,6 +46,7 @@ const reasonTexts: Readonly<Record<KeepReason, string>> = {
   unfinished: 'is still being written, or cannot be deleted',
 };
 
+/** The reasons why a check did not try to load the state of a group. */
 const skipTexts: Readonly<Record<NotLoaded['reason'], string>> = {
   'own-role': 'it belongs to a role of your own',
   'newer-format': 'a newer release of grp has written it',
@@ -50,7 +58,7 @@ function notLoadedText({ group, reason }: NotLoaded): string {
   return safe(`Only the checksums of ${groupText(group)} were compared, because ${skipTexts[reason]}.`);
 }
 
-/** Warns before somebody relies on the wrong run. */
+/** Returns warnings if the chosen backup is incomplete, or if the user may want a different one from the directory. */
 function choiceLines({ path, missing, others }: Backup & { readonly others: readonly OtherRun[] }): readonly string[] {
   return [
     ...(missing.length > 0 ? [`${path} is NOT complete.`] : []),
@@ -59,8 +67,8 @@ function choiceLines({ path, missing, others }: Backup & { readonly others: read
   ];
 }
 
-/** Leaves out the fields of the manifest that only later runs read. */
-function shown<Found extends Backup>({ nodes: _nodes, follows: _follows, ...fields }: Found) {
+/** Returns a backup's fields for the JSON output, without those that exist only for later runs to read. */
+function publicFields<Found extends Backup>({ nodes: _nodes, follows: _follows, ...fields }: Found) {
   return fields;
 }
 
@@ -79,6 +87,7 @@ Exit code 1: the backup lacks something or does not load, and the command says w
   shared: { deletes: ['keep'] },
   async run({ args: { dir }, flags }) {
     const { saveCluster } = await import('./save.ts');
+    // Without `--node`, ask all running nodes of the local cluster that have a Raft log.
     const local = flags.node === undefined ? ((await readState(dirOf(flags)))?.nodes ?? []) : [];
     const node = flags.node ?? local.flatMap((one) => (isAlive(one) && hasRaft(one) ? one.id : [])).join(',');
     const deleted: string[] = [];
@@ -99,17 +108,19 @@ Exit code 1: the backup lacks something or does not load, and the command says w
     const lines = [
       ...saved.leftOut.map((what) => `Left out ${what}.`),
       ...saved.notLoaded.map(notLoadedText),
-      ...noteMissing(saved),
+      ...reportMissing(saved),
       ...unusual.map(({ path, reason }) => `Kept ${path}, because it ${reasonTexts[reason]}.`),
       `${saved.path} is ${saved.missing.length === 0 ? 'complete' : 'NOT complete'}.`,
     ];
-    return this.show(document('grp.backup.done/1', { ...shown(saved), kept, deleted }), () => lines.join('\n'));
+    return this.show(document('grp.backup.done/1', { ...publicFields(saved), kept, deleted }), () => lines.join('\n'));
   },
 });
 
+/** Returns the instructions for starting the new cluster after `grp restore`. */
 function stepsText({ path, roles, parts }: Backup, dataDir: string, name: string): string {
   const grp = invocation();
-  // `--role` takes the file or package of somebody's own role. One tracker is enough, and it has its own backup.
+  // For a custom role, `--role` needs its file or package, which the backup does not record, so print a placeholder.
+  // Leave out the tracker, because one tracker is enough and it is backed up separately.
   const typed = roles.flatMap((role) => (role === 'tracker' ? [] : isBuiltInRole(role) ? role : `FILE_OF_${role}`));
   const start = `${grp} node start --role ${safe([...new Set(['swim', ...typed])].join(','))}`;
   const files = parts.find(({ group }) => group === filesGroup);
@@ -158,10 +169,10 @@ Exit code 1: the backup is corrupt, does not load, or lacks something.`,
       const lines = [
         `${backup.path} is intact: ${content}.`,
         ...notLoaded.map(notLoadedText),
-        ...noteMissing(backup),
+        ...reportMissing(backup),
         ...others,
       ];
-      return this.show(document('grp.backup.check/1', { ...shown(backup), notLoaded }), () => lines.join('\n'));
+      return this.show(document('grp.backup.check/1', { ...publicFields(backup), notLoaded }), () => lines.join('\n'));
     }
     const { 'data-dir': dataDir, name } = flags;
     if (dataDir === undefined || name === undefined) throw cliError('RECOVERY_FIRST_SERVER_NEEDED');
@@ -169,11 +180,13 @@ Exit code 1: the backup is corrupt, does not load, or lacks something.`,
     const groups = backup.parts.filter(({ group }) => group !== filesGroup);
     const lines = [
       ...groups.map((part) => `Restored ${partText(part)}, as of ${safe(backup.at)}.`),
-      ...noteMissing(backup),
+      ...reportMissing(backup),
       ...others,
       stepsText(backup, dataDir, name),
     ];
-    return this.show(document('grp.backup.restore/1', { ...shown(backup), dataDir, name }), () => lines.join('\n'));
+    return this.show(document('grp.backup.restore/1', { ...publicFields(backup), dataDir, name }), () =>
+      lines.join('\n'),
+    );
   },
 });
 

@@ -1,4 +1,5 @@
-// Tries whether the state in a backup loads. A child process does it, because a full heap ends a process.
+// Checks that the state in the backup of a Raft group can be loaded, which correct checksums alone do not prove. The
+// state is loaded in a child process (load-main.ts), because running out of heap would kill the command itself.
 import { execFile, type ExecFileException } from 'node:child_process';
 import { promisify } from 'node:util';
 import { ownThreadOptions } from '@grp/core/edge';
@@ -7,19 +8,19 @@ import { readFreeMemory } from '@grp/storage/internal';
 import { loaderEntry } from '../../entry.ts';
 import { cliError } from '../../frame/errors.ts';
 
-/** Why a state cannot be loaded here. This says nothing about the backup. */
+/** Why a state could not be checked on this host. It does not mean that the backup is bad. */
 export type SkipReason = NonNullable<LoadVerdict['skipped']> | 'no-process';
 
-/** The result of the child process. Empty: the state has loaded. */
+/** The result of the child process. If neither field is set, the state has loaded. */
 interface Verdict {
   readonly skipped?: SkipReason;
   readonly problem?: string;
 }
 
 const mebibyte = 1_048_576;
-/** The rest of the free memory stays for the nodes of this host. */
+/** The share of the free memory that the child may use. The rest is left for the nodes on this host. */
 const usedShare = 0.75;
-/** Node.js itself, young objects, and pieces of the file. */
+/** The memory that the child needs for Node.js itself, V8's young generation and the chunks that it is reading. */
 const processBytes = 128 * mebibyte;
 const heapBytesMin = 32 * mebibyte;
 
@@ -31,14 +32,15 @@ interface Loading {
 }
 
 /**
- * Loads the backup of a Raft group, whose checksums are right. Undefined: it has loaded.
+ * Tries to load the backup of a Raft group, whose checksums the caller has already verified. Returns undefined on
+ * success, or the reason why the check was skipped.
  * @throws GrpError BACKUP_UNLOADABLE
  */
 export async function loadState(
   file: string,
   { bytes, signal, freeBytes = readFreeMemory() }: Loading,
 ): Promise<SkipReason | undefined> {
-  // Long values lie outside the heap, and need about as much memory as in the file.
+  // Subtract the file's size, because long values are stored outside the heap and take about as much space there.
   const heapBytes = usedShare * freeBytes - processBytes - bytes;
   if (heapBytes < heapBytesMin) return 'memory';
 
@@ -48,7 +50,7 @@ export async function loadState(
 }
 
 async function runLoader(file: string, heapBytes: number, signal: AbortSignal): Promise<Verdict> {
-  const { env } = ownThreadOptions(); // without preloaded modules
+  const { env } = ownThreadOptions(); // keeps the child from loading this process's preloaded modules
   const heap = [`--max-old-space-size=${Math.floor(heapBytes / mebibyte)}`, '--max-semi-space-size=8'];
   try {
     const { stdout } = await promisify(execFile)(process.execPath, [...heap, ...loaderEntry(), file], { env, signal });
@@ -60,7 +62,7 @@ async function runLoader(file: string, heapBytes: number, signal: AbortSignal): 
 }
 
 function verdictOfFailure({ code, signal, syscall, message }: ExecFileException): Verdict {
-  // V8 aborts at its heap limit, which is exit code 134 on Windows. The kernel kills.
+  // At its heap limit, V8 aborts with SIGABRT, or with exit code 134 on Windows. The kernel's OOM killer sends SIGKILL.
   if (signal === 'SIGABRT' || signal === 'SIGKILL' || code === 134) return { skipped: 'memory' };
   if (syscall?.startsWith('spawn') === true || code === 'ERR_ACCESS_DENIED') return { skipped: 'no-process' };
   return { problem: `the process that loads it has failed: ${signal ?? message}` };

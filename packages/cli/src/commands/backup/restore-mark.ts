@@ -1,12 +1,15 @@
-// A file in a run that is being restored, so that no new run deletes it. It is no lock, because a restore takes several
-// commands, and an interrupted one is repeated.
+// Keeps `grp backup` from deleting a backup while it is being restored. The restore puts a marker file into the
+// backup's subdirectory (a "run", see directory.ts), and `prune` skips marked runs.
+//
+// A lock would not do, because it ends with its process. The mark has to last from `grp restore` until
+// `grp dfs restore` has finished, and from an interrupted command until the user repeats it.
 import { existsSync } from 'node:fs';
 import { rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 export const manifestFile = 'backup.json';
 const markFile = 'restoring';
-/** Otherwise, drills that leave out the last step would fill the disk. */
+/** A mark expires after a week. Otherwise, practice restores that skip the last step would fill the disk with runs. */
 const markMs = 7 * 86_400_000;
 
 /** Whether a restore of this run has begun within the last week, and has not finished. */
@@ -15,7 +18,7 @@ export async function isBeingRestored(run: string): Promise<boolean> {
   return mark !== undefined && Date.now() - mark.mtimeMs < markMs;
 }
 
-/** Marks a run, if the directory is one. A backup that is read-only can be restored, too, so errors do not count. */
+/** Marks the directory if it is a run. Errors are ignored, because a backup on read-only storage must be restorable. */
 export async function markRestoring(run: string): Promise<void> {
   if (!existsSync(join(run, manifestFile))) return;
   await writeFile(join(run, markFile), '"grp backup" keeps this backup until its restore has finished.\n').catch(
@@ -24,8 +27,8 @@ export async function markRestoring(run: string): Promise<void> {
 }
 
 /**
- * Marks a run until `restore` has succeeded.
- * @param options isLastStep: the mark of an earlier command ends then, too
+ * Marks a run, calls `restore`, and removes the mark if that succeeds. A mark that was already there belongs to a
+ * restore with several steps, and is removed only if `isLastStep` is true.
  */
 export async function whileRestoring<Result>(
   run: string,
