@@ -1,4 +1,14 @@
-// The backup of nodes up to 0.3.0, which cannot hold an instant: it lists the files, and copies them as a client does.
+// The fallback for `grp dfs backup` on nodes up to release 0.3.0. backup.ts calls it if no node can stream a backup.
+//
+// Those nodes cannot keep the content of deleted versions until a backup has finished. So this file fetches the
+// "inventory", which lists all versions of all files, and then downloads each version like an ordinary client. It
+// writes the same format as a newer node does (see backup-format.ts in @grp/dfs).
+//
+// Clients can delete a listed version before its turn comes, so the result may not be a consistent snapshot:
+// - If it was an older version of its file, the backup leaves it out.
+// - If it was the newest version, the backup takes the file's current version instead.
+// - If the whole file is gone, it may have been renamed. The backup then fetches the inventory again, and also copies
+//   the files whose names are new.
 import { GrpError } from '@grp/core';
 import {
   BackupEncoder,
@@ -13,27 +23,26 @@ import type { NodeClient } from '../../client/http-client.ts';
 import { fetchFile, objectHeaders, fetchRepair, type FetchOptions } from './files.ts';
 import { firstResponse, isUnreachable } from '../../client/group-client.ts';
 
-/** A file of this size or less is in memory, so that several can be read at once. */
+/** Files up to this size are buffered in memory, so that several can be downloaded concurrently. */
 const smallBytesMax = 262_144;
+/** How many files `readAhead` stays ahead of the file that is being written. */
 const smallAtOnce = 16;
-/** How often the files are listed, at most. */
+/** The maximum number of times that one backup fetches the inventory. */
 const listsMax = 3;
-/** After these errors, only the content of one version is missing. */
+/** Errors that concern only the version that is being read. The backup continues after them. */
 const lossCodes: readonly string[] = ['DFS_NOT_FOUND', 'DFS_UNREADABLE', 'DFS_CORRUPT', 'DFS_ALTERED', 'DFS_CUT_SHORT'];
 
 /** Where a backup comes from, and where it goes. */
 export interface StoreBackupOptions {
   readonly clients: readonly NodeClient[];
   readonly signal: AbortSignal;
-  /** The bytes are valid until it resolves. */
+  /** Appends bytes to the backup. It must not keep them after its promise resolves, because they may be overwritten. */
   readonly write: (bytes: Uint8Array) => Promise<void>;
+  /** Called once with the first record of the backup, which has the totals of the store. */
   readonly onHead: (facts: StoreFacts) => void;
 }
 
-/**
- * Writes the listed versions. If the newest version of a file was deleted meanwhile, the present one replaces it. If the file
- * is gone, it may have been renamed, so the names that are new by then are copied, too.
- */
+/** Writes a backup by downloading each version. Returns the totals of the store, and what could not be copied. */
 export async function backUpByCopies(options: StoreBackupOptions) {
   const { clients, signal, write, onHead } = options;
   const encoder = new BackupEncoder();
@@ -50,7 +59,7 @@ export async function backUpByCopies(options: StoreBackupOptions) {
     const isAnyGone = await copyFiles(options, encoder, withNewNames(lines, names), report);
     if (!isAnyGone || count === listsMax) break;
     lines = fetchInventory(clients, signal);
-    await lines.next();
+    await lines.next(); // skip the first line, which has the totals
   }
 
   await write(encoder.end());
@@ -58,11 +67,13 @@ export async function backUpByCopies(options: StoreBackupOptions) {
 }
 
 interface Report {
+  /** The versions whose content the store could not provide. */
   readonly missing: MissingVersion[];
-  /** Versions that were deleted before their turn. */
+  /** How many versions were deleted by clients before they could be copied. */
   replaced: number;
 }
 
+/** Yields the lines of the inventory whose file is not in `names` yet, and adds it there. */
 async function* withNewNames(lines: AsyncIterable<object>, names: Set<string>): AsyncGenerator<object> {
   for await (const line of lines as AsyncIterable<Pick<FileFacts, 'name'>>) {
     if (!names.has(line.name)) yield line;
@@ -70,7 +81,7 @@ async function* withNewNames(lines: AsyncIterable<object>, names: Set<string>): 
   }
 }
 
-/** True: some of the files were removed before their turn. */
+/** Writes the files in `lines` to the backup. Returns true if any of them was removed before it could be copied. */
 async function copyFiles(
   options: StoreBackupOptions,
   encoder: BackupEncoder,
@@ -85,18 +96,22 @@ async function copyFiles(
   };
 
   let isAnyGone = false;
-  /** Returns why a version is lost. Undefined: a client has deleted or replaced it meanwhile. */
-  const replace = async (file: FileFacts, isNewest: boolean, problem: GrpError): Promise<GrpError | undefined> => {
+  /**
+   * Handles a version that could not be copied. Returns the error to report it as missing, or undefined if a client has
+   * merely deleted or replaced it.
+   */
+  const recover = async (file: FileFacts, isNewest: boolean, problem: GrpError): Promise<GrpError | undefined> => {
+    // A download also breaks off if newer versions displace the one that is being read.
     const isDeleted = problem.code === 'DFS_NOT_FOUND' || (isNewest && problem.code === 'DFS_CUT_SHORT');
     if (!isDeleted) return problem;
     report.replaced++;
 
-    const ofNewest = isNewest ? await copyNewest(options, writePiece, file, writeFacts) : undefined;
-    const isGone = ofNewest?.code === 'DFS_NOT_FOUND';
+    const newestProblem = isNewest ? await copyNewest(options, writePiece, file, writeFacts) : undefined;
+    const isGone = newestProblem?.code === 'DFS_NOT_FOUND';
     isAnyGone ||= isGone;
-    if (ofNewest === undefined || isGone) return undefined;
+    if (newestProblem === undefined || isGone) return undefined;
     await writeFacts({ type: 'discard' });
-    return ofNewest;
+    return newestProblem;
   };
 
   for await (const { file, early } of readAhead(lines, options)) {
@@ -110,7 +125,7 @@ async function copyFiles(
       if (read.problem === undefined) continue;
 
       await writeFacts({ type: 'discard' });
-      const problem = await replace(file, index === file.versions.length - 1, read.problem);
+      const problem = await recover(file, index === file.versions.length - 1, read.problem);
       if (problem === undefined) continue;
       const lost = { name: file.name, version, problem: problem.message };
       report.missing.push(lost);
@@ -121,8 +136,8 @@ async function copyFiles(
 }
 
 /**
- * The newest version was deleted meanwhile, because there are newer ones or the file was removed. Copies the present
- * one, whichever it is by then. Returns the problem like `copy`.
+ * Copies the current version of a file whose newest listed version has been deleted. The record of the file does not
+ * list that version, so this writes a further record for it. Returns the same as `copy`.
  */
 async function copyNewest(
   options: StoreBackupOptions,
@@ -142,7 +157,10 @@ async function copyNewest(
   });
 }
 
-/** The files of a list. `early`: the content of a small file with one version is read while earlier files are written. */
+/**
+ * Yields the files in `lines`. For a small file with a single version, `early` is a download of its content that has
+ * already started, and that runs while earlier files are being written.
+ */
 async function* readAhead(lines: AsyncIterable<object>, options: StoreBackupOptions) {
   const read = async (name: string, version: number) => {
     const pieces: Uint8Array[] = [];
@@ -155,14 +173,18 @@ async function* readAhead(lines: AsyncIterable<object>, options: StoreBackupOpti
     const [only, ...others] = file.versions;
     const isEarly = only !== undefined && others.length === 0 && only.bytes <= smallBytesMax;
     const early = isEarly ? read(file.name, only.version) : undefined;
-    early?.catch(() => {}); // reported when its turn comes
+    // Prevent an unhandled rejection. The error is thrown when `copyFiles` awaits `early`.
+    early?.catch(() => {});
     ahead.push({ file, early });
     if (ahead.length > smallAtOnce) yield ahead.shift() as (typeof ahead)[number];
   }
   yield* ahead;
 }
 
-/** Copies the content of a version. Returns the problem, or undefined if the content is complete and right. */
+/**
+ * Downloads the content of a version to `write`. Returns undefined if it was complete and intact, or the error if that
+ * is one of `lossCodes`. Throws any other error.
+ */
 async function copy(
   { clients, signal }: StoreBackupOptions,
   write: FetchOptions['write'],
@@ -183,21 +205,23 @@ async function copy(
   } catch (cause) {
     signal.throwIfAborted();
     if (!(cause instanceof GrpError) || !lossCodes.includes(cause.code)) throw cause;
-    // The content is lost only if the store still responds.
+    // Check that the store still responds. If it does not, this throws, so that an outage fails the backup instead of
+    // marking every remaining version as missing.
     if (cause.kind === 'unreachable') await fetchRepair(clients);
     return cause;
   }
 }
 
+/** Yields the lines of the inventory. The first has the totals of the store, and each further line has one file. */
 async function* fetchInventory(clients: readonly NodeClient[], signal: AbortSignal): AsyncGenerator<object> {
   const ask = async (client: NodeClient) =>
     [client.url, await client.download('/v1/dfs/inventory', { headers: objectHeaders, signal })] as const;
   const [url, response] = await firstResponse(clients, ask, isUnreachable);
-  // The rest of the list waits while the files are copied, so it has no time limit.
+  // The response is read only as fast as the files are copied, so a long pause must not time out.
   response.socket.setTimeout(0);
   try {
     for await (const line of linesOf(response)) yield JSON.parse(line) as object;
   } catch (cause) {
-    throw unreachable(url, cause as Error, true);
+    throw unreachable(url, cause as Error, /* isConnected */ true);
   }
 }

@@ -1,4 +1,10 @@
-// Saves, reads and checks the backup of a file store.
+// Writes, reads and checks backups of the file store. The commands `grp dfs backup` and `grp dfs restore` use it, and
+// so do those that back up and restore a whole cluster (../backup). backup-format.ts in @grp/dfs describes the format.
+//
+// Normally, a node produces the backup: it streams all versions of all files as they were at one instant. This file
+// only checks the stream and writes it out. For nodes that are too old for that, it falls back to backup-by-copies.ts.
+//
+// To read a backup, call `openStoreBackup`. It yields one version at a time, so a backup need not fit into memory.
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -23,16 +29,20 @@ import { openBackupTarget, transfer } from '../../frame/transfer.ts';
 import { backUpByCopies, type StoreBackupOptions } from './backup-by-copies.ts';
 import { firstResponse, isNodeLost } from '../../client/group-client.ts';
 
+/** What the user is told after Ctrl-C. */
 const leftover = () => ['no backup was written', 'Earlier backups are unchanged. Run the command again.'] as const;
 
 /**
- * Writes the backup of the file store. If a node fails meanwhile, it begins again at the next one, unless it writes to a pipe.
- * @throws GrpError if no node is left; there is no file then
+ * Writes a backup of the file store to `file`, where `-` means stdout. If a node fails halfway, the backup starts again
+ * at the next node, unless it goes to a pipe, which cannot be rewound.
+ * @throws GrpError if all nodes fail. No backup file is created in that case.
  */
 export async function saveFiles(grp: GrpCommand, clients: readonly NodeClient[], file: string, label = file) {
-  const there = await stat(file).catch(() => undefined);
-  const isPipe = file === '-' || (there !== undefined && !there.isFile() && !there.isDirectory());
+  const existing = await stat(file).catch(() => undefined);
+  const isPipe = file === '-' || (existing !== undefined && !existing.isFile() && !existing.isDirectory());
 
+  // Whether the current attempt has received the start of a backup. Until then, `backUpStore` itself tries the other
+  // nodes.
   let hasBegun = false;
   const open = () => openBackupTarget(file);
   const save = (first: NodeClient) => {
@@ -51,23 +61,28 @@ export async function saveFiles(grp: GrpCommand, clients: readonly NodeClient[],
 }
 
 /**
- * Writes all versions of all files at one instant, through the first node that can. `missing` names the versions whose content
- * the store has lost. `notes` are sentences for people.
+ * Writes one backup, from the first node that can stream it. In the result:
+ * - `missing` lists the versions whose content the store could not provide.
+ * - `isInstant` is false if the fallback for older nodes was used, and clients deleted versions before it could copy
+ *   them. `replaced` is the number of those versions.
+ * - `notes` are messages to show to the user.
  */
 export async function backUpStore(options: StoreBackupOptions) {
   const { clients, signal } = options;
   let hasOlder = false;
   const movesOn = (cause: unknown): boolean => {
+    // Either this node lacks the route, or some files are only on servers that are too old for such a backup.
     const isOlder = cause instanceof GrpError && ['NODE_ROUTE_UNKNOWN', 'DFS_REQUEST_INVALID'].includes(cause.code);
     hasOlder ||= isOlder;
     return isOlder || isNodeLost(cause);
   };
-  const ask = async (client: NodeClient) => received(client, await client.download('/v1/dfs/backup', { signal }));
+  const ask = async (client: NodeClient) => inLargePieces(client, await client.download('/v1/dfs/backup', { signal }));
+  // `body` is undefined if no node could stream a backup, and an older release was the reason at least once.
   const body = await firstResponse(clients, ask, movesOn).catch((cause: unknown) => {
     if (!hasOlder || !movesOn(cause)) throw cause;
   });
   if (body !== undefined) {
-    return { ...(await copyInstant(body, options)), replaced: 0, isInstant: true, notes: [] as string[] };
+    return { ...(await copyStream(body, options)), replaced: 0, isInstant: true, notes: [] as string[] };
   }
 
   const report = await backUpByCopies(options);
@@ -82,14 +97,15 @@ export async function backUpStore(options: StoreBackupOptions) {
   };
 }
 
-/** Each write has this length. */
+/** The size of each write to the backup, except for the last. */
 const writtenBytes = 1_048_576;
 
 /**
- * The body of a response in long pieces, which all use the same memory. The time in which the caller writes them does not count
- * as silence of the node.
+ * Yields the body of a response in pieces of `writtenBytes`. All pieces share one buffer, so each is valid only until
+ * the next is requested. The socket's timeout is suspended while the caller writes a piece, so that a slow disk or pipe
+ * is not mistaken for an unresponsive node.
  */
-async function* received({ url }: NodeClient, response: IncomingMessage): AsyncGenerator<Uint8Array> {
+async function* inLargePieces({ url }: NodeClient, response: IncomingMessage): AsyncGenerator<Uint8Array> {
   const { socket } = response;
   const { timeout = 0 } = socket;
   const memory = Buffer.allocUnsafe(writtenBytes);
@@ -110,19 +126,26 @@ async function* received({ url }: NodeClient, response: IncomingMessage): AsyncG
       freeMemory(piece);
     }
   } catch (cause) {
-    throw cause instanceof GrpError ? cause : unreachable(url, cause as Error, true);
+    throw cause instanceof GrpError ? cause : unreachable(url, cause as Error, /* isConnected */ true);
   }
   yield memory.subarray(0, bytes);
 }
 
-async function copyInstant(body: AsyncIterable<Uint8Array>, { write, onHead }: StoreBackupOptions) {
+/**
+ * Writes the backup that a node streams, unchanged. It is also decoded on the way, to detect a damaged or truncated
+ * stream and to collect the totals and the missing versions.
+ */
+async function copyStream(body: AsyncIterable<Uint8Array>, { write, onHead }: StoreBackupOptions) {
   let head: StoreFacts | undefined;
   const missing: MissingVersion[] = [];
   const decoder = new BackupFactsDecoder('The response of the node');
 
   for await (const bytes of body) {
     for (const facts of decoder.push(bytes).flatMap((part) => (part.type === 'facts' ? [part.facts] : []))) {
-      if (head === undefined) onHead((head = facts as StoreFacts));
+      if (head === undefined) {
+        head = facts as StoreFacts;
+        onHead(head);
+      }
       const record = facts as StoreRecord;
       if (record.type === 'missing') {
         missing.push({ name: record.name, version: record.version, problem: record.problem });
@@ -137,9 +160,10 @@ async function copyInstant(body: AsyncIterable<Uint8Array>, { write, onHead }: S
 }
 
 /**
- * Begins to read a backup; `-` is stdin. `missing` and `corruption` grow while `versions` is read.
- * @param decode `backupParts` fails at the first corrupt place instead
- * @throws GrpError BACKUP_OTHER_KIND, and as `readBackup`
+ * Opens a backup and reads its first record, `head`. The path `-` means stdin, unless a file has that name. The
+ * returned `missing` and `corruption` start empty, and are filled as the caller iterates over `versions`.
+ * @param decode by default, corrupt places are skipped and recorded. Pass `backupParts` to fail at the first of them.
+ * @throws GrpError BACKUP_OTHER_KIND, and the errors of `readChunks` and `decode`
  */
 export async function openStoreBackup(path: string, decode = salvagedParts) {
   const pieces = decode(path === '-' && !existsSync(path) ? process.stdin : readChunks(path), path);
@@ -164,14 +188,14 @@ function altered(file: string, name: string): GrpError {
   return recoveryError('BACKUP_FILE_ALTERED', { context: { file, name } });
 }
 
-/** Reads a content to its end. */
+/** Consumes the content of a version, and returns its SHA-256 in hex. */
 export async function computeSha256(content: SavedVersion['content']): Promise<string> {
   const hash = createHash('sha256');
   for await (const bytes of content) hash.update(bytes);
   return hash.digest('hex');
 }
 
-/** The same content, with a call for each piece. */
+/** Passes content through, and calls `onBytes` with the length of each piece. */
 export async function* counted(content: SavedVersion['content'], onBytes: (bytes: number) => void) {
   for await (const bytes of content) {
     onBytes(bytes.length);
@@ -179,13 +203,20 @@ export async function* counted(content: SavedVersion['content'], onBytes: (bytes
   }
 }
 
-/** For `catch`: a version whose content the backup has discarded does not count. */
+/**
+ * A handler for `catch` that ignores `Discarded` and rethrows all other errors. Reading a version throws `Discarded` if
+ * the backup has only part of its content.
+ */
 export function unlessDiscarded(cause: unknown): undefined {
   if (cause instanceof Discarded) return undefined;
   throw cause;
 }
 
-/** Reads a whole backup and compares every file with its SHA-256. Changes nothing. */
+/**
+ * Reads a whole backup, and compares the content of each version with its SHA-256. In the result, `versions` counts
+ * only the versions that the backup has completely.
+ * @throws GrpError BACKUP_FILE_ALTERED if a hash differs, and the errors of `openStoreBackup`
+ */
 export async function checkStoreBackup(path: string, onBytes: (bytes: number) => void) {
   const { head, missing, versions } = await openStoreBackup(path, backupParts);
   let count = 0;
@@ -197,9 +228,12 @@ export async function checkStoreBackup(path: string, onBytes: (bytes: number) =>
   return { ...head, versions: count, missing };
 }
 
+/** Consumes the content of a version, and returns whether it matches its SHA-256, or that of each of its parts. */
 async function isIntact(saved: SavedVersion): Promise<boolean> {
   const { sha256, parts } = saved.facts;
   if (saved.parts.length === 0) {
+    // There is nothing to compare with if the version has no hash, or if it was stored in parts that the backup does
+    // not describe. In the second case, `sha256` is not the hash of the content.
     return (await computeSha256(saved.content)) === sha256 || sha256 === '' || parts === true;
   }
 

@@ -1,3 +1,9 @@
+// `DfsCommand`, the base class of the `grp dfs` commands that work with files. It chooses the nodes to ask, fails over
+// between them, and adds hints to common errors.
+//
+// It also hides a difference between operating systems. Unicode can encode an accented letter as one code point or as
+// two. Both forms look the same, but they are different names to the store. So if nothing is found under a name or
+// prefix as the user typed it, the commands try its other forms (see `unicodeVariants` in files.ts).
 import { GrpError, sanitizeText, shellWord } from '@grp/core';
 import { dfsApi } from '@grp/dfs-server/api';
 import type { Fields, Given, Route } from '@grp/host/api';
@@ -11,15 +17,20 @@ import { lookUp } from '../../client/cluster-state.ts';
 import { checkName, unicodeVariants } from './files.ts';
 import { allPages } from './pages.ts';
 
-/** A little longer than the store waits without progress, so that its own error arrives. */
+/**
+ * The default timeout of a request. It is a little longer than the time after which the store gives up on a stalled
+ * transfer, so that the user sees the error of the store and not a bare timeout.
+ */
 export const transferTimeoutMs = 40_000;
 
-/** The flags without which a command in a hint would ask another store, or none. */
+/** The flags that select a store and give access to it. A command that is suggested in a hint must repeat them. */
 const placeFlags = ['node', 'dir', 'config', 'token-file', 'tls-ca', 'tls-cert', 'tls-key'] as const;
 
-/** The base of the file commands. It chooses the nodes and shows the progress. */
 export abstract class DfsCommand extends GrpCommand {
-  /** The nodes that the flags name, otherwise all running nodes of the local cluster, so that one of them may fail. */
+  /**
+   * Returns clients for the nodes in `--node`. Without that flag, returns them for all file servers of the local
+   * cluster that are running and not paused, so that the command can fail over.
+   */
   async clients(flags: GlobalFlags): Promise<readonly [NodeClient, ...NodeClient[]]> {
     return this.servingClients(
       flags,
@@ -28,7 +39,10 @@ export abstract class DfsCommand extends GrpCommand {
     );
   }
 
-  /** Sends a read request to the nodes until one responds. Names are replaced as in `storedName`. */
+  /**
+   * Sends a read request, with failover. A list without a `limit` is returned with all its pages. If a `name` or a
+   * `prefix` in the input matches nothing, its other Unicode forms are tried.
+   */
   override async request<Args extends Fields, Flags extends Fields, Result extends object>(
     route: Route<never, Args, Flags, Result>,
     input: Given<Args, Flags>,
@@ -39,7 +53,8 @@ export abstract class DfsCommand extends GrpCommand {
     const stored = {
       ...input,
       ...(name !== undefined && { name: await this.storedName(flags, name, local) }),
-      ...(Reflect.get(input, 'removed') === false && { removed: undefined }), // nodes up to 0.5.0 refuse the parameter
+      // Nodes up to 0.5.0 reject the parameter `removed`, so leave it out if it is false.
+      ...(Reflect.get(input, 'removed') === false && { removed: undefined }),
     };
     const ask = (given: Given<Args, Flags>) => this.ask(flags, (client) => client.ask(route, given));
     let response = await allPages(route, stored, ask);
@@ -49,12 +64,18 @@ export abstract class DfsCommand extends GrpCommand {
     return response;
   }
 
-  /** Tells people that a response comes from a single node. With --json, it has `local`. */
+  /**
+   * Warns that a result may be stale, because it comes from one node's replica of the metadata. With `--json`, the
+   * field `local` of the result says so instead.
+   */
   sayIfLocal(isLocal: boolean | undefined): void {
     if (isLocal) this.say("Read from one node's own replica: the last changes may be missing.");
   }
 
-  /** Asks the nodes until one responds. @param isRepeatable false for a request that changes something */
+  /**
+   * Sends a request, and fails over to other nodes until one responds.
+   * @param isRepeatable pass false if the request must not be sent again when its outcome is unknown
+   */
   async ask<Document extends object>(
     flags: GlobalFlags,
     send: (client: NodeClient) => Promise<Document>,
@@ -65,8 +86,8 @@ export abstract class DfsCommand extends GrpCommand {
   }
 
   /**
-   * The name of a file in the store: as typed, or if there is no such file, with its accents in the other form, which
-   * looks the same. An unknown name is not changed.
+   * Returns the name under which the store has a file. That is the typed name if such a file exists, and otherwise
+   * another Unicode form of it that does. If no form exists, returns the typed name.
    * @throws GrpError DFS_NAME_INVALID
    */
   async storedName(flags: GlobalFlags, typed: string, local?: boolean): Promise<string> {
@@ -87,8 +108,9 @@ export abstract class DfsCommand extends GrpCommand {
   }
 
   /**
-   * The result of work on one file. If no file has this name, but a directory does, the error says what to do instead.
-   * @param advice gets the name of the directory, with its slash
+   * Awaits `work`, an operation on the file `name`. If it fails because there is no such file, but there are files
+   * below `name/`, the error gets a hint that tells the user how to handle a directory.
+   * @param advice returns that hint. It is called with the name of the directory, including the final slash.
    */
   async unlessDirectory<Result>(
     work: Promise<Result>,
@@ -108,12 +130,13 @@ export abstract class DfsCommand extends GrpCommand {
     }
   }
 
-  /** Another file command for the same store, for a hint. */
+  /** Returns the command line `grp dfs WORDS` for use in a hint, with the flags that make it reach the same store. */
   commandText(words: string, flags: GlobalFlags): string {
     const typed = placeFlags.filter((flag) => this.isTyped(flag));
     return [invocation(), 'dfs', words, ...typed.map((flag) => `--${flag} ${shellWord(flags[flag] ?? '')}`)].join(' ');
   }
 
+  /** `dfs get` has no flag `-r`. If a user tries it, this adds a hint that points to `dfs export`. */
   protected override async catch(error: Error): Promise<never> {
     const isRecursiveGet = this.id === 'dfs:get' && this.argv.some((word) => /^(?:-[rR]|--recursive)$/.test(word));
     const failure = toGrpError(error);

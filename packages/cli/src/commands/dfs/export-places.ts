@@ -1,4 +1,13 @@
-// Where an export writes each file. No file takes the place of one with another name, also not of an earlier export.
+// Chooses the local path of each file that `grp dfs export` writes (see export.ts). The goal is that a file never
+// overwrites one with a different name in the store, including one from an earlier export to the same directory.
+//
+// Normally, the file `a/b` goes to `DIR/a/b`. But the store allows names that a file system does not:
+// - Names that are not a plain path inside the directory, such as `a//b` or `a/../../b`, which S3 clients can store.
+// - Names that the file system cannot tell apart, such as `A` and `a` on macOS.
+// - A file that has the name of a directory, as with `a` and `a/b`.
+//
+// Such a file gets a number instead, and goes to a path like `DIR/grp-renamed/7`. Its real name is recorded in
+// `DIR/grp-renamed/.names/7`, so that later exports give it the same number.
 import {
   existsSync,
   mkdirSync,
@@ -16,17 +25,23 @@ import { cliError } from '../../frame/errors.ts';
 
 /** The directory for files whose names cannot be paths. */
 const otherFolder = 'grp-renamed';
-/** In it, `.names/7` has the name of the file `7`. */
+/** The directory inside `otherFolder` that records the real name for each number. */
 const namesFolder = '.names';
 
-/** Which names a file system can tell apart, or hold at all. */
+/** How a file system treats names. */
 interface NameRules {
+  /** True if `A` and `a` are the same file. */
   readonly foldsCase: boolean;
+  /** True if the two Unicode forms of an accented letter are the same file. */
   readonly foldsAccents: boolean;
+  /** True if a backslash is an ordinary character in a name. */
   readonly holdsBackslash: boolean;
 }
 
-/** Tries names in a temporary directory. If that fails, the strictest rules count. */
+/**
+ * Finds out the rules of the file system by creating test files in a temporary directory inside `dir`. For any rule
+ * that it cannot test, it assumes the strictest case.
+ */
 function probe(dir: string): NameRules {
   const rules = { foldsCase: true, foldsAccents: true, holdsBackslash: false };
   let folder: string | undefined;
@@ -45,42 +60,44 @@ function probe(dir: string): NameRules {
 }
 
 /**
- * Chooses a path in a directory for each name in a store. Names that its file system does not distinguish (`a//b` and `a/b`,
- * perhaps `A` and `a`), that are no path inside the directory, and a file with the name of a directory (`a` and `a/b`), get a
- * number instead. A name keeps the number from an earlier export.
- * @param realPath returns a path as the file system spells it
+ * Returns `pathOf`, which assigns the paths of one export into `dir`, and `renamed`, which collects the files that got
+ * a number.
+ * @param realPath returns an existing path as the file system spells it
  */
 export function exportPlaces(
   dir: string,
   realPath: (path: string) => string = realpathSync.native,
   rules: NameRules = probe(dir),
 ) {
-  /** The files whose names cannot be their paths. */
   const renamed: { readonly name: string; readonly path: string }[] = [];
+  // The paths that this export has claimed, with case and accents folded as the file system folds them.
   const files = new Set<string>();
   const folders = new Set<string>([otherFolder]);
   const numbers = createNumbering(join(dir, otherFolder));
 
+  /** Reserves the natural path of a name. Returns false if that path is invalid or already in use. */
   const claim = (name: string, isFolder: boolean): boolean => {
     const composed = rules.foldsAccents ? name.normalize('NFC') : name;
     const parts = (rules.foldsCase ? composed.toLowerCase() : composed).split('/');
-    // S3 clients can store `a/../../b`. No system supports longer parts.
+    // A component of a path must not be empty, `.` or `..`, contain a NUL, or exceed the usual limit of 255 bytes.
     const isPart = (part: string): boolean => !/^\.{0,2}$|\0/.test(part) && partBytes(part) <= 255;
     const isPath =
       (isFolder ? name.slice(0, -1) : name).split('/').every(isPart) && (rules.holdsBackslash || !name.includes('\\'));
     const whole = parts.join('/');
-    const above = parts.slice(1).map((_, index) => parts.slice(0, index + 1).join('/'));
+    const ancestors = parts.slice(1).map((_, index) => parts.slice(0, index + 1).join('/'));
     if (!isPath || files.has(whole) || folders.has(whole)) return false;
-    if (above[0] === otherFolder || above.some((folder) => files.has(folder))) return false;
+    if (ancestors[0] === otherFolder || ancestors.some((folder) => files.has(folder))) return false;
     if (isTaken(dir, name, realPath)) return false;
 
     files.add(whole);
-    for (const folder of above) folders.add(folder);
+    for (const folder of ancestors) folders.add(folder);
     return true;
   };
 
   /**
-   * Call it once for each name. S3 clients mark a directory with an empty file such as `a/`, whose path ends with a separator.
+   * Returns the path for a file. Call it only once for each name, because a second call would find the path taken.
+   * S3 clients represent a directory as an empty file with a name such as `a/`. The path for such a file ends with a
+   * separator, which tells the caller to create a directory.
    * @throws GrpError DFS_TARGET_UNWRITABLE
    */
   const pathOf = (name: string, isEmpty = false): string => {
@@ -93,14 +110,15 @@ export function exportPlaces(
   return { renamed, pathOf };
 }
 
-/** The length of a part of a path. macOS composes letters and their accents before it counts. */
+/** The length in bytes of a path component. macOS combines letters with their accents before it measures it. */
 function partBytes(part: string): number {
   return Buffer.byteLength(process.platform === 'darwin' ? part.normalize('NFC') : part);
 }
 
 /**
- * Whether the path of a name leads through a file, leads to a directory, or, where case does not count, to a file
- * that is spelt otherwise.
+ * Whether something on disk is in the way of a name: a file where its path needs a directory, a directory where it
+ * needs a file, or a file whose path differs only in case on a file system that ignores case. A file with exactly this
+ * name is not in the way, and is replaced.
  */
 function isTaken(dir: string, name: string, realPath: (path: string) => string): boolean {
   try {
@@ -109,12 +127,13 @@ function isTaken(dir: string, name: string, realPath: (path: string) => string):
     const [meant, found] = [join(realPath(dir), name).normalize(), realPath(path).normalize()];
     return (meant !== found && meant.toLowerCase() === found.toLowerCase()) || statSync(path).isDirectory();
   } catch (cause) {
-    // Otherwise nothing is there, or the write reports the problem.
+    // ENOTDIR means that a parent in the path is a file. After any other error, either nothing is there, or writing the
+    // file will report the problem.
     return systemErrorCode(cause) === 'ENOTDIR';
   }
 }
 
-/** Gives a name the number that it had in an earlier export, otherwise the first free one. */
+/** Assigns the numbers in `folder`. A name keeps its number from an earlier export, or gets the first free number. */
 function createNumbering(folder: string) {
   const names = join(folder, namesFolder);
   const reporting = <Result>(work: () => Result): Result => {
@@ -132,7 +151,7 @@ function createNumbering(folder: string) {
 
   const next = (name: string): string => {
     mkdirSync(names, { recursive: true });
-    // Releases up to 0.4.0 wrote numbered files without their names.
+    // Releases up to 0.4.0 did not record names, so a number is also in use if only its numbered file exists.
     for (;;) {
       const number = String(++last);
       if (!existsSync(join(folder, number)) && createFile(join(names, number), name)) return number;
@@ -145,7 +164,7 @@ function createNumbering(folder: string) {
   };
 }
 
-/** False: the file exists, perhaps because another export runs at the same time. */
+/** Creates a file exclusively. Returns false if it already exists, for example because of a concurrent export. */
 function createFile(path: string, text: string): boolean {
   try {
     writeFileSync(path, text, { flag: 'wx', mode: 0o600 });

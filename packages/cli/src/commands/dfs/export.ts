@@ -1,4 +1,10 @@
-// Copies the newest versions of files into a directory, also from a store without a majority.
+// Implements `grp dfs export`, which copies the newest version of each file into a local directory.
+//
+// The command also serves to rescue data from a broken store, so it saves as much as it can. A file that cannot be read
+// is reported, and the export continues. If the store has no majority, the export switches to "local" reads, for which
+// a node uses its own replica of the metadata even though that may be stale.
+//
+// Several workers take files from one shared listing. export-places.ts chooses the path of each file.
 import { dirname, sep } from 'node:path';
 import { GrpError, problemOf } from '@grp/core';
 import { dfsApi, type ListDocument } from '@grp/dfs-server/api';
@@ -9,13 +15,13 @@ import { exportPlaces } from './export-places.ts';
 import { fetchFile, mayReadElsewhere, unicodeVariants, type Found } from './files.ts';
 import { firstResponse } from '../../client/group-client.ts';
 
-/** How many files are written at the same time, because small ones mostly wait for the disk. */
+/** How many files are written concurrently. A small file spends most of its time waiting for the disk. */
 const filesAtOnce = 8;
 const pageFiles = 1_000;
 
 /**
- * The result of an export. `missing` files could not be read, and `renamed` ones have names that cannot be paths, such as `a` if
- * there is also `a/b`. `local`: there was no majority, so the names come from one node's own replica of the metadata.
+ * The result of an export. `missing` lists the files that could not be read, and `renamed` those whose names could not
+ * be used as paths. `local` is true if the store had no majority, so that the list of files may be stale.
  */
 export type ExportReport = Awaited<ReturnType<typeof exportFiles>>;
 
@@ -27,7 +33,7 @@ interface ExportOptions {
   readonly onBytes: (bytes: number) => void;
 }
 
-/** Writes the newest version of every file that can still be read. Others are listed in the result. */
+/** Writes the newest version of each file whose name starts with `prefix`, and reports those that it cannot read. */
 export async function exportFiles(options: ExportOptions) {
   const { prefix, dir, signal } = options;
   const clients = [...options.clients];
@@ -36,7 +42,7 @@ export async function exportFiles(options: ExportOptions) {
   const done = { files: 0, bytes: 0 };
   const missing: { name: string; version: number; bytes: number; problem: string }[] = [];
   const places = exportPlaces(dir);
-  const files = listed(clients, prefix, local, signal);
+  const files = listFiles(clients, prefix, local, signal);
   const work = async (): Promise<void> => {
     for await (const file of files) {
       signal.throwIfAborted();
@@ -45,6 +51,7 @@ export async function exportFiles(options: ExportOptions) {
         { ...options, clients: [...clients] },
         file,
         places.pathOf(name, bytes === 0),
+        // If no replica is known, use a local read anyway. The node then asks every file server that it can reach.
         local || file.replicas.length === 0,
       );
       if (typeof written === 'string') missing.push({ name, version, bytes, problem: written });
@@ -54,14 +61,18 @@ export async function exportFiles(options: ExportOptions) {
       }
     }
   };
-  // A failure ends the list. The other workers finish their files, so that no half of one stays.
+  // A worker that throws closes the shared generator, so the others stop after their current file. Wait for them before
+  // rethrowing, so that no partly written file is left behind.
   const workers = Array.from({ length: filesAtOnce }, work);
   await Promise.allSettled(workers);
   await Promise.all(workers);
   return { ...done, missing: missing.toSorted((a, b) => (a.name < b.name ? -1 : 1)), renamed: places.renamed, local };
 }
 
-/** The node that responds moves to the front of `clients`, so that a silent one delays the export only once. */
+/**
+ * Fetches one page of the list of files. Moves the node that responds to the front of `clients`, so that an
+ * unresponsive node delays the export only once.
+ */
 function listPage(
   clients: NodeClient[],
   query: { prefix: string; limit: number; after?: string; local?: boolean },
@@ -87,8 +98,8 @@ async function lacksMajority(clients: NodeClient[], prefix: string, signal: Abor
 
 type ListedFile = ListDocument['files'][number];
 
-/** All workers share this generator. As in `dfs ls`, another form of the accents counts if the typed one has no files. */
-async function* listed(
+/** Yields the files whose names start with `typed`. If there are none, tries its other Unicode forms, like `dfs ls`. */
+async function* listFiles(
   clients: NodeClient[],
   typed: string,
   local: boolean,
@@ -108,7 +119,10 @@ async function* listed(
   }
 }
 
-/** Writes one file. Returns the problem, or what was written. Undefined: the file was removed since it was listed. */
+/**
+ * Writes one file. Returns its description on success, a string with the reason if it could not be saved, or undefined
+ * if it has been removed since it was listed.
+ */
 async function exportFile(
   { clients, signal, onBytes }: ExportOptions,
   { name, version }: ListedFile,
@@ -120,7 +134,7 @@ async function exportFile(
   let isCreatingFolder = false;
   try {
     const found = await fetchFile({
-      // If there is a newer version meanwhile, the listed one may be deleted.
+      // Normally ask for the newest version, because a put may have displaced the listed version in the meantime.
       version: local ? version : undefined,
       clients,
       name,
@@ -145,7 +159,7 @@ async function exportFile(
     signal.throwIfAborted();
     if (!local && cause instanceof GrpError && cause.code === 'DFS_NOT_FOUND') return undefined;
     if (isCreatingFolder) return `its directory cannot be created: ${problemOf(cause)}`;
-    // Another error of the local disk ends the export, because the next file would fail, too.
+    // Any other error of the local disk ends the export, because the next file would fail too.
     if (!(cause instanceof GrpError) || cause.code === 'DFS_TARGET_UNWRITABLE') throw cause;
     return cause.code === 'DFS_CUT_SHORT' || cause.kind === 'unreachable'
       ? 'no server provides a replica'

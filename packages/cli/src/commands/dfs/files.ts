@@ -1,3 +1,14 @@
+// Uploads and downloads single files through the HTTP API of the nodes. The `grp dfs` commands are built on this file,
+// and the demo and the tests use the helpers at its end.
+//
+// - `sendFile` uploads a `Source`, which is usually a local file or a pipe. If a node is unreachable, the upload starts
+//   again at the next node, provided that the source can be read again.
+// - `fetchFile` downloads a file or a range of it. If the transfer breaks off, it resumes at the same offset of the
+//   same version, so the caller gets each byte exactly once.
+//
+// Both stream the content and compute its SHA-256 on the way, to compare it with the hash that the store reports.
+//
+// The file also has the helpers for names: `checkName`, `nameOfPut` and `unicodeVariants`.
 import { stat, open, type FileHandle } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import type { Hash } from 'node:crypto';
@@ -13,27 +24,33 @@ import { wholeInput } from '../../frame/input.ts';
 import { reworded, unreachable } from '../../client/failure.ts';
 
 /**
- * Checks a name from the command line.
- * @throws GrpError DFS_NAME_INVALID, also for U+FFFD, with which Node.js replaces bytes that are not UTF-8
+ * Returns a name from the command line if the store allows it. A name with U+FFFD is rejected too, because Node.js
+ * substitutes that character for bytes that are not valid UTF-8.
+ * @throws GrpError DFS_NAME_INVALID
  */
 export async function checkName(name: string): Promise<string> {
-  const { assertName, dfsError } = await import('@grp/dfs/portable'); // no other command should load it
+  // Imported on demand, so that it does not slow down the start of other commands.
+  const { assertName, dfsError } = await import('@grp/dfs/portable');
   if (name.includes('\uFFFD')) throw dfsError('DFS_NAME_INVALID', { context: { problem: 'it is not valid UTF-8' } });
   assertName(name);
   return name;
 }
 
-/** Says that this client can handle all that S3 clients store: names that are no paths, and files without a SHA-256. */
+/**
+ * Tells the node that this client can handle everything that S3 clients store, including names that are not valid
+ * paths, and files that were stored in parts and so have no SHA-256 of their whole content.
+ */
 export const objectHeaders = { 'grp-objects': 'true' };
 
-/** The path of a file in the HTTP API, with the defined values as its query. */
+/** Returns the path of a file in the HTTP API. Undefined values are left out of the query. */
 export function filePath(name: string, query: Readonly<Record<string, unknown>> = {}): string {
   return withQuery(`/v1/dfs/files/${encodeURIComponent(name)}`, query);
 }
 
 /**
- * The name for a put. A file keeps its own name if no other is given, and in a directory such as `backup/`, as with `cp`.
- * @throws GrpError DFS_SOURCE_NAMELESS or CLI_ARGUMENT for a pipe
+ * Returns the name under which `dfs put` stores `source`. As with `cp`, the file keeps its own name if `given` is
+ * undefined or is a directory such as `backup/`.
+ * @throws GrpError DFS_SOURCE_NAMELESS or CLI_ARGUMENT if that name is needed, but the source is a pipe
  */
 export async function nameOfPut(source: string, given: string | undefined): Promise<string> {
   if (given !== undefined && !given.endsWith('/')) return given;
@@ -45,12 +62,13 @@ export async function nameOfPut(source: string, given: string | undefined): Prom
   throw cliError('CLI_ARGUMENT', { context: { what: 'The argument NAME is missing: a pipe has no name of its own.' } });
 }
 
-/** As in `@grp/dfs`, which is loaded only on demand. */
+/** The maximum length of a name. It is duplicated from `@grp/dfs`, which this file loads only on demand. */
 const nameBytesMax = 1_024;
 
 /**
- * The same name with its accents in the other forms: a letter and its accent are one character (Linux, Windows) or two
- * (macOS). Both look the same, but the store compares bytes. A form that is too long for a name is left out.
+ * Returns the other Unicode forms of a name, if it has any. An accented letter can be one code point (NFC, usual on
+ * Linux and Windows) or two (NFD, usual on macOS). Both look the same, but the store compares bytes. A form that would
+ * be too long for a name is left out.
  */
 export function unicodeVariants(name: string): readonly string[] {
   const forms = new Set([name.normalize('NFC'), name.normalize('NFD')]);
@@ -59,16 +77,16 @@ export function unicodeVariants(name: string): readonly string[] {
 
 const pieceBytes = 1_048_576;
 
-/** The content of a put. */
+/** The content to upload. */
 interface Source {
   /** The length of a file. Undefined for a pipe, and for a file whose size is not known. */
   readonly bytes: number | undefined;
-  /** Reads from the start, and calls `onBytes` for every piece. A pipe can be read only once. */
+  /** Reads from the start, and calls `onBytes` for each piece. Call `sha256` only after the stream has ended. */
   read(
     onBytes: (bytes: number) => void,
     signal?: AbortSignal,
   ): { readonly stream: Readable; readonly sha256: () => string };
-  /** Whether it can be read again, to repeat the put at another node. */
+  /** Whether `read` can be called again, to repeat the upload at another node. False for a pipe. */
   readonly again: boolean;
   close(): Promise<void>;
 }
@@ -85,14 +103,15 @@ export async function openSource(path: string): Promise<Source> {
       const pipe = handle.createReadStream({ autoClose: false, highWaterMark: pieceBytes });
       return pipeSource(pipe, () => handle?.close() ?? Promise.resolve());
     }
-    // The files of /proc and /sys have content, but no blocks, and their size is wrong.
+    // Files in /proc and /sys report a wrong size. They occupy no blocks, so treat the size of any such file as
+    // unknown.
     return fileSource(path, handle, stat.blocks === 0 ? undefined : stat.size);
   } catch (cause) {
     await handle?.close();
     const problem = problemOf(cause);
     const folder = shellWord(basename(resolve(path)));
-    const archived = `To store its files, add -r. To store it as one file: tar c ${shellWord(path)} | ${invocation()} dfs put - ${folder}.tar`;
-    const hint = systemErrorCode(cause) === 'EISDIR' ? archived : undefined;
+    const directoryHint = `To store its files, add -r. To store it as one file: tar c ${shellWord(path)} | ${invocation()} dfs put - ${folder}.tar`;
+    const hint = systemErrorCode(cause) === 'EISDIR' ? directoryHint : undefined;
     throw cliError('DFS_SOURCE_UNREADABLE', { context: { file: path, problem }, hint, cause });
   }
 }
@@ -111,7 +130,7 @@ function fileSource(path: string, handle: FileHandle, bytes: number | undefined)
   return { bytes, again: true, close: () => handle.close(), read: (onBytes) => hashed(pieces(), onBytes) };
 }
 
-/** The pieces of a content as a stream, and their SHA-256 after its end. */
+/** Turns pieces of content into a stream. After the stream has ended, `sha256` returns their hash. */
 export function hashed(
   pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   onBytes: (bytes: number) => void,
@@ -128,7 +147,7 @@ export function hashed(
   return { stream, sha256: () => hash.digest('hex') };
 }
 
-/** Reads a file to its end, whatever its size is said to be. */
+/** Reads a file to its end, regardless of the size that it reports. */
 async function* readAll(handle: FileHandle): AsyncGenerator<Buffer> {
   for (let at = 0; ;) {
     const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(pieceBytes), 0, pieceBytes, at);
@@ -138,7 +157,11 @@ async function* readAll(handle: FileHandle): AsyncGenerator<Buffer> {
   }
 }
 
-/** Returns the last piece only if the file has not changed meanwhile. Without it, the put fails. */
+/**
+ * Reads a file of a known size. It checks that the file has not changed before it yields the last piece. The node
+ * therefore never gets a complete upload of a file that changed halfway, and stores nothing.
+ * @throws GrpError DFS_SOURCE_CHANGED
+ */
 async function* filePieces(path: string, handle: FileHandle, bytes: number): AsyncGenerator<Buffer> {
   const changed = (problem: string): Error => cliError('DFS_SOURCE_CHANGED', { context: { file: path, problem } });
   const before = await handle.stat();
@@ -163,7 +186,7 @@ async function* filePieces(path: string, handle: FileHandle, bytes: number): Asy
 }
 
 interface SendOptions {
-  /** The nodes. If one cannot be reached, the next one is asked, unless a part of a pipe is used up. */
+  /** The nodes, in the order in which to try them. There is no failover once reading from a pipe has begun. */
   readonly clients: readonly NodeClient[];
   readonly name: string;
   readonly source: Source;
@@ -175,18 +198,20 @@ interface SendOptions {
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly onBytes?: ((bytes: number) => void) | undefined;
+  /** Called before the upload starts again at another node. */
   readonly onRestart?: (() => void) | undefined;
-  /** Called when a node has the whole content. From now on, only the store knows whether there is a new version. */
+  /** Called when all content has been sent. From then on, the put may succeed even if it is interrupted. */
   readonly onSent?: (() => void) | undefined;
 }
 
 /**
- * Stores a source as a file, and compares the response of the store with the sent content.
- * @throws GrpError DFS_SOURCE_CHANGED, DFS_ALTERED, and errors of the node
+ * Uploads a source as a new version of a file, and checks that the store reports the SHA-256 of what was sent.
+ * @throws GrpError DFS_SOURCE_CHANGED, DFS_ALTERED, and the errors of the node
  */
 export async function sendFile(options: SendOptions): Promise<PutDocument> {
   const { clients, name, source, signal, ifVersion, ifAbsent, replicas, keep } = options;
-  // The same id for every attempt. If an earlier one has succeeded, the response is its version.
+  // All attempts use the same request id. If an earlier attempt has succeeded, the store returns its version instead of
+  // creating another.
   const conditions = { 'if-version': ifVersion, 'if-absent': ifAbsent, 'request-id': crypto.randomUUID() };
   const path = filePath(name, { ...conditions, replicas, keep });
   const headers = {
@@ -198,8 +223,8 @@ export async function sendFile(options: SendOptions): Promise<PutDocument> {
 
   const sendTo = async (client: NodeClient): Promise<PutDocument> => {
     if (client !== clients[0]) options.onRestart?.();
-    // A pipe can be read only once, so it waits for a node that responds.
-    if (!source.again && client !== clients.at(-1)) await client.get('/livez', signal).catch(ifUnreachable);
+    // A pipe allows only one attempt, so check first that the node responds, unless it is the last node.
+    if (!source.again && client !== clients.at(-1)) await client.get('/livez', signal).catch(throwIfUnreachable);
     isUsedUp = !source.again;
 
     let readAt = performance.now();
@@ -212,7 +237,7 @@ export async function sendFile(options: SendOptions): Promise<PutDocument> {
       .upload<PutDocument>(path, stream, { headers, ...(signal && { signal }) })
       .catch((cause: unknown) => {
         const awaitsInput = !source.again && !stream.readableEnded && stream.readableLength === 0;
-        throw awaitsInput ? withPause(cause, client.url, performance.now() - readAt) : cause;
+        throw awaitsInput ? blamePausedInput(cause, client.url, performance.now() - readAt) : cause;
       });
 
     const expected = sha256();
@@ -222,13 +247,17 @@ export async function sendFile(options: SendOptions): Promise<PutDocument> {
   return firstResponse(clients, sendTo, (cause) => !isUsedUp && signal?.aborted !== true && isUnreachable(cause));
 }
 
-/** A refusal shows that the node runs. */
-function ifUnreachable(cause: unknown): void {
+/** Ignores all other errors, because even a refusal shows that the node is running. */
+function throwIfUnreachable(cause: unknown): void {
   if (isUnreachable(cause)) throw cause;
 }
 
-/** A node ends an upload whose input pauses. That looks like a failure of the node, unless it refuses connections. */
-function withPause(cause: unknown, url: string, pausedMs: number): unknown {
+/**
+ * A node closes an upload whose input pauses for too long, which looks like a failure of the node. If the connection
+ * broke after the pipe had been silent for at least a second, this returns an error that names the pause as the likely
+ * cause. Otherwise, it returns `cause` unchanged.
+ */
+function blamePausedInput(cause: unknown, url: string, pausedMs: number): unknown {
   if (!isUnreachable(cause) || pausedMs < 1_000 || systemErrorCode(cause.cause) === 'ECONNREFUSED') return cause;
   if (cause.context['isConnected'] === false) return cause;
   return reworded(cause, {
@@ -238,41 +267,46 @@ function withPause(cause: unknown, url: string, pausedMs: number): unknown {
 }
 
 export interface FetchOptions {
-  /** The nodes. If one fails during the transfer, the next one continues. */
+  /** The nodes, in the order in which to try them. If a node fails during the transfer, the next resumes it. */
   readonly clients: readonly NodeClient[];
   readonly name: string;
   readonly version?: number | undefined;
-  /** Uses the node's own replica of the metadata, which works without a majority. */
+  /** Look the file up in the node's own replica of the metadata. That works without a majority, but may be stale. */
   readonly local?: boolean | undefined;
-  /** In the format of HTTP: `bytes=0-99`. */
+  /** The value of an HTTP `Range` header, such as `bytes=0-99`. */
   readonly range?: string | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Asks for the description of the version that the inventory has. */
+  /** Ask the node for the `facts` of the version: the metadata that a backup records about it. */
   readonly wantsFacts?: boolean | undefined;
-  /** Called once, before the content. Nodes of older releases send no `facts`. */
+  /** Called once, before the first `write`. Nodes of older releases send no `facts`. */
   readonly onFound: (found: Found, facts: object | undefined) => Promise<void> | void;
-  /** Writes the next bytes. Later ones wait for its promise. */
+  /** Receives the next piece of content. The download waits for its promise, which provides backpressure. */
   readonly write: (bytes: Buffer) => Promise<void>;
-  /** `write` does not keep the bytes, so their memory is used again. */
+  /** Set this if `write` does not keep the bytes. Each piece's memory is then freed as soon as it is written. */
   readonly freesPieces?: boolean | undefined;
 }
 
-/** The description of the file, from the node. */
+/** Describes the version that is being downloaded. */
 export interface Found {
   readonly version: number;
-  /** The hash of the whole version. Empty before it was read: the version was stored in parts. */
+  /**
+   * The hash of the whole version, even if only a range is read. The node does not know it for a version that was
+   * stored in parts. It is then empty, except in the result of a download of the whole file.
+   */
   readonly sha256: string;
   /** The length of the range or of the whole file. */
   readonly bytes: number;
 }
 
+/** What the first response said about a download. A resumed request must continue this version and range. */
 interface Begun extends Found {
   /** The offset of the first byte in the file. */
   readonly from: number;
+  /** False if a range was requested. */
   readonly isWhole: boolean;
 }
 
-/** How far a download has come. */
+/** The progress of a download, which is kept across requests and nodes. */
 interface Download {
   readonly hash: Hash;
   begun?: Begun;
@@ -280,10 +314,12 @@ interface Download {
 }
 
 /**
- * Reads a file, or a part of it, through a node. If the transfer breaks off, the next node continues at the same place.
- * The nodes are asked again as long as bytes arrive, because a node also cuts off a reader that pauses. A whole file is
- * compared with its SHA-256.
- * @throws GrpError DFS_CUT_SHORT, DFS_ALTERED, errors of the node, and those of `write`
+ * Downloads a file or a range of it. A whole file is compared with its SHA-256 at the end, so `write` may have received
+ * wrong bytes by the time that this throws.
+ *
+ * If the transfer breaks off, the next node resumes it. After the last node, another round starts as long as the
+ * previous round received any bytes. That is needed because a healthy node also disconnects a reader that pauses.
+ * @throws GrpError DFS_CUT_SHORT, DFS_ALTERED, the errors of the node, and whatever `onFound` or `write` throws
  */
 export async function fetchFile(options: FetchOptions): Promise<Found> {
   const download: Download = { hash: newHash(), received: 0 };
@@ -298,9 +334,9 @@ export async function fetchFile(options: FetchOptions): Promise<Found> {
       if (begun === undefined) throw cause;
       if (movesOn(cause) && received > before) continue;
 
-      // Newer versions have replaced the one that is read, so no node has the rest of it.
+      // Newer versions have displaced the version that was being read, so no node has the rest of it.
       const isReplaced = options.version === undefined && cause instanceof GrpError && cause.kind === 'not-found';
-      // A node that has broken off refuses the rest, for example because it is corrupt.
+      // An earlier round broke off, and this round got nothing more, for example because the rest is corrupt.
       const isRestRefused = before > 0 && received === before;
       if (!movesOn(cause) && !isReplaced && !isRestRefused) throw cause;
       throw cliError('DFS_CUT_SHORT', { context: { received, expected: begun.bytes }, cause });
@@ -308,11 +344,12 @@ export async function fetchFile(options: FetchOptions): Promise<Found> {
   }
 }
 
+/** Asks one node for the bytes that `download` still lacks, and passes them to `write`. */
 async function fetchRest(client: NodeClient, download: Download, options: FetchOptions): Promise<Found> {
   const query = { version: download.begun?.version ?? options.version, local: options.local || undefined };
   const response = await client.download(filePath(options.name, query), {
-    // The node need not compute the SHA-256, because it is compared here.
     headers: {
+      // This client verifies the SHA-256, so the node only has to check the CRC of each frame.
       'grp-verify': 'frames',
       'grp-facts': String(options.wantsFacts === true),
       ...objectHeaders,
@@ -321,9 +358,10 @@ async function fetchRest(client: NodeClient, download: Download, options: FetchO
     ...(options.signal && { signal: options.signal }),
   });
   const sent = parseBegun(response, options.range === undefined);
-  const begun = (download.begun ??= sent);
+  download.begun ??= sent;
+  const { begun } = download;
   try {
-    if (begun === sent) await announce(begun, response, options).catch(failWrite);
+    if (begun === sent) await callOnFound(begun, response, options).catch(failWrite);
     if (sent.from !== begun.from + download.received) throw new Error('the response has another range');
     for await (const bytes of response as AsyncIterable<Buffer>) {
       download.received += bytes.length;
@@ -335,24 +373,24 @@ async function fetchRest(client: NodeClient, download: Download, options: FetchO
   } catch (cause) {
     response.destroy();
     if (cause instanceof WriteFailed) throw cause;
-    if (download.received < begun.bytes) throw unreachable(client.url, cause as Error, true);
+    if (download.received < begun.bytes) throw unreachable(client.url, cause as Error, /* isConnected */ true);
   }
-  return checked(begun, download.hash.digest('hex'));
+  return verifyDownload(begun, download.hash.digest('hex'));
 }
 
-async function announce(found: Found, { headers }: IncomingMessage, { onFound }: FetchOptions): Promise<void> {
+async function callOnFound(found: Found, { headers }: IncomingMessage, { onFound }: FetchOptions): Promise<void> {
   const facts = headers['grp-facts'];
   await onFound(found, typeof facts === 'string' ? (JSON.parse(decodeURIComponent(facts)) as object) : undefined);
 }
 
-/** The target has failed, so another node would not help. */
+/** Wraps an error from `onFound` or `write`, so that it is not mistaken for a failure of the node and retried. */
 class WriteFailed extends Error {}
 
 function failWrite(cause: unknown): never {
   throw new WriteFailed('', { cause });
 }
 
-/** False if other nodes would give the same response. True if the node is down, or could not reach the store. */
+/** Whether another node may succeed with a read after this error: the node is down, or could not reach the store. */
 export function mayReadElsewhere(cause: unknown): boolean {
   return cause instanceof GrpError && (cause.kind === 'unreachable' || cause.kind === 'no-quorum');
 }
@@ -374,19 +412,20 @@ function parseBegun({ headers }: IncomingMessage, isWhole: boolean): Begun {
   };
 }
 
-function checked({ version, sha256, bytes, isWhole }: Begun, found: string): Found {
-  // The node compares each part with its own SHA-256.
+/** Compares the hash `found` of the received bytes with the expected hash, and returns the result of the download. */
+function verifyDownload({ version, sha256, bytes, isWhole }: Begun, found: string): Found {
+  // A version that was stored in parts has no hash to compare with. The node verifies each of its parts instead.
   if (isWhole && sha256 !== '' && found !== sha256) {
     throw cliError('DFS_ALTERED', { context: { found, expected: sha256 } });
   }
   return { version, sha256: isWhole ? found : sha256, bytes };
 }
 
-// Files in memory, for the demo and for tests.
+// The helpers below are mainly for the demo and for tests.
 
 const responseTimeoutMs = 10_000;
 
-/** Stores bytes as a file. @throws GrpError as `sendFile` */
+/** Stores a buffer as a file. @throws GrpError the errors of `sendFile` */
 export async function putBytes(
   clients: readonly NodeClient[],
   name: string,
@@ -398,7 +437,7 @@ export async function putBytes(
   return sendFile({ clients, name, source, ...options });
 }
 
-/** The bytes of a file. @throws GrpError as `fetchFile` */
+/** Downloads a file into memory. @throws GrpError the errors of `fetchFile` */
 export async function getBytes(
   clients: readonly NodeClient[],
   name: string,
@@ -410,7 +449,7 @@ export async function getBytes(
   return { ...found, content: Buffer.concat(parts) };
 }
 
-/** A file and its replicas, from the first node that responds. */
+/** Fetches the description of a file and its replicas from the first node that responds. */
 export async function fetchStat(clients: readonly NodeClient[], name: string): Promise<StatDocument> {
   return anyResponse(clients, (client) => client.ask(dfsApi.stat, { name }));
 }
@@ -420,7 +459,7 @@ export async function fetchRepair(clients: readonly NodeClient[]): Promise<Repai
 }
 
 /**
- * Waits until no replica is missing and no node is awaited, and `also` holds.
+ * Waits until the store reports that its repair is idle, and `also` returns true for that status.
  * @throws GrpError CLUSTER_WAIT_TIMEOUT
  */
 export async function untilRepaired(
@@ -445,7 +484,7 @@ function anyResponse<Document extends object>(
   return group.ask(send, { isRepeatable: true, timeoutMs: responseTimeoutMs });
 }
 
-/** Loads `node:crypto` only now, because it would delay each command of the topic. */
+/** Loads `node:crypto` on first use, because a static import would slow down the start of every `grp dfs` command. */
 function newHash(): Hash {
   return process.getBuiltinModule('node:crypto').createHash('sha256');
 }

@@ -1,3 +1,18 @@
+// Defines the `grp dfs` commands, which work with the replicated file store. commands.ts registers the table
+// `dfsCommands` at the end of this file.
+//
+// A command that only sends one request, such as `ls` or `stat`, is generated from its HTTP route by `buildCommand`.
+// The commands that transfer content are written out here, with their help texts, flags and output. Other files do most
+// of their work:
+// - files.ts uploads and downloads single files, for `put`, `get`, `get-versions` and `cat`.
+// - put-directory.ts and export.ts copy whole directories.
+// - backup.ts and restore-report.ts are the entry points for `backup` and `restore`.
+//
+// `rm` is defined in remove.ts, and `repair` and `setrep` in replicas.ts. A module that only one command needs is
+// usually imported when that command runs, so that the others start faster.
+//
+// Transfers run inside `transfer`, which shows the progress and handles Ctrl-C. Its option `leftover` returns what to
+// tell the user after an interruption: the state in which things were left, and what to do next.
 import { stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { fromUtf8 } from '@grp/core/wire';
@@ -19,7 +34,10 @@ import { DfsCommand } from './base.ts';
 import { removeCommand } from './remove.ts';
 import { DfsRepair, DfsSetrep } from './replicas.ts';
 
-/** Converts `0-99`, `100-` or `-100` to a range of HTTP: `bytes=…`. @throws GrpError DFS_RANGE */
+/**
+ * Converts `0-99`, `100-` or `-100` to the value of an HTTP `Range` header, such as `bytes=0-99`.
+ * @throws GrpError DFS_RANGE
+ */
 export function parseRange(text: string): string {
   const match = /^(\d{0,15})-(\d{0,15})$/.exec(text.trim());
   const [, first = '', last = ''] = match ?? [];
@@ -50,6 +68,7 @@ Exit code 1: some files could not be read. The command lists them; all others ar
       ...report.missing.map(({ name, problem }) => `MISSING ${sanitizeText(name, { lengthMax: 1_100 })}: ${problem}`),
     ].join('\n');
     if (args.file !== '-') return this.show(document('grp.dfs.backup/1', { path, ...report }), () => text);
+    // The backup itself went to stdout, so the summary goes to stderr.
     this.say(text);
     return undefined;
   },
@@ -82,12 +101,12 @@ Exit code 1: some files are missing.`,
     this.sayIfLocal(report.local);
     if (report.missing.length > 0) process.exitCode = 1;
     return this.show(document('grp.dfs.export/1', { dir, ...report }), () =>
-      reportText(dir, flags.prefix ?? '', report),
+      exportReportText(dir, flags.prefix ?? '', report),
     );
   },
 });
 
-function reportText(dir: string, prefix: string, { files, bytes, missing, renamed }: ExportReport): string {
+function exportReportText(dir: string, prefix: string, { files, bytes, missing, renamed }: ExportReport): string {
   const shown = (name: string): string => sanitizeText(name, { lengthMax: 1_100 });
   const isUnmatched = prefix !== '' && files === 0;
   const whole = isUnmatched ? `No name in the store starts with ${shown(prefix)}.` : 'Nothing is missing.';
@@ -125,9 +144,9 @@ To save all files of a directory: grp dfs export DIR --prefix logs/`,
     const range = flags.range === undefined ? undefined : parseRange(flags.range);
     const clients = await this.clients(flags);
     const common = { clients, name, version: flags.version, local: flags.local, range, freesPieces: true };
-    const exporting = (prefix: string): string =>
+    const directoryHint = (prefix: string): string =>
       `To save its files: ${this.commandText(`export copy --prefix ${shellWord(prefix)}`, flags)}`;
-    const fetch = (options: FetchOptions) => this.unlessDirectory(fetchFile(options), name, flags, exporting);
+    const fetch = (options: FetchOptions) => this.unlessDirectory(fetchFile(options), name, flags, directoryHint);
     if (args.dst === '-') {
       if (this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
       await fetch({ ...common, onFound: () => {}, write: writeToStdout });
@@ -154,10 +173,10 @@ To save all files of a directory: grp dfs export DIR --prefix logs/`,
   },
 });
 
-/** One response of a node lists no more. */
+/** The most versions that a node lists in one response. */
 const versionsMax = 1_000;
 
-/** Cuts a name to the 255 bytes that file systems allow, between two characters. */
+/** Truncates a name to the 255 bytes that file systems allow, without splitting a character. */
 function fittingName(name: string): string {
   return name.slice(0, new TextEncoder().encodeInto(name, new Uint8Array(255)).read);
 }
@@ -196,7 +215,8 @@ If the store keeps fewer than N versions, the command saves all of them. It keep
     });
     const leftover = () => ['some versions are not saved', `Those in ${folder} are whole. Get them again.`] as const;
     const saved: { order: number; version: number; bytes: number; sha256: string; path: string }[] = [];
-    // The oldest one first, because a put deletes it first. Nodes of older releases do not say the order.
+    // Download the oldest version first, because a concurrent put would delete it first. `order` is a version's rank
+    // among the kept versions, where 1 is the oldest. Nodes of older releases do not send it.
     for (const [index, { version, order = kept.length - index }] of [...kept.slice(0, count).entries()].toReversed()) {
       const file = fittingName(`${order}-v${version}-${posix.basename(name)}`);
       const { result, path } = await transfer(
@@ -268,6 +288,7 @@ With -r, stores all files below a directory; DIR/. leaves the directory's own na
       const { leftoverOfPut, mayBeLost, prefixOfPut, putDirectory, putReportText } = await import('./put-directory.ts');
       const place = { dir: args.src, prefix: await prefixOfPut(args.src, args.name) };
       const storedName = (name: string) => this.storedName(flags, name);
+      // `--skip-unchanged` must not skip a file whose replicas are lost, so fetch what the store knows about losses.
       const repair = flags['skip-unchanged'] && (await this.ask(flags, (client) => client.ask(dfsApi.repair, {})));
       const options = {
         ...place,
@@ -320,13 +341,12 @@ With -r, stores all files below a directory; DIR/. leaves the directory's own na
   },
 });
 
-/** The new version, for people. */
 function putText({ name, version, bytes, sha256, replicas }: PutDocument): string {
   const where = replicas.length === 0 ? '' : `, on ${replicas.join(', ')}`;
   return `${sanitizeText(name)}: version ${version}, ${bytesText(bytes)}${sanitizeText(where)}\nsha256 ${sanitizeText(sha256)}`;
 }
 
-/** A flag that may be given several times. Names can contain commas. */
+/** Defines a flag that can be repeated. A comma-separated list would not work, because names can contain commas. */
 function several(description: string, helpValue: string) {
   return Flags.string({
     description: `${description}; can be repeated`,
@@ -349,7 +369,7 @@ Exit code 1: the store has other versions of a file, a version stays unreadable,
   args: { file: argument('a file that "dfs backup" wrote, or - for stdin') },
   flags: {
     check: toggle('only check the file'),
-    // Not --name, because GRP_NAME is the name of the node on many hosts.
+    // Not called --name, because its variable would be GRP_NAME, which many hosts set to the node's name.
     only: several('restore the file with this name', 'NAME'),
     prefix: several('restore the files whose names start with this', 'PREFIX'),
     bucket: several('restore this bucket, with its settings', 'NAME'),
@@ -383,7 +403,11 @@ To list them: grp dfs versions NAME`,
   async run({ args, flags }) {
     const version = parseWhole(args.version, 1, Number.MAX_SAFE_INTEGER);
     const name = await this.storedName(flags, args.name);
-    const put = await this.ask(flags, (client) => client.ask(dfsApi.restoreVersion, { name, version }), false);
+    const put = await this.ask(
+      flags,
+      (client) => client.ask(dfsApi.restoreVersion, { name, version }),
+      /* isRepeatable */ false,
+    );
     if (put.loweredFrom !== undefined) {
       this.say(
         `Too few file servers run for its ${put.loweredFrom} replicas, so it has the default number. "dfs setrep" changes that.`,
@@ -393,6 +417,7 @@ To list them: grp dfs versions NAME`,
   },
 });
 
+/** The most content that `dfs cat --json` prints. It has to hold all of it in memory. */
 const jsonBytesMax = 8_388_608;
 
 export const dfsCommands = {

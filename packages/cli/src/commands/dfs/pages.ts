@@ -1,13 +1,18 @@
-// Lists that a node sends in pages.
+// Joins the pages in which a node returns long lists of files or versions.
 import { dfsApi } from '@grp/dfs-server/api';
 
-/** For each route, the field with its list, and the parameter that takes the `next` of the page before. */
-const pagings = new Map<object, readonly [list: string, place: string]>([
+/**
+ * For each paged route: the response field that has the list, and the parameter that takes the previous page's `next`.
+ */
+const pagings = new Map<object, readonly [list: string, cursor: string]>([
   [dfsApi.ls, ['files', 'after']],
   [dfsApi.versions, ['versions', 'before']],
 ]);
 
-/** Sends a request. If it asks for a list without a `limit`, the response has the items of all pages. */
+/**
+ * Sends a request through `ask`. If the route is paged and the input has no `limit`, also fetches all further pages,
+ * and returns them as one response.
+ */
 export async function allPages<Input extends object, Result extends object>(
   route: object,
   input: Input,
@@ -17,10 +22,10 @@ export async function allPages<Input extends object, Result extends object>(
   const paging = pagings.get(route);
   if (paging === undefined || Reflect.get(input, 'limit') !== undefined) return page;
 
-  const [list, place] = paging;
+  const [list, cursor] = paging;
   const lists: unknown[] = [Reflect.get(page, list)];
   while (Reflect.get(page, 'next') !== undefined) {
-    page = await ask({ ...input, [place]: Reflect.get(page, 'next') });
+    page = await ask({ ...input, [cursor]: Reflect.get(page, 'next') });
     lists.push(Reflect.get(page, list));
   }
   return { ...page, [list]: lists.flat() };

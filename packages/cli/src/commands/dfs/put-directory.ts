@@ -1,4 +1,10 @@
-// Stores all files below a directory: the counterpart of `export.ts`.
+// Implements `grp dfs put -r`, which stores all files below a local directory. export.ts does the reverse.
+//
+// It first walks the directory, which gives the total size for the progress bar, and then uploads several files
+// concurrently. Each file is a separate put, so an interrupted command leaves some files stored and others not.
+//
+// A problem with one local file is added to the report, and the command continues. An error from the store ends the
+// command, because the next file would fail too.
 import { lstat, readdir, realpath } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { finished } from 'node:stream/promises';
@@ -11,7 +17,7 @@ import type { TransferProgress } from '../../frame/transfer.ts';
 import { checkName, unicodeVariants, openSource, sendFile } from './files.ts';
 import { parsePath } from '../../frame/values.ts';
 
-/** How many files are sent at the same time, because small ones mostly wait for the disks. */
+/** How many files are uploaded concurrently. A small file spends most of its time waiting for the disks. */
 const filesAtOnce = 8;
 
 const repeatHint = 'Repeat the command. With --if-absent, it leaves out the names that the store has.';
@@ -20,13 +26,13 @@ const repeatHint = 'Repeat the command. With --if-absent, it leaves out the name
 export interface PutReport {
   files: number;
   bytes: number;
-  /** With `--if-absent`: the number of files whose names the store has. */
+  /** With `--if-absent`: how many files were left out because the store already has their name. */
   existing: number;
-  /** With `--skip-unchanged`: the number of files whose content the store has. */
+  /** With `--skip-unchanged`: how many files were left out because their newest version has the same content. */
   unchanged?: number;
   /** Files and directories that could not be read, or whose names the store does not allow. */
   readonly missing: { readonly path: string; readonly problem: string }[];
-  /** Everything that a store of files cannot hold, such as links. */
+  /** What was left out on purpose: links, special files, empty directories and the directory of the local cluster. */
   readonly skipped: { readonly path: string; readonly reason: string }[];
 }
 
@@ -39,22 +45,25 @@ interface LocalFile {
 interface PutOptions {
   readonly clients: readonly NodeClient[];
   readonly dir: string;
-  /** From `prefixOfPut`. */
+  /** What the names in the store begin with. See `prefixOfPut`. */
   readonly prefix: string;
-  /** The directory of the local cluster, which has its keys and the store's own data. */
+  /** The directory of the local cluster. It is skipped, because it has the cluster's keys and the store's own data. */
   readonly clusterDir: string;
   readonly conditions: Pick<Parameters<typeof sendFile>[0], 'ifAbsent' | 'replicas' | 'keep'>;
-  /** The form of a name that the store has already: see `unicodeVariants`. */
+  /** Returns the Unicode form of a name that the store already uses. See `DfsCommand.storedName`. */
   readonly storedName: (name: string) => Promise<string>;
-  /** With `--skip-unchanged`: describes the newest version of a file. */
+  /** Set only with `--skip-unchanged`. Fetches the description of the newest version of a file. */
   readonly stat?: (name: string) => Promise<StatDocument>;
   readonly signal: AbortSignal;
   readonly progress: TransferProgress;
 }
 
 /**
- * What the names in the store begin with. The rules are those of `cp -r`: `photos` alone gives `photos/`, with `old` it
- * gives `old/`, and with `old/` it gives `old/photos/`. `photos/.` means the content, so its own name is left out.
+ * Returns the prefix of the names under which the files of `dir` are stored. The rules follow `cp -r`:
+ * - `put -r photos` gives `photos/`.
+ * - `put -r photos old` gives `old/`.
+ * - `put -r photos old/` gives `old/photos/`.
+ * - `put -r photos/. old/` gives `old/`, because `photos/.` stands for the content of the directory.
  * @throws GrpError DFS_NAME_INVALID
  */
 export async function prefixOfPut(dir: string, given: string | undefined): Promise<string> {
@@ -65,14 +74,13 @@ export async function prefixOfPut(dir: string, given: string | undefined): Promi
   return ['', '.', '..'].includes(own) ? (given ?? '') : checkName(`${given ?? ''}${own}/`);
 }
 
-/** What the user reads after Ctrl-C. */
+/** What the user is told after Ctrl-C. */
 export function leftoverOfPut(): readonly [what: string, hint: string] {
   return ['some files are not stored', `Those in the store are whole. ${repeatHint}`];
 }
 
 /**
- * Stores each file below a directory. A file that cannot be read is listed in the result. An error of the store ends the
- * work, because the next file would fail, too.
+ * Stores each file below a directory. If the store fails, waits for the uploads in flight and throws the first error.
  */
 export async function putDirectory(options: PutOptions): Promise<PutReport> {
   const { signal, progress } = options;
@@ -87,7 +95,8 @@ export async function putDirectory(options: PutOptions): Promise<PutReport> {
   const files = await findFiles(options, report);
   progress.total = files.reduce((sum, { bytes }) => sum + bytes, 0);
 
-  // Two local files whose names look alike must not become two versions of one file.
+  // A local directory can have two files whose names differ only in their Unicode form. Those keep their exact names,
+  // because `storedName` could turn them into two versions of one file.
   const names = new Set(files.map(({ name }) => name));
   const resolveName = async (name: string): Promise<string> =>
     unicodeVariants(name).some((form) => names.has(form)) ? name : options.storedName(name);
@@ -111,7 +120,10 @@ export async function putDirectory(options: PutOptions): Promise<PutReport> {
   return report;
 }
 
-/** Lists the regular files, and adds everything else to the report. It follows no link, which may lead anywhere. */
+/**
+ * Returns the regular files below `dir`, and adds to the report whatever it skips or cannot read. It does not follow
+ * symbolic links, because they may lead anywhere.
+ */
 async function findFiles({ dir, prefix, clusterDir, signal }: PutOptions, report: PutReport): Promise<LocalFile[]> {
   const files: LocalFile[] = [];
   const cluster = await realpath(clusterDir).catch(() => undefined);
@@ -141,7 +153,10 @@ async function findFiles({ dir, prefix, clusterDir, signal }: PutOptions, report
   return files;
 }
 
-/** Stores one file, and adds the result to the report. @param options a node that fails moves to the end of `clients` */
+/**
+ * Stores one file, and adds the outcome to the report. A node that fails is moved to the end of `clients`, which all
+ * workers share, so that later files try it last.
+ */
 async function putFile(
   { clients, conditions, stat, signal, progress }: PutOptions & { readonly clients: NodeClient[] },
   { path, name, bytes }: LocalFile,
@@ -152,6 +167,7 @@ async function putFile(
     countedBytes += more;
     progress.add(more);
   };
+  // Work on a copy, because other workers may reorder `clients` during this upload.
   const order = [...clients];
   let attempt = 0;
   const onRestart = (): void => {
@@ -172,21 +188,29 @@ async function putFile(
     report.bytes += stored.bytes;
   } catch (cause) {
     const code = cause instanceof GrpError ? cause.code : undefined;
-    const isOfFile = code === undefined ? systemErrorCode(cause) !== undefined : code.startsWith('DFS_SOURCE_');
+    const isLocalProblem = code === undefined ? systemErrorCode(cause) !== undefined : code.startsWith('DFS_SOURCE_');
     if (signal.aborted) throw cause;
     if (code === 'DFS_CONFLICT' && conditions.ifAbsent === true) report.existing++;
-    else if (isOfFile) report.missing.push({ path, problem: problemIn(cause) });
+    else if (isLocalProblem) report.missing.push({ path, problem: problemIn(cause) });
     else throw cause;
   }
+  // Count the file's full size as progress, even if it was not sent completely.
   count(bytes - countedBytes);
 }
 
-/** Whether the replicas of a file must be read, because nodes up to 0.5.0 call a corrupt one `live`. The store names only some losses. */
+/**
+ * Whether a file may be among those that have no good replica. `lost` counts such versions, but `gone` names only some
+ * of them. `--skip-unchanged` has the replicas of these files verified, because nodes up to 0.5.0 otherwise report a
+ * corrupt replica as `live`.
+ */
 export function mayBeLost({ lost, gone = [] }: Pick<RepairDocument, 'lost' | 'gone'>, name: string): boolean {
   return lost > gone.length || gone.some((one) => one.name === name);
 }
 
-/** Whether the newest version has the content of the file. One that has lost all its replicas does not count. */
+/**
+ * Whether the newest version in the store has the same content as the local file. Returns false if that version has no
+ * live replica, so that the file is stored again.
+ */
 async function isUnchanged(
   file: LocalFile,
   stat: NonNullable<PutOptions['stat']>,
@@ -203,7 +227,7 @@ async function isUnchanged(
   return sha256() === stored.sha256;
 }
 
-/** Why a file is not stored, without its path. */
+/** Describes why a file was not stored. The text omits the path, which the report shows next to it. */
 function problemIn(cause: unknown): string {
   if (!(cause instanceof GrpError)) return problemOf(cause);
   const problem = String(cause.context['problem'] ?? cause.message);
@@ -211,14 +235,13 @@ function problemIn(cause: unknown): string {
   return cause.code === 'DFS_SOURCE_CHANGED' ? `it changed while it was read: ${problem}` : problem;
 }
 
-/** Adds to an error of the store how far the command has come. */
+/** Extends an error from the store with the number of files that are already stored, and a hint on how to resume. */
 function withCount(cause: unknown, stored: number, all: number): unknown {
   if (!(cause instanceof GrpError) || stored === 0) return cause;
   const message = `${cause.message} The store has ${stored} of the ${plural(all, 'file')}.`;
   return reworded(cause, { message, hint: [cause.hint, repeatHint].filter(Boolean).join(' ') });
 }
 
-/** The report, for people. */
 export function putReportText(
   prefix: string,
   { files, bytes, existing, unchanged = 0, missing, skipped }: PutReport,

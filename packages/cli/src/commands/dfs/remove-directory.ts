@@ -1,4 +1,11 @@
-// Removes all files below a directory of the store: the counterpart of `put-directory.ts`.
+// Removes a list of files for `grp dfs rm -r`, and formats the messages about it. remove.ts lists the files and asks
+// the user for confirmation.
+//
+// Each file is removed by a request of its own, on the condition that it still has the version that was listed. A file
+// that somebody has changed since then therefore stays, and is reported.
+//
+// A plain removal adds a deletion marker, and can be undone while the store keeps the older versions. It is "final" if
+// the file keeps only one version, because the marker then replaces the content. `--erase` deletes all versions.
 import { GrpError, plural, sanitizeText } from '@grp/core';
 import type { ListDocument } from '@grp/dfs-server/api';
 import { bytesText } from '@grp/host/api';
@@ -6,11 +13,14 @@ import { reworded } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import { checkName, filePath, objectHeaders } from './files.ts';
 
-/** How many files are removed at the same time, because each one mostly waits for the disks. */
+/** How many files are removed concurrently. A removal spends most of its time waiting for the disks. */
 const filesAtOnce = 8;
 const namesShownMax = 5;
 
-/** A file, as it was when the person confirmed its removal. */
+/**
+ * A file as it was listed before the user confirmed the removal. `removedAs` is set if the file is already removed
+ * (`--removed`), and is the version number of its deletion marker.
+ */
 export type ListedFile = Pick<
   ListDocument['files'][number],
   'name' | 'version' | 'bytes' | 'removalIsFinal' | 'removedAs'
@@ -20,23 +30,23 @@ export type ListedFile = Pick<
 export interface RemovalReport {
   files: number;
   bytes: number;
-  /** The names of files that got a new version after they were listed. They stay. */
+  /** The names of the files that were left alone, because somebody changed them after they were listed. */
   readonly changed: string[];
 }
 
 interface RemovalOptions {
   readonly files: readonly ListedFile[];
   readonly erase: boolean;
-  /** Sends a request that may be repeated at another node. */
+  /** Sends a request, and may repeat it at another node. */
   readonly send: (request: (client: NodeClient) => Promise<object>) => Promise<object>;
   readonly signal: AbortSignal;
-  /** Gets each result at once, so that the caller knows them after an interruption. */
+  /** Updated after each file, so that the caller knows how far the removal got if it is interrupted. */
   readonly report: RemovalReport;
 }
 
 /**
- * Removes the listed versions, one file at a time. An error of the store ends the work, because the next file would fail,
- * too. After `signal`, it starts no further request.
+ * Removes the listed files, several at a time. An error from the store ends the work, because the next file would fail
+ * too. If `signal` is aborted, this finishes the requests in flight and returns without an error.
  */
 export async function removeFiles(options: RemovalOptions): Promise<void> {
   const { files, signal, report } = options;
@@ -66,19 +76,21 @@ async function removeFile(
   { erase, send, report }: RemovalOptions,
   { name, version, bytes, removedAs }: ListedFile,
 ): Promise<void> {
-  // The same id for every attempt, so that a repeated request does not conflict with itself.
+  // All attempts use the same request id. Otherwise, a retry of a removal that has succeeded would be a conflict.
   const path = filePath(name, {
     'if-version': removedAs ?? version,
     erase: erase || undefined,
     'request-id': crypto.randomUUID(),
   });
-  const isPath = await checkName(name).then(Boolean, () => false); // S3 clients can store other names
+  // S3 clients can store names that are not valid paths. The node accepts those only with `objectHeaders`.
+  const isPath = await checkName(name).then(Boolean, () => false);
 
   try {
     await send((client) => client.delete(path, isPath ? {} : objectHeaders));
   } catch (cause) {
     if (!(cause instanceof GrpError) || !['DFS_CONFLICT', 'DFS_NOT_FOUND'].includes(cause.code)) throw cause;
-    // Somebody else may have removed the file. Then it is gone, but its versions are not erased.
+    // If somebody else has removed the file, treat that as success. With `--erase`, report the file as changed instead,
+    // because its versions may not have been erased.
     const isGone =
       cause.code === 'DFS_NOT_FOUND' || cause.context['deleted'] === true || cause.context['version'] === 0;
     if (!isGone || erase) return void report.changed.push(name);
@@ -87,14 +99,14 @@ async function removeFile(
   report.bytes += bytes;
 }
 
-/** What the command is about to do, such as `remove 2 files (5 B): a/1, a/2`. */
+/** Describes what the command is about to do, such as `remove 2 files (5 B): a/1, a/2`. */
 export function removalText(files: readonly ListedFile[], erase: boolean): string {
   const size = `${plural(files.length, 'file')} (${bytesText(files.reduce((sum, { bytes }) => sum + bytes, 0))})`;
   if (erase) return `permanently erase all versions of ${size}: ${namesText(files)}`;
   return [`remove ${size}: ${namesText(files)}`, finalText(files)].filter(Boolean).join('. ');
 }
 
-/** The warning before a removal without `--erase`. Undefined: it can be undone. */
+/** Returns a warning about the files whose plain removal cannot be undone, or undefined if there are none. */
 export function finalText(files: readonly ListedFile[]): string | undefined {
   const final = files.filter(({ removalIsFinal }) => removalIsFinal);
   if (final.length === 0) return undefined;
@@ -106,7 +118,10 @@ function namesText(files: readonly ListedFile[]): string {
   return names.join(', ') + (files.length > namesShownMax ? ` and ${files.length - namesShownMax} more` : '');
 }
 
-/** The report, for people. */
+/**
+ * Formats the report for the terminal.
+ * @param wereRemoved whether the command ran with `--removed`, which makes the hint about that flag unnecessary
+ */
 export function removalReportText(
   { files, bytes, changed }: RemovalReport,
   erase: boolean,

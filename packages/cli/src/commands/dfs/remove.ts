@@ -1,4 +1,10 @@
-// `grp dfs rm`, for a file or a directory.
+// The command `grp dfs rm` and its hidden alias `grp dfs delete`.
+//
+// Without `-r`, it removes one file and does not ask. With `-r`, it lists the files below a directory, asks for
+// confirmation, and passes the list to remove-directory.ts.
+//
+// A removal can normally be undone for a while, but it is "final" for a file that keeps only one version. The command
+// looks that up before it removes anything, so that it can warn the user.
 import { createInterface } from 'node:readline';
 import { shellWord } from '@grp/core';
 import { dfsApi, fileQuery } from '@grp/dfs-server/api';
@@ -25,8 +31,10 @@ import {
 
 type RemoveFlags = GlobalFlags & { readonly erase: boolean; readonly yes: boolean; readonly removed: boolean };
 
+/** With `--json`, the longest time for which `listFile` may delay a removal. */
 const scriptListTimeoutMs = 5_000;
 
+/** Builds the command under the name `verb`, which is `rm` or `delete`. */
 export function removeCommand(verb: string, summary: string) {
   return command(DfsCommand, {
     summary,
@@ -60,17 +68,18 @@ ${removedHint}`,
 
       const query = { 'if-version': flags['if-version'], erase: flags.erase || undefined };
       const name = await this.storedName(flags, args.name);
-      const group = new GroupClient(await this.clients(flags)); // once, because a TLS file can be a pipe
+      // Both requests share these clients. Opening them reads the TLS files, and a pipe can be read only once.
+      const group = new GroupClient(await this.clients(flags));
       const timeoutMs = flags.timeout ?? transferTimeoutMs;
       const listed = flags.erase ? [] : await listFile(this, group, name, timeoutMs);
       warnIfFinal(this, listed);
 
       const path = filePath(name, query);
       const remove = (client: NodeClient) => client.delete<{ readonly name: string; readonly version: number }>(path);
-      const recursive = (prefix: string): string =>
+      const directoryHint = (prefix: string): string =>
         `To remove its files: ${this.commandText(`rm -r ${shellWord(prefix)}`, flags)}`;
       const removal = group.ask(remove, { isRepeatable: false, timeoutMs });
-      const removed = await this.unlessDirectory(removal, args.name, flags, recursive);
+      const removed = await this.unlessDirectory(removal, args.name, flags, directoryHint);
       return this.show({ ...removed, ...finalField(listed) }, () =>
         query.erase ? 'Erased, with all its versions.' : `Removed, as version ${removed.version}.`,
       );
@@ -78,7 +87,10 @@ ${removedHint}`,
   });
 }
 
-/** With `--json`, the list only adds a field. So it must not fail the removal, or delay it for long. */
+/**
+ * Looks up a file to find out whether its removal is final. Returns an empty list if it does not exist. With `--json`,
+ * the answer only adds a field to the result, so the lookup gets a short timeout and its errors are ignored.
+ */
 async function listFile(grp: DfsCommand, group: GroupClient, name: string, timeoutMs: number) {
   const send = (client: NodeClient) => client.ask(dfsApi.ls, { prefix: name, limit: 1 });
   const list = async (ms: number): Promise<readonly ListedFile[]> => {
@@ -89,7 +101,7 @@ async function listFile(grp: DfsCommand, group: GroupClient, name: string, timeo
   return list(Math.min(timeoutMs, scriptListTimeoutMs)).catch(() => []);
 }
 
-/** The warning for `--json`, which leaves stderr empty. */
+/** Returns the field that replaces the warning about a final removal with `--json`, which prints nothing to stderr. */
 function finalField(removed: readonly ListedFile[]): { readonly removalIsFinal?: true } {
   return removed.some(({ removalIsFinal }) => removalIsFinal) ? { removalIsFinal: true } : {};
 }
@@ -115,6 +127,7 @@ async function removeDirectory(grp: DfsCommand, name: string, flags: RemoveFlags
   const { signal, cutShort } = grp.armSignals();
   const report: RemovalReport = { files: 0, bytes: 0, changed: [] };
   await removeFiles({ files, erase, send, signal, report });
+  // If files are left over, a signal has interrupted the removal.
   if (report.files + report.changed.length < files.length) {
     throw cutShort(`${report.files} of the ${files.length} files are removed`, repeatHint);
   }
@@ -128,9 +141,9 @@ async function removeDirectory(grp: DfsCommand, name: string, flags: RemoveFlags
 }
 
 /**
- * `photos` means the files below `photos/`, and a file with this very name, but nothing in `photos-old/`. A name is
- * never empty, so no name means the whole store.
- * @throws GrpError DFS_NOT_FOUND
+ * Lists the files that `rm -r NAME` removes. `photos` selects the files below `photos/` and a file named exactly
+ * `photos`, but nothing in `photos-old/`. The caller rejects an empty name, so the prefix is never the whole store.
+ * @throws GrpError DFS_NOT_FOUND if there are no such files
  */
 async function listDirectory(grp: DfsCommand, name: string, flags: RemoveFlags): Promise<readonly ListedFile[]> {
   const { removed } = flags;
@@ -148,7 +161,10 @@ async function listDirectory(grp: DfsCommand, name: string, flags: RemoveFlags):
   });
 }
 
-/** Asks the person at the terminal. Ctrl-C and Ctrl-D decline. @throws GrpError CLI_USAGE if nobody can be asked */
+/**
+ * Asks the user at the terminal, and returns whether they agree. Ctrl-C and Ctrl-D mean no.
+ * @throws GrpError CLI_USAGE if there is no terminal, or with `--json`
+ */
 async function confirm(grp: DfsCommand, action: string): Promise<boolean> {
   if (!process.stdin.isTTY || !process.stderr.isTTY || grp.jsonEnabled()) {
     throw usageError(`This would ${action}.`, 'Nothing was removed. To confirm without a terminal, add --yes.');

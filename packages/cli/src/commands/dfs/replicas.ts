@@ -1,4 +1,12 @@
-// The commands that have replicas checked, made or deleted, and wait for that.
+// The commands `grp dfs repair`, which has all replicas checked, and `grp dfs setrep`, which changes the replication
+// factor of stored files.
+//
+// Neither command copies any data. The "master", which is the leader of the store's metadata, creates and deletes
+// replicas in the background. A command only starts the work, and then polls the master's repair status until the work
+// is done or has stalled (see `untilCopied`).
+//
+// In a "check", each file server reads all its replicas and reports the damaged ones to the master. `dfs repair` starts
+// a check under a random id, and repeats the request with that id until every server has a result.
 import { setTimeout as pause } from 'node:timers/promises';
 import { defined, plural } from '@grp/core';
 import { dfsApi, repairText, type RepairDocument } from '@grp/dfs-server/api';
@@ -10,22 +18,34 @@ import { parseWhole } from '../../frame/values.ts';
 import { document } from '../../frame/output.ts';
 import { DfsCommand } from './base.ts';
 
-/** `dfs repair` asks this often. After `stalledPollsMax` times, a wait counts as long. */
+/** The interval at which the commands poll for progress. */
 const checkPollMs = 100;
+/**
+ * After this many polls, a check is polled less often, and by default a repair without progress is considered stalled.
+ */
 const stalledPollsMax = 20;
-/** A wait for replicas ends if so many responses show new reports of corruption, and no progress. */
+/** `untilCopied` gives up after this many polls that show new reports of corruption, with no progress in between. */
 const futileReportsMax = 5;
 
 interface CopyWait {
-  /** The master first has a reported replica read again, and is idle meanwhile. */
+  /**
+   * True if a check has just found damaged replicas. The status `idle` then does not end the wait, because the master
+   * may still be having those replicas read again before it acts.
+   */
   readonly isDamaged?: boolean;
-  /** The wait ends after so many equal responses. */
+  /** The wait ends after this many consecutive polls without progress. */
   readonly stillMax?: number;
   readonly onStatus?: (status: RepairDocument) => void;
 }
 
 abstract class ReplicasCommand extends DfsCommand {
-  /** Lets all file servers read their replicas. The result says which of them do, given the state of the store. */
+  /**
+   * Starts a check on all file servers. With `waits`, also waits for its results and for the repairs that follow, and
+   * sets the exit code to 1 if a version cannot be repaired.
+   *
+   * Returns a function that takes a repair status, and gives the fields to add to it: which servers are checking, which
+   * could not be asked, and what they have found.
+   */
   async check(flags: GlobalFlags, waits: boolean) {
     const input = { everywhere: true, ...(waits && { check: crypto.randomUUID() }) };
     const ask = () => this.ask(flags, (client) => client.ask(dfsApi.checkAll, input));
@@ -34,12 +54,13 @@ abstract class ReplicasCommand extends DfsCommand {
     const isDamaged = begun.checked?.some(({ damaged }) => damaged > 0) ?? false;
     const end = begun.checked && (await this.untilCopied(flags, { isDamaged }));
 
-    // Only now is it known which corrupt replicas are the last ones. A node that has restarted has no result any more.
+    // Fetch the results again, because only after the repair is it known which corrupt replicas cannot be replaced. A
+    // node that has restarted has forgotten its result, so keep its earlier result.
     const later = isDamaged ? (await ask()).checked : undefined;
     const checked = begun.checked?.map((one) => later?.find(({ node }) => node === one.node) ?? one);
-    const hasNames = end?.gone !== undefined || checked?.some(({ unrepairable }) => unrepairable !== undefined);
-    if (hasNames || end?.isStuckOnCorruption) process.exitCode = 1;
-    if (!hasNames && end?.isStuckOnCorruption) {
+    const hasNamedLosses = end?.gone !== undefined || checked?.some(({ unrepairable }) => unrepairable !== undefined);
+    if (hasNamedLosses || end?.isStuckOnCorruption) process.exitCode = 1;
+    if (!hasNamedLosses && end?.isStuckOnCorruption) {
       this.say(
         `The repair finds no intact replica of some versions. To save the readable files and list the others: ${invocation()} dfs export DIR`,
       );
@@ -51,6 +72,7 @@ abstract class ReplicasCommand extends DfsCommand {
     return this.#checkEach(flags, begun.node);
   }
 
+  /** Polls until each server that is checking has a result. Returns immediately if the response has no `checked`. */
   async #untilChecked<Check extends Partial<Record<'checked' | 'checking', readonly unknown[] | undefined>>>(
     ask: () => Promise<Check>,
   ) {
@@ -63,7 +85,10 @@ abstract class ReplicasCommand extends DfsCommand {
     return begun;
   }
 
-  /** A node of 0.1.0 checks only itself. */
+  /**
+   * The fallback for a node of release 0.1.0, which checks only itself. Asks each node separately, and returns the same
+   * kind of function as `check`.
+   */
   async #checkEach(flags: GlobalFlags, first: string) {
     const clients = await this.clients(flags);
     const more =
@@ -78,15 +103,24 @@ abstract class ReplicasCommand extends DfsCommand {
   }
 
   /**
-   * Waits while replicas are replaced. Some can never be, so it also ends when nothing has happened for a while, or only
-   * reports of corruption: with a master up to 0.4.0, a corrupt last replica causes one at each attempt to copy it.
+   * Polls the repair status until the master is idle, and returns the last status. Some replicas can never be replaced,
+   * so the wait also ends in two other cases:
+   * - Nothing has changed for `stillMax` polls, and the repair is not copying anything.
+   * - Only the number of corruption reports keeps rising. A master up to release 0.4.0 keeps trying to copy a corrupt
+   *   last replica, and each attempt causes another report.
+   *
+   * In the result, `isStuckOnCorruption` is true if some version appears to have only corrupt replicas left.
    */
   async untilCopied(flags: GlobalFlags, { isDamaged = false, stillMax = stalledPollsMax, onStatus }: CopyWait) {
+    // The distinct values of `rotReported`, the number of corruption reports, since the last progress.
     const reportCounts = new Set<number>();
-    for (let [before, stillCount] = ['', 0]; ; await pause(checkPollMs)) {
+    let before = '';
+    let stillCount = 0;
+    for (; ; await pause(checkPollMs)) {
       const status = await this.request(dfsApi.repair, {}, flags);
       const { idle, copying, copiesDone, underReplicated, overReplicated, rotReported, lost, corrupt = 0 } = status;
-      // The master reports moves only while all its copies belong to them, and nobody has to wait for those.
+      // A "move" is a copy that only balances the servers, and the command does not wait for it. The master reports
+      // moves only while no repair is running, so any copies at that time are not progress.
       const isMoving = status.movesRemaining !== undefined;
       const now = [idle, isMoving ? 'moving' : copiesDone, underReplicated, overReplicated, corrupt].join(' ');
       if (now !== before) reportCounts.clear();
@@ -105,6 +139,7 @@ abstract class ReplicasCommand extends DfsCommand {
   }
 }
 
+/** The minimum time between two progress messages of `dfs setrep`. */
 const progressMs = 1_000;
 
 export const DfsSetrep = command(ReplicasCommand, {
@@ -165,7 +200,8 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
     const end = flags['no-wait']
       ? undefined
       : await this.untilCopied(flags, { stillMax: 5 * stalledPollsMax, onStatus });
-    // The repair counts only the replicas that the running servers could store.
+    // If fewer servers run than the new factor needs, the repair status does not count the replicas that have no server
+    // to go to. In that case, all versions that were found are short of replicas.
     const running = end?.servers.filter(({ up }) => up).length ?? replicas;
     const isShort = running < replicas && found > 0;
     const underReplicated = isShort ? found : end?.underReplicated;
@@ -235,6 +271,8 @@ With --status, the command only shows the state. Idle means that there is nothin
       draw,
       intervalMs: flags.interval ?? watchMsDefault,
       write: (status) => (this.jsonEnabled() ? this.emit(status) : this.print(draw(status))),
+      // `--watch` prints a status again only if this key changes. It ignores all details of a server except whether it
+      // is up.
       key: ({ servers, ...status }) => JSON.stringify([status, servers.map(({ node, up }) => [node, up])]),
     });
   },

@@ -1,4 +1,7 @@
-// Repairs the versions of a backup that the store has, but cannot read.
+// The part of a restore that repairs versions which the store still lists, but of which it has no intact replica.
+//
+// restore.ts uses `claim` to pair versions in the backup with versions in the store. `repairUnreadable` then asks the
+// node which of those are unreadable, and uploads the content from the backup as a new replica for each of them.
 import { groupBy } from '@grp/core/compat';
 import { Discarded, type RestoreLookup, type SavedVersion } from '@grp/dfs/internal';
 import { computeSha256 } from './backup.ts';
@@ -7,21 +10,21 @@ import { findUnreadable, someAtOnce, storeReplica, type Target } from './restore
 /** A version in the store. */
 export type StoredVersion = RestoreLookup['files'][number][number];
 
-/** The versions of one file in the store that no version of the backup has claimed yet. */
+/** The stored versions of one file that are not yet paired with a version in the backup, indexed by their size. */
 export type Unclaimed = ReadonlyMap<number, StoredVersion[]>;
 
-/** A version of the backup, and the same one in the store. */
+/** A version in the backup, and the version in the store that probably has the same content. */
 export interface Pair {
   readonly saved: SavedVersion;
   readonly stored: StoredVersion;
 }
 
-/** The repairs of a restore. */
+/** The outcome of the repairs of one restore. */
 export interface Repairs {
   readonly repaired: { readonly name: string; readonly version: number }[];
-  /** Versions of the store that are still without an intact replica. */
+  /** The versions in the store that still have no intact replica. */
   unreadable: { readonly name: string; readonly version: number; readonly problem: string }[];
-  /** The node has an older release, so nobody has read the versions that were there already. */
+  /** True if the node is too old to verify replicas, so that unreadable versions may have gone unnoticed. */
   unverified?: boolean;
 }
 
@@ -32,7 +35,7 @@ interface Repairing {
   readonly dryRun?: boolean | undefined;
 }
 
-/** Indexes versions by their length. */
+/** Creates the index for `claim`. Deletion markers are left out, because they have no content to repair. */
 export function unclaimedOf(stored: readonly StoredVersion[]): Unclaimed {
   return groupBy(
     stored.filter(({ deleted }) => deleted !== true),
@@ -41,8 +44,12 @@ export function unclaimedOf(stored: readonly StoredVersion[]): Unclaimed {
 }
 
 /**
- * Takes the version that probably has the same content; the node compares it before it stores anything. An earlier restore may
- * have changed its number, or its parts and so its digest, but not its time.
+ * Finds the stored version that probably has the same content as a version in the backup, and removes it from
+ * `unclaimed`. A wrong guess does no harm, because the node verifies the content before it stores a replica.
+ *
+ * Version numbers are not compared, because an earlier restore may have changed them. It may also have changed how the
+ * content is split into parts, and with that its hash, but it has kept the time. So this looks for the same size and
+ * time first, and otherwise for the same size and hash.
  */
 export function claim(unclaimed: Unclaimed, { facts }: SavedVersion): StoredVersion | undefined {
   const versions = facts.deleted === true ? [] : (unclaimed.get(facts.bytes) ?? []);
@@ -53,7 +60,10 @@ export function claim(unclaimed: Unclaimed, { facts }: SavedVersion): StoredVers
   return index < 0 ? undefined : versions.splice(index, 1)[0];
 }
 
-/** Returns the pairs that were unreadable. Their content has been read. */
+/**
+ * Tries to repair the stored versions in `pairs` that have no intact replica, and records the outcomes in the tally.
+ * Returns those pairs, whether or not the repair succeeded. Their content from the backup has been consumed.
+ */
 export async function repairUnreadable(repairing: Repairing, pairs: readonly Pair[]): Promise<readonly Pair[]> {
   const { target, tally, signal } = repairing;
   if (pairs.length === 0) return [];
@@ -72,7 +82,10 @@ export async function repairUnreadable(repairing: Repairing, pairs: readonly Pai
   return unreadable;
 }
 
-/** Returns why the version stays unreadable. */
+/**
+ * Uploads the content from the backup as a replica. Returns undefined on success, and otherwise why the version is
+ * still unreadable. A dry run only checks that the backup has all of the content.
+ */
 async function repair({ target, signal, dryRun }: Repairing, { saved, stored }: Pair): Promise<string | undefined> {
   try {
     if (dryRun === true) return void (await computeSha256(saved.content));

@@ -1,4 +1,5 @@
-// What `grp dfs restore` shows: its progress, its result, and the next steps.
+// The user-facing side of `grp dfs restore`. It runs the restore (restore.ts) or the check of a backup (backup.ts) with
+// a progress bar, sets the exit code, and turns the result into a report that says what to do about each problem.
 import { dirname } from 'node:path';
 import { plural, sanitizeText } from '@grp/core';
 import type { Corruption, MissingVersion } from '@grp/dfs/internal';
@@ -11,9 +12,11 @@ import { whileRestoring } from '../backup/restore-mark.ts';
 import { checkStoreBackup } from './backup.ts';
 import { bucketPrefix, isWhole, keyPrefix, mayHideBuckets, restoreStore, type StoreRestoreOptions } from './restore.ts';
 
+// What the user is told after Ctrl-C.
 const unchanged = () => ['nothing was changed', 'Run the command again.'] as const;
 const unfinished = () => ['some files are not restored', 'Run the same command again: it continues.'] as const;
 
+/** Makes a name safe to print. The internal file of a bucket or an S3 key is described as that bucket or key. */
 function shown(name: string): string {
   const text = sanitizeText(name, { lengthMax: 1_100 });
   if (name.startsWith(bucketPrefix)) return `the bucket ${text.slice(bucketPrefix.length)}`;
@@ -24,6 +27,7 @@ function missingLine({ name, version }: MissingVersion): string {
   return `MISSING ${shown(name)}: the backup could not read version ${version}.`;
 }
 
+/** Describes a gap: a corrupt stretch of the backup in which whole files may have been lost. */
 function gapLine(gap: Corruption['gaps'][number]): string {
   const [from, to] = [gap.after ? shown(gap.after) : 'its start', gap.before ? shown(gap.before) : 'its end'];
   const buckets = mayHideBuckets(gap)
@@ -32,7 +36,7 @@ function gapLine(gap: Corruption['gaps'][number]): string {
   return `CORRUPT at byte ${gap.at}: the backup has lost any files between ${from} and ${to}, with their names.${buckets}`;
 }
 
-/** `--check` */
+/** Implements `--check`, which verifies a backup without contacting a store. */
 export async function checkFiles(grp: GrpCommand, file: string) {
   const { result } = await transfer(grp, { label: file, leftover: unchanged }, ({ signal, progress }) =>
     checkStoreBackup(file, (count) => {
@@ -51,7 +55,9 @@ export async function checkFiles(grp: GrpCommand, file: string) {
   );
 }
 
-/** A restore, or its dry run. */
+/**
+ * Runs a restore or a dry run, and shows its report. The exit code is 1 if anything is left for the user to resolve.
+ */
 export async function restoreFiles(
   grp: GrpCommand,
   options: Omit<StoreRestoreOptions, 'signal' | 'onHead' | 'onBytes'>,
@@ -69,6 +75,9 @@ export async function restoreFiles(
         },
       }),
     );
+  // If the file is part of a backup of the whole cluster, `whileRestoring` marks that backup so that `grp backup` does
+  // not delete it. Restoring all files is the last step of restoring a cluster, so it clears the mark even if an
+  // earlier command has set it.
   const isLastStep = isWhole(options.choice);
   const { result: report } = await (dryRun ? restore() : whileRestoring(dirname(file), restore, { isLastStep }));
 

@@ -1,4 +1,12 @@
-// The requests of a restore to one node, of this release or of an earlier one.
+// The requests that a restore sends to the "target", the node through which it fills the store. restore.ts decides what
+// to restore, and this file hides how that is done on nodes of different releases. The node's side is in
+// dfs-server/src/backup.
+//
+// There are two ways to store versions:
+// - `storeAsSaved` uploads a whole batch in the backup format, and the versions keep their original numbers. `advance`
+//   must first have made those numbers usable.
+// - `storeRenumbered` sends an ordinary put or removal for each version, which therefore gets a new number. It is the
+//   fallback for nodes up to release 0.3.0, and for a store that `advance` could not prepare.
 import { Readable } from 'node:stream';
 import { GrpError, systemClock } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
@@ -15,38 +23,42 @@ import { dfsApi, restoreApi, s3Api } from '@grp/dfs-server/api';
 import type { NodeClient } from '../../client/http-client.ts';
 import { filePath, hashed, objectHeaders, sendFile } from './files.ts';
 
-/** The store that a restore fills. */
+/** The node that a restore talks to, and what it has reported about its store. */
 export interface Target {
   readonly client: NodeClient;
-  /** The node has a release up to 0.3.0. */
+  /** True if the node runs release 0.3.0 or older, which has no special routes for a restore. */
   readonly isOlder: boolean;
-  /** False: no S3 key can have been revoked. */
+  /** Whether the store may ever have had S3 keys. If not, it cannot have revoked any of the backup's keys. */
   readonly hadKeys: boolean;
-  /** The running file servers. */
+  /** How many file servers are running. */
   readonly serverCount: number;
 }
 
-/** The outcome of some versions. `refused`: names that somebody has changed meanwhile. */
+/** How many versions of a batch were stored. `refused` names the files that somebody changed in the meantime. */
 interface Stored {
   readonly stored: number;
   readonly refused: readonly string[];
 }
 
-/** Requests at the same time, where each file needs its own. */
+/** How many requests run concurrently when each file needs its own. */
 const requestsAtOnce = 16;
-/** Short pieces are sent together. */
+/** Small pieces of an upload are combined until they reach about this size. */
 const gatheredBytes = 65_536;
-/** The servers have this time to read their replicas, and a further second for each MB. */
+/** The timeout of `findUnreadable` is this long, plus one second for each MB that the servers have to read. */
 const verifyMs = 60_000;
 const verifyBytesPerMs = 1_000;
 
-/** @throws GrpError if the node or its store does not respond */
+/**
+ * Finds out what a restore needs to know about a node and its store.
+ * @throws GrpError if the node or its store does not respond
+ */
 export async function targetAt(client: NodeClient, signal: AbortSignal): Promise<Target> {
   const { servers } = await client.ask(dfsApi.repair, {}, { signal });
   const common = { client, serverCount: servers.filter(({ up }) => up).length };
   const found = await client.ask(restoreApi.lookup, { names: [] }).catch(unlessNotFound);
   if (found !== undefined) return { ...common, isOlder: false, hadKeys: found.hadKeys };
 
+  // An older node cannot say whether it ever had keys. Assume that it did if it has any key or bucket now.
   const { keys = [] } = (await client.ask(s3Api.keys, {}).catch(unlessNotFound)) ?? {};
   const hadKeys =
     keys.length > 0 || Boolean((await client.ask(s3Api.buckets, {}).catch(unlessNotFound))?.buckets.length);
@@ -58,7 +70,7 @@ function unlessNotFound(cause: unknown): undefined {
   throw cause;
 }
 
-/** The versions that the store has under these names, oldest first. */
+/** Returns, for each name, the versions that the store has, oldest first. */
 export async function fetchVersions(
   { client, isOlder }: Target,
   names: readonly string[],
@@ -66,12 +78,13 @@ export async function fetchVersions(
   if (!isOlder) return (await client.ask(restoreApi.lookup, { names })).files;
   return someAtOnce(names, async (name) => {
     const { versions = [] } = (await client.ask(dfsApi.versions, { name }).catch(unlessNotFound)) ?? {};
-    // Such a node does not say which versions have parts.
+    // An older node does not say which versions were stored in parts. Assume that all were, so that a different hash is
+    // not taken as proof of different content.
     return versions.map((version) => ({ ...version, parts: true })).toReversed();
   });
 }
 
-/** Runs a request for each item, several at the same time. */
+/** Calls `run` for each item, in concurrent groups of `requestsAtOnce`. The results are in the order of the items. */
 export async function someAtOnce<Item, Result>(
   items: readonly Item[],
   run: (item: Item) => Promise<Result>,
@@ -83,19 +96,26 @@ export async function someAtOnce<Item, Result>(
   return results;
 }
 
-/** Versions up to `position` can get their old numbers. `problem`: why none can. */
+/**
+ * Which version numbers are usable. Versions up to `position` can be restored under their original numbers. If
+ * `problem` is set, no version can, and it says why.
+ */
 export interface Numbers {
   readonly position: number;
   readonly problem?: string;
 }
 
-/** Moves the store's position beyond that of a backup with this time. */
+/**
+ * Asks the store to move the position of its log beyond `position`. New versions get their numbers from that position,
+ * so this prevents the store from assigning a restored number again.
+ * @param at when the backup was taken. A new store also skips the numbers that may have been assigned since then.
+ */
 export async function advance({ client, isOlder }: Target, position: number, at: string): Promise<Numbers> {
   if (isOlder) return { position: 0, problem: 'the node has an older release' };
   return client.ask(restoreApi.position, { position, atMs: Math.max(0, Date.parse(at) || 0) });
 }
 
-/** Stores versions with their numbers, in one request. */
+/** Stores versions under their original numbers, in one request. */
 export async function storeAsSaved(
   { client }: Target,
   versions: readonly SavedVersion[],
@@ -104,7 +124,10 @@ export async function storeAsSaved(
   return upload(client, '/v1/dfs/restore-batch', versions, signal);
 }
 
-/** The indexes of the versions without an intact replica. Undefined: the node has a release up to 0.4.0. */
+/**
+ * Has the servers read the replicas of these versions, and returns the indexes of the versions without an intact
+ * replica. Returns undefined if the node runs release 0.4.0 or older, which cannot do that.
+ */
 export async function findUnreadable(
   { client }: Target,
   stored: readonly { readonly name: string; readonly version: number; readonly bytes: number }[],
@@ -117,12 +140,16 @@ export async function findUnreadable(
   );
   const request = client.ask(restoreApi.verify, { versions }, { timeoutMs }).catch(unlessNotFound);
 
+  // The request can take a long time, so stop waiting for it if `signal` is aborted.
   await settlesWithin(systemClock(), request, { signal });
   signal.throwIfAborted();
   return (await request)?.unreadable;
 }
 
-/** Stores a content as a replica of the version with its number. Returns the problem if that fails. */
+/**
+ * Uploads content as a replica of the existing version that has the same name and number. Returns the reason if the
+ * node could not store it.
+ */
 export async function storeReplica({ client }: Target, saved: SavedVersion, signal: AbortSignal) {
   return (await upload<{ readonly problem?: string }>(client, '/v1/dfs/restore-replicas', [saved], signal)).problem;
 }
@@ -134,12 +161,13 @@ function upload<Result extends object>(
   signal: AbortSignal,
 ): Promise<Result> {
   const headers = { 'content-type': 'application/octet-stream' };
-  return sending(gathered(encoded(versions)), (pieces) =>
+  return sendContent(coalesce(encodeBatch(versions)), (pieces) =>
     client.upload<Result>(path, Readable.from(pieces, { highWaterMark: 2 }), { headers, signal }),
   );
 }
 
-async function* encoded(versions: readonly SavedVersion[]): AsyncGenerator<readonly Uint8Array[]> {
+/** Encodes versions in the backup format. Each version gets a file record of its own, with its own `ifVersion`. */
+async function* encodeBatch(versions: readonly SavedVersion[]): AsyncGenerator<readonly Uint8Array[]> {
   const encoder = new BackupEncoder();
   yield [encoder.begin()];
   for (const { file, facts, parts, content } of versions) {
@@ -149,7 +177,8 @@ async function* encoded(versions: readonly SavedVersion[]): AsyncGenerator<reado
   yield [encoder.end()];
 }
 
-async function* gathered(lists: AsyncIterable<readonly Uint8Array[]>): AsyncGenerator<Uint8Array> {
+/** Combines small pieces, so that a batch of small files does not cause several tiny writes for each file. */
+async function* coalesce(lists: AsyncIterable<readonly Uint8Array[]>): AsyncGenerator<Uint8Array> {
   let held: Uint8Array[] = [];
   let bytes = 0;
   for await (const pieces of lists) {
@@ -165,8 +194,11 @@ async function* gathered(lists: AsyncIterable<readonly Uint8Array[]>): AsyncGene
   yield Buffer.concat(held);
 }
 
-/** If the content fails, this throws its error, and not that of the request. */
-async function sending<Result>(
+/**
+ * Passes `content` to `send`. If reading the content fails, throws that error instead of the request's resulting error,
+ * so that a problem with the backup is not mistaken for a failure of the node.
+ */
+async function sendContent<Result>(
   content: SavedVersion['content'],
   send: (pieces: AsyncIterable<Uint8Array>) => Promise<Result>,
 ): Promise<Result> {
@@ -184,7 +216,11 @@ async function sending<Result>(
   });
 }
 
-/** Stores versions as a client does, so they get new numbers. Their times and their S3 ids stay. */
+/**
+ * Stores versions with ordinary puts and removals, so they get new numbers but keep their times and S3 ids. The
+ * versions of one file are stored in order. Unlike `storeAsSaved`, this ignores `ifVersion`, so it does not notice if a
+ * client has changed a file in the meantime.
+ */
 export async function storeRenumbered(
   { client }: Target,
   versions: readonly SavedVersion[],
@@ -206,13 +242,13 @@ async function putAgain(
   signal: AbortSignal,
 ): Promise<void> {
   const put = { name: file.name, keep: file.keep, replicas: facts.replicas, headers: restoreHeaders(facts), signal };
-  await sending(content, (pieces) => {
+  await sendContent(content, (pieces) => {
     const source = { bytes: facts.bytes, again: false, read: () => hashed(pieces, () => {}), close: async () => {} };
     return sendFile({ ...put, clients: [client], source });
   });
 }
 
-/** The headers with which a node stores a version as it was: with its time, and for an object with its id. */
+/** Returns the headers that pass on the original time and attributes of a version, and the id of an S3 object. */
 function restoreHeaders({ attributes, ...facts }: VersionFacts): Record<string, string> {
   return {
     ...objectHeaders,
@@ -221,10 +257,13 @@ function restoreHeaders({ attributes, ...facts }: VersionFacts): Record<string, 
   };
 }
 
-/** A file that keeps so many versions keeps its deletion markers, too. */
+/** The value of `keep` that stands for all versions, including deletion markers. It equals `keepsAll` in @grp/dfs. */
 const keepsAll = 100_000;
 
-/** Nodes of older releases store no deletion marker as the first version of an object. */
+/**
+ * Restores a deletion marker by removing the file. Nodes of older releases cannot store a marker as the first version
+ * of a file. They respond that the file was not found, which is ignored.
+ */
 async function removeAgain(
   client: NodeClient,
   { name, keep }: Pick<FileFacts, 'name' | 'keep'>,

@@ -1,4 +1,22 @@
-// Decides which versions of a backup return to a running store.
+// The core of `grp dfs restore`: compares a backup with a running store, and decides which versions to store.
+// restore-target.ts sends the requests, and restore-report.ts presents the result.
+//
+// The main rule is that a restore only appends to a file whose newest version in the store is also in the backup, or
+// creates a file that the store lacks. Any other file is a "conflict": it is reported, and gets no new versions. This
+// makes a restore idempotent, so it can be repeated after an interruption or after the failure of a node.
+//
+// The backup is read as a stream, and handled in batches of versions:
+// 1. `readBatches` picks the versions that the user has chosen.
+// 2. `planBatch` looks up the same files in the store, repairs the versions that are unreadable there
+//    (restore-repair.ts), and finds the versions that are "due", which means that they must be stored.
+// 3. `storeBatch` uploads those versions, while the next batch is being read and planned.
+//
+// S3 buckets and access keys are files with reserved names (see docs/adr/0016-objects-are-files.md). Two rules keep a
+// restore from granting access by accident:
+// - A key may have been revoked since the backup. So keys are restored only on request, or into a store that never had
+//   any.
+// - All users can read a file that is in no bucket. So a bucket is restored along with its objects, and if a corrupt
+//   backup has lost the bucket, its objects are left out.
 import { stat } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { parseRecord, type GrpError } from '@grp/core';
@@ -27,22 +45,26 @@ import {
 } from './restore-target.ts';
 import { firstResponse, isNodeLost } from '../../client/group-client.ts';
 
+// The prefixes of the internal files that hold S3 keys and buckets.
 export const keyPrefix = `${ownPrefix}key/`;
 export const bucketPrefix = `${ownPrefix}bucket/`;
 
-/** Versions up to this size are in memory, so that one request can store many. */
+/** Versions up to this size are buffered in memory, so that one request can store many. Larger ones are streamed. */
 const smallBytesMax = 4_194_304;
 const batchBytesMax = 8_388_608;
 const batchVersionsMax = 1_000;
 
-/** The part of a backup that returns. Without names, prefixes and buckets: all of it. */
+/**
+ * The part of a backup that the user wants to restore. The names, prefixes and buckets are its "selectors". If there
+ * are none, the whole backup is chosen.
+ */
 interface Choice {
   readonly names: readonly string[];
   readonly prefixes: readonly string[];
   readonly buckets: readonly string[];
-  /** S3 keys return, although the store may have revoked them. */
+  /** Restore S3 keys even though the store may have revoked them. */
   readonly withKeys: boolean;
-  /** No S3 key returns, also not into a new store. */
+  /** Restore no S3 keys, not even into a new store. This overrides `withKeys`. */
   readonly withoutKeys?: boolean;
 }
 
@@ -53,8 +75,8 @@ export function isWhole({ names, prefixes, buckets }: Choice = everything): bool
   return names.length + prefixes.length + buckets.length === 0;
 }
 
-/** The names, prefixes and buckets of a choice that ask for this file. */
-function askingFor({ names, prefixes, buckets }: Choice, name: string): readonly string[] {
+/** Returns the selectors that match this file, as the user typed them. */
+function selectorsOf({ names, prefixes, buckets }: Choice, name: string): readonly string[] {
   const formsOf = (typed: string) => [typed, ...unicodeVariants(typed)];
   return [
     ...names.filter((one) => formsOf(one).includes(name)),
@@ -64,10 +86,13 @@ function askingFor({ names, prefixes, buckets }: Choice, name: string): readonly
 }
 
 function isChosen(choice: Choice, name: string): boolean {
-  return isWhole(choice) || askingFor(choice, name).length > 0 || (choice.withKeys && name.startsWith(keyPrefix));
+  return isWhole(choice) || selectorsOf(choice, name).length > 0 || (choice.withKeys && name.startsWith(keyPrefix));
 }
 
-/** Whether this is the bucket of chosen files. If the store lacks it, it returns, because files in no bucket are open to all. */
+/**
+ * Whether `name` is the file of a bucket that may contain chosen files. Such a bucket is restored if the store lacks
+ * it, even if it was not chosen itself.
+ */
 function isNeededBucket({ names, prefixes }: Choice, name: string): boolean {
   if (!name.startsWith(bucketPrefix)) return false;
   const folder = `${name.slice(bucketPrefix.length)}/`;
@@ -81,54 +106,59 @@ export interface StoreRestoreOptions {
   readonly path: string;
   readonly clients: readonly NodeClient[];
   readonly choice?: Choice;
-  /** Changes nothing, and reports what a restore would do. */
+  /** Change nothing, and only report what a restore would do. */
   readonly dryRun?: boolean | undefined;
   readonly signal: AbortSignal;
-  /** Called each time that the backup is read from its start. */
+  /** Called with the backup's first record at the start of each pass. After a node has failed, a new pass starts. */
   readonly onHead: (facts: StoreFacts) => void;
   readonly onBytes: (bytes: number) => void;
 }
 
-/** What a restore has done, through all nodes that it has used. */
+/** What a restore has done so far. It is kept across passes. */
 interface Tally extends Repairs {
+  /** How many versions were stored. */
   put: number;
+  /** How many versions the store already had. */
   present: number;
-  /** The files of the backup, without buckets and keys, and those of them that are chosen. */
+  /** How many files the backup has, not counting buckets and keys. `chosenFiles` is how many of them are chosen. */
   files: number;
   chosenFiles: number;
-  /** The store had a file or a key of the backup, so it may be the backup's own store. */
+  /** True if the store had a file or a key from the backup, so it may be the store that the backup was taken from. */
   hadFile: boolean;
-  /** Only for a dry run or a part, because a store can have millions of names. */
+  /** The restored names. They are collected only in a dry run or a partial restore, because there can be millions. */
   readonly restored: Set<string>;
   readonly conflicts: Set<string>;
+  /** The ids of the S3 keys that were left out. */
   readonly skippedKeys: Set<string>;
+  /** The selectors that have not matched any file in the backup yet. */
   readonly unmatched: Set<string>;
-  /** Buckets that the backup has lost and the store lacks, so their objects were left out. */
+  /** Buckets whose objects were left out, because the backup has lost the bucket and the store lacks it too. */
   readonly skippedBuckets: Set<string>;
-  /** The highest replication factor for which the store has too few servers. */
+  /** The highest replication factor that had to be lowered, because too few servers are running. */
   loweredFrom?: number;
-  /** Why the versions have new numbers. */
+  /** Set if the versions could not keep their original numbers, and says why. */
   renumbered?: string;
 }
 
-/** The file whose versions are being read. */
+/** The state of the comparison for one file, whose versions can span several batches. */
 interface CurrentFile {
   readonly name: string;
   /** Its versions in the store before the restore, oldest first. */
   readonly stored: readonly StoredVersion[];
+  /** The versions in `stored` that `repairBatch` has not yet paired with a version in the backup. */
   readonly unclaimed: Unclaimed;
-  /** So many of them, from the oldest one, have been passed. */
+  /** The index in `stored` after the last version that has matched a version in the backup. */
   passed: number;
-  /** The number of its newest version, with those that the restore has sent. */
+  /** The number of the file's newest version, including those that are due. 0 if it has none. */
   newest: number;
 }
 
-/** One pass through the backup, with one node. */
+/** The state of one pass through the backup, which uses a single node. */
 interface Run extends StoreRestoreOptions {
   readonly choice: Choice;
   readonly head: StoreFacts;
   readonly corruption: Corruption;
-  /** The buckets found so far, in the backup or the store. */
+  /** The buckets that are known to exist in the store, or that this pass is restoring. */
   readonly buckets: Set<string>;
   readonly target: Target;
   readonly tally: Tally;
@@ -137,9 +167,14 @@ interface Run extends StoreRestoreOptions {
 }
 
 /**
- * Stores the chosen versions in a running store, and overwrites nothing. `present` versions were there before. Names in
- * `conflicts` have other versions in the store, and are not changed. The backup itself lacks the `missing` versions, and has
- * nothing for the `unmatched` names, prefixes and buckets. If a node fails, the next one continues.
+ * Restores the chosen part of a backup into a running store. If a node fails, the backup is read again from its start
+ * with the next node, unless it comes from a pipe.
+ *
+ * The result has the fields of `Tally`, and also:
+ * - `missing`: the versions that the store could not read when the backup was taken.
+ * - `corrupt` and `gaps`: what the backup has lost to corruption since then. A gap is a corrupt stretch that may have
+ *   contained whole files, whose names are unknown.
+ * - `lacksKeys`: S3 keys were left out that the user probably needs.
  */
 export async function restoreStore(options: StoreRestoreOptions) {
   const { path, clients, choice = everything, signal } = options;
@@ -159,6 +194,7 @@ export async function restoreStore(options: StoreRestoreOptions) {
     unmatched,
   };
   let backup = await openStoreBackup(path);
+  // The first node's answer applies to all passes, because the first pass may itself restore keys.
   let hadKeys: boolean | undefined;
   let hasBegun = false;
   const canRepeat = await isFile(path);
@@ -168,10 +204,17 @@ export async function restoreStore(options: StoreRestoreOptions) {
     if (hasBegun) {
       backup.close();
       backup = await openStoreBackup(path);
-      if (options.dryRun === true) [tally.put, tally.repaired.length] = [0, 0];
+      // A dry run has changed nothing, so the new pass counts everything again.
+      if (options.dryRun === true) {
+        tally.put = 0;
+        tally.repaired.length = 0;
+      }
       tally.unreadable = [];
-      [tally.files, tally.chosenFiles] = [0, 0];
-      tally.present = 0 - tally.put - tally.repaired.length; // this pass finds these in the store
+      tally.files = 0;
+      tally.chosenFiles = 0;
+      // The new pass will count what earlier passes have stored or repaired as present. Start below zero to cancel that
+      // out.
+      tally.present = 0 - tally.put - tally.repaired.length;
     }
     hasBegun = true;
     hadKeys ??= target.hadKeys;
@@ -189,19 +232,22 @@ export async function restoreStore(options: StoreRestoreOptions) {
   await firstResponse(clients, restoreAt, movesOn).finally(() => backup.close());
 
   const { hadFile, ...counts } = tally;
-  const { versions: corrupt, gaps } = chosenOf(backup.corruption, choice);
+  const { versions: corrupt, gaps } = relevantCorruption(backup.corruption, choice);
   const corruptNames = new Set(corrupt.map(({ name }) => name));
-  for (const name of corruptNames) for (const typed of askingFor(choice, name)) unmatched.delete(typed);
+  for (const name of corruptNames) for (const typed of selectorsOf(choice, name)) unmatched.delete(typed);
   const wantsKeys = isWhole(choice) && choice.withoutKeys !== true;
   return {
     ...counts,
-    // A store without the backup's files has hardly revoked its keys, and the clients of S3 need them.
+    // If the store had none of the backup's files, it is probably a different store, and has not revoked the skipped
+    // keys. S3 clients are locked out without them.
     lacksKeys: wantsKeys && tally.skippedKeys.size > 0 && !(hadFile && tally.present + tally.repaired.length > 0),
     present: Math.max(0, tally.present),
     restored: [...tally.restored].filter((name) => !tally.conflicts.has(name)),
-    // The store may have just the version that is corrupt here. Nobody must be advised to erase it.
+    // A file can appear to conflict only because its version in the store is the one that is corrupt in the backup. Do
+    // not report that as a conflict, because the report would advise the user to erase the file.
     conflicts: [...tally.conflicts].filter((name) => !corruptNames.has(name)),
     corrupt,
+    // If a selector has matched nothing, its files may have been in any of the gaps.
     gaps: unmatched.size > 0 ? backup.corruption.gaps : gaps,
     skippedKeys: [...tally.skippedKeys],
     skippedBuckets: [...tally.skippedBuckets],
@@ -210,30 +256,37 @@ export async function restoreStore(options: StoreRestoreOptions) {
   };
 }
 
-/** False for a pipe, which can be read only once. */
+/** Whether the backup is a regular file. A pipe can be read only once. */
 async function isFile(path: string): Promise<boolean> {
   return (await stat(path).catch(() => undefined))?.isFile() === true;
 }
 
-/** A gap can hide any file of a prefix or a bucket. Of a name that was found, it can hide only versions next to it. */
-function chosenOf({ versions, gaps }: Corruption, choice: Choice): Corruption {
-  const isOpen = choice.prefixes.length + choice.buckets.length > 0 || choice.withKeys;
+/**
+ * Returns the corruption that may affect the chosen files. Any gap can hide a file that belongs to a prefix or a
+ * bucket, or a key. For a file that was chosen by name and found, only an adjacent gap can hide more of its versions.
+ */
+function relevantCorruption({ versions, gaps }: Corruption, choice: Choice): Corruption {
+  const isOpenEnded = choice.prefixes.length + choice.buckets.length > 0 || choice.withKeys;
   return {
     versions: versions.filter(({ name }) => isChosen(choice, name) || isNeededBucket(choice, name)),
     gaps: gaps.filter(
-      (gap) => isOpen || mayHideBuckets(gap) || [gap.after, gap.before].some((name = '') => isChosen(choice, name)),
+      (gap) =>
+        isOpenEnded || mayHideBuckets(gap) || [gap.after, gap.before].some((name = '') => isChosen(choice, name)),
     ),
   };
 }
 
-/** Keys and buckets are at the start of a backup. */
+/** Whether a gap may have contained buckets or S3 keys, which are at the start of a backup. */
 export function mayHideBuckets({ after = ownPrefix }: Corruption['gaps'][number]): boolean {
   return after.startsWith(ownPrefix);
 }
 
 /**
- * Keys return only into a store that never had any. So a repeated restore would leave out those that the interrupted one has not
- * reached. To find them all first, this reads the backup twice.
+ * Yields the S3 keys of a backup before its other files, by reading it twice. Backups of older releases need this,
+ * because they can have keys anywhere.
+ *
+ * By default, keys are restored only into a store that never had any. If a restore is interrupted before it has reached
+ * all keys, the repeated restore would therefore leave out the rest.
  */
 async function* withKeysFirst(
   versions: AsyncIterable<SavedVersion>,
@@ -249,7 +302,7 @@ async function* withKeysFirst(
       yield saved;
     }
   } catch {
-    // The second pass reports the error, after the files before it.
+    // The second read fails at the same place, but only after the files before that place have been restored.
   } finally {
     ahead.close();
   }
@@ -258,16 +311,17 @@ async function* withKeysFirst(
   for await (const saved of versions) if (!keys.has(saved.file.name)) yield saved;
 }
 
-/** Reads and compares the next batch while the node stores the last one. */
+/** Runs one pass. It reads and plans the next batch while the node is storing the previous batch. */
 async function restoreAll(run: Run, versions: AsyncIterable<SavedVersion>): Promise<void> {
   let storing = Promise.resolve();
   try {
     for await (const batch of readBatches(run, versions)) {
-      const due = await findDue(run, batch);
+      const due = await planBatch(run, batch);
       await storing;
-      storing = store(run, due);
-      storing.catch(() => {}); // thrown when its turn comes
-      // The content of a large version comes directly from the backup.
+      storing = storeBatch(run, due);
+      // Prevent an unhandled rejection. The error is thrown when `storing` is awaited.
+      storing.catch(() => {});
+      // A large version is streamed from the backup, so it must be stored before anything further can be read.
       if (batch.some(isLarge)) await storing;
     }
     await storing;
@@ -281,7 +335,10 @@ function isLarge({ facts }: SavedVersion): boolean {
   return facts.bytes > smallBytesMax;
 }
 
-/** The chosen versions: many small ones, or one large one. If the backup is cut off, those before that place still come. */
+/**
+ * Yields the chosen versions in batches, each with either many small versions or a single large version. If reading
+ * fails, for example because the backup is truncated, it yields the versions before that point and then throws.
+ */
 async function* readBatches(run: Run, versions: AsyncIterable<SavedVersion>): AsyncGenerator<readonly SavedVersion[]> {
   const { choice, tally, signal, onBytes } = run;
   let batch: SavedVersion[] = [];
@@ -297,7 +354,7 @@ async function* readBatches(run: Run, versions: AsyncIterable<SavedVersion>): As
       }
       lastName = name;
 
-      for (const typed of askingFor(choice, name)) tally.unmatched.delete(typed);
+      for (const typed of selectorsOf(choice, name)) tally.unmatched.delete(typed);
       if (!isChosen(choice, name) && !isNeededBucket(choice, name)) {
         onBytes(saved.facts.bytes);
         continue;
@@ -313,7 +370,7 @@ async function* readBatches(run: Run, versions: AsyncIterable<SavedVersion>): As
       });
       if (isLarge(saved)) yield [{ ...saved, content: pieces }];
       else {
-        const content = await gathered(pieces).catch(unlessDiscarded);
+        const content = await readIntoMemory(pieces).catch(unlessDiscarded);
         if (content !== undefined) batch.push({ ...saved, content });
         bytes += saved.facts.bytes;
       }
@@ -325,15 +382,19 @@ async function* readBatches(run: Run, versions: AsyncIterable<SavedVersion>): As
   yield batch;
 }
 
-async function gathered(content: AsyncIterable<Uint8Array>): Promise<readonly Uint8Array[]> {
+async function readIntoMemory(content: AsyncIterable<Uint8Array>): Promise<readonly Uint8Array[]> {
   const pieces: Uint8Array[] = [];
   for await (const piece of content) pieces.push(piece);
   return pieces;
 }
 
-/** The versions of a batch that must be stored, each with its condition and its replication factor. */
-async function findDue(run: Run, batch: readonly SavedVersion[]): Promise<readonly SavedVersion[]> {
+/**
+ * Compares a batch with the store, and repairs unreadable versions on the way. Returns the versions that are due, each
+ * with the `ifVersion`, `keep` and replication factor with which to store it.
+ */
+async function planBatch(run: Run, batch: readonly SavedVersion[]): Promise<readonly SavedVersion[]> {
   const { target, tally } = run;
+  // A file that continues from the previous batch keeps its state, and is not looked up again.
   const names = [...new Set(batch.map(({ file }) => file.name))].filter((name) => name !== run.file?.name);
   const found = await fetchVersions(target, names);
   const files = new Map(run.file && [[run.file.name, run.file]]);
@@ -350,14 +411,16 @@ async function findDue(run: Run, batch: readonly SavedVersion[]): Promise<readon
       endFile(run);
       run.file = files.get(name) as CurrentFile;
     }
-    if ((await isDue(run, run.file, saved, unreadable.get(saved)).catch(unlessDiscarded)) !== true) continue;
-    if (await lacksBucket(run, saved)) continue;
+    if ((await admitVersion(run, run.file, saved, unreadable.get(saved)).catch(unlessDiscarded)) !== true) continue;
+    if (await skipIfBucketLost(run, saved)) continue;
     if (name.startsWith(bucketPrefix)) run.buckets.add(name.slice(bucketPrefix.length));
 
+    // A put needs a majority of its replicas. If too few servers run for that, lower the factor to their number.
     const { replicas: wanted, version } = saved.facts;
     const replicas = target.serverCount > 0 && target.serverCount < writeQuorumOf(wanted) ? target.serverCount : wanted;
     if (replicas < wanted) tally.loweredFrom = Math.max(tally.loweredFrom ?? 0, wanted);
-    // A lower number than the store's would delete versions that the backup lacks.
+    // Do not lower the number of versions that the file keeps, because that could delete versions that the backup
+    // lacks.
     const keep = Math.max(saved.file.keep, run.file.stored.at(-1)?.keep ?? 0);
     const file = { ...saved.file, keep, ifVersion: run.file.newest };
     due.push({ ...saved, file, facts: { ...saved.facts, replicas } });
@@ -366,8 +429,11 @@ async function findDue(run: Run, batch: readonly SavedVersion[]): Promise<readon
   return due;
 }
 
-/** Invariant: a corrupt place opens no object to all users, as a file in no bucket is. Only objects have an id. */
-async function lacksBucket({ corruption, buckets, target, tally }: Run, { file, facts }: SavedVersion) {
+/**
+ * Returns true if an S3 object must be left out, because the backup is corrupt and the bucket is neither being restored
+ * nor in the store. Such a bucket is recorded in the tally. Objects are recognized by their `id`.
+ */
+async function skipIfBucketLost({ corruption, buckets, target, tally }: Run, { file, facts }: SavedVersion) {
   if (facts.id === undefined || corruption.gaps.length + corruption.versions.length === 0) return false;
 
   const bucket = file.name.slice(0, file.name.indexOf('/'));
@@ -378,11 +444,15 @@ async function lacksBucket({ corruption, buckets, target, tally }: Run, { file, 
   return tally.skippedBuckets.has(bucket);
 }
 
-/** Repairs also the files that have a conflict. Returns the unreadable version for each saved one that was used for it. */
+/**
+ * Repairs the unreadable versions in the store for which this batch has the content, even in files with a conflict.
+ * Returns a map from each backup version that was used to the stored version that it was meant to repair.
+ */
 async function repairBatch(run: Run, batch: readonly SavedVersion[], files: ReadonlyMap<string, CurrentFile>) {
   const pairs = batch.flatMap((saved) => {
     const file = files.get(saved.file.name) as CurrentFile;
-    // The content of a large version can be read only once, and a new version needs it.
+    // Once all stored versions have matched, this version may be due. Do not use it for a repair then, because the
+    // content of a large version can be read only once.
     const mayBeNew = file.passed === file.stored.length && !run.tally.conflicts.has(file.name);
     const stored = mayBeNew || !isChosen(run.choice, file.name) ? undefined : claim(file.unclaimed, saved);
     return stored === undefined ? [] : { saved, stored };
@@ -391,19 +461,29 @@ async function repairBatch(run: Run, batch: readonly SavedVersion[], files: Read
 }
 
 /**
- * Whether a version must be stored. Invariant: a restore only continues a history that ends with a version of the backup. For
- * example, the backup has a, b, c. A store with a, b gets c. A store with a, x or with a, b, c, x has a conflict.
- * @param unreadable the same version in the store, if it had to be repaired
- * @throws Discarded
+ * Compares the next version of a file with the store, and returns whether it is due. It also advances `file.passed`,
+ * and records present versions, conflicts and skipped keys in the tally.
+ *
+ * A version is due only after the newest version in the store has matched. Suppose that the backup has the versions a,
+ * b, c. A store with a, b gets c. A store with a, x has a conflict, and so does a store with a, b, c, x, which
+ * `endFile` detects.
+ * @param unreadable the same version in the store, if `repairBatch` has found it unreadable
+ * @throws Discarded if the backup has only part of the content
  */
-async function isDue(run: Run, file: CurrentFile, saved: SavedVersion, unreadable?: StoredVersion): Promise<boolean> {
+async function admitVersion(
+  run: Run,
+  file: CurrentFile,
+  saved: SavedVersion,
+  unreadable?: StoredVersion,
+): Promise<boolean> {
   const { choice, target, tally } = run;
   const { name, stored } = file;
+  // A file that is not chosen is a needed bucket, which is restored only if the store has no version of it.
   if (tally.conflicts.has(name) || (stored.length > 0 && !isChosen(choice, name))) return false;
 
   if (file.passed < stored.length) {
     const index = await indexOfSame(run, file, saved, unreadable);
-    // The store drops a deletion marker that has become the oldest version.
+    // The store drops a deletion marker that has become the oldest version, so its absence is not a conflict.
     const isDropped = saved.facts.deleted === true && saved.file.keep < keepsAll && file.passed === 0;
     if (index !== undefined) {
       file.passed = index + 1;
@@ -420,19 +500,24 @@ async function isDue(run: Run, file: CurrentFile, saved: SavedVersion, unreadabl
   }
 
   const { version } = saved.facts;
-  const isBlocked = (await keepsNumber(run, version)) && version <= file.newest;
+  // A version that keeps its number cannot be appended after a version with the same or a higher number.
+  const isBlocked = (await reserveNumber(run, version)) && version <= file.newest;
   if (isBlocked) tally.conflicts.add(name);
   return !isBlocked;
 }
 
-/** A file has a conflict if the store has a version after those of the backup. */
+/** Called after a file's last version in the backup. Records a conflict if the store has later versions. */
 function endFile({ file, choice, tally }: Run): void {
   if (file !== undefined && file.passed < file.stored.length && isChosen(choice, file.name)) {
     tally.conflicts.add(file.name);
   }
 }
 
-/** The next version in the store that has the same content. Reads the content of `saved`. @throws Discarded */
+/**
+ * Returns the index of the next version in `stored` that has the same content as a version in the backup, or undefined
+ * if there is none. It consumes the content from the backup, unless a repair has already done so.
+ * @throws Discarded if the backup has only part of the content
+ */
 async function indexOfSame(
   { target, signal }: Run,
   { name, stored, passed }: CurrentFile,
@@ -442,13 +527,15 @@ async function indexOfSame(
   const sha256 = unreadable?.sha256 ?? (await computeSha256(content));
   const isSame = async (one: StoredVersion): Promise<boolean> => {
     if (one.deleted === true || facts.deleted === true) return one.deleted === facts.deleted;
+    // The lookup returns attributes only for buckets, which are empty files with their settings in the attributes.
     if (one.attributes !== undefined) return isDeepStrictEqual(parseSettings(one), parseSettings(facts));
     if (one.bytes !== facts.bytes) return false;
     if (one.sha256 === sha256 || one.sha256 === facts.sha256) return true;
     if (one.parts !== true) return false;
     if ((await findUnreadable(target, [{ ...one, name }], signal))?.length === 1) return false;
 
-    // The store knows only a digest of the parts, which depends on where the content was cut.
+    // For a version in parts, the store knows only a hash of the parts, which depends on where the content was split.
+    // Download the version to compute the hash of its content.
     const read = { clients: [target.client], name, version: one.version, signal, onFound() {}, write: async () => {} };
     const found = await fetchFile(read).catch((cause: GrpError) => {
       if (cause.code !== 'DFS_NOT_FOUND') throw cause;
@@ -456,7 +543,8 @@ async function indexOfSame(
     return found?.sha256 === sha256;
   };
 
-  // Of several versions with equal content, the one with the same number counts.
+  // Several versions can have the same content. If the store has a version with the same number and time, start the
+  // search there, so that an earlier duplicate does not match in its place.
   let first = passed;
   while ((stored[first]?.version ?? Infinity) < facts.version) first++;
   if (stored[first]?.version !== facts.version || stored[first]?.at !== facts.at) first = passed;
@@ -466,6 +554,7 @@ async function indexOfSame(
   return undefined;
 }
 
+/** Returns a bucket's settings, without the bookkeeping fields that can differ although the settings are the same. */
 function parseSettings({ attributes = '{}' }: StoredVersion): object {
   const {
     createdAt: _createdAt,
@@ -476,9 +565,13 @@ function parseSettings({ attributes = '{}' }: StoredVersion): object {
   return settings;
 }
 
-/** Moves the store's position before the first version that needs it. So a restore that stores nothing changes nothing. */
-async function keepsNumber(run: Run, version: number): Promise<boolean> {
+/**
+ * Returns whether a version can keep its original number, and advances the store's position if that is needed (see
+ * `advance`). Doing so only for a version that is due means that a restore with nothing to store changes nothing.
+ */
+async function reserveNumber(run: Run, version: number): Promise<boolean> {
   const { target, head, numbers } = run;
+  // A dry run must not advance the position. For an older node, `advance` sends no request, so it is safe to call.
   const mayAsk = run.dryRun !== true || target.isOlder;
   if (mayAsk && numbers.problem === undefined && version > numbers.position) {
     run.numbers = await advance(target, Math.max(version, head.position ?? 0), head.at);
@@ -488,14 +581,16 @@ async function keepsNumber(run: Run, version: number): Promise<boolean> {
   return run.numbers.problem === undefined;
 }
 
-async function store(run: Run, due: readonly SavedVersion[]): Promise<void> {
+/** Stores the versions that are due, and adds the outcome to the tally. */
+async function storeBatch(run: Run, due: readonly SavedVersion[]): Promise<void> {
   const { target, tally, signal, dryRun = false } = run;
   if (due.length === 0) return;
 
-  const send = dryRun ? readOnly : run.numbers.problem === undefined ? storeAsSaved : storeRenumbered;
+  const send = dryRun ? pretendToStore : run.numbers.problem === undefined ? storeAsSaved : storeRenumbered;
   const done = await send(target, due, signal).catch(unlessDiscarded);
   if (done === undefined) {
-    // Only a large version is discarded so late, and it is alone in its batch.
+    // The backup has only part of the content. Only a large version can fail this late, and it is alone in its batch.
+    // It was not stored, so the `ifVersion` of the file's next version must not refer to it.
     if (run.file !== undefined) run.file.newest = due[0]?.file.ifVersion ?? 0;
     return;
   }
@@ -505,8 +600,8 @@ async function store(run: Run, due: readonly SavedVersion[]): Promise<void> {
   if (dryRun || !isWhole(run.choice)) for (const { file } of due) tally.restored.add(file.name);
 }
 
-/** Finds out whether the backup has the content. */
-const readOnly: typeof storeAsSaved = async (_target, versions) => {
+/** Replaces the upload in a dry run. It reads large versions, to find out whether the backup has all their content. */
+const pretendToStore: typeof storeAsSaved = async (_target, versions) => {
   for (const { content } of versions.filter(isLarge)) await computeSha256(content);
   return { stored: versions.length, refused: [] };
 };
