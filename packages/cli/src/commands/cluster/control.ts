@@ -1,6 +1,6 @@
-// Launches, inspects, stops and injects faults into the node processes of a local cluster, which is a cluster that `grp
-// cluster up` runs on this machine. The `cluster` commands and the demo call these functions, and the package exports
-// several of them for users' tests. up.ts starts a whole cluster.
+// Controls the node processes of a local cluster, which is a cluster that `grp cluster up` runs on this machine. These
+// functions launch, inspect and stop nodes, and inject faults. The `cluster` commands and the demo call them, and the
+// package exports several of them for users' tests. The code that starts a whole cluster is in up.ts.
 //
 // No process supervises the nodes. They outlive the command that launched them, so later commands learn about them from
 // files in the cluster's directory (see client/cluster-state.ts):
@@ -230,8 +230,8 @@ export async function bringDown(options: DownOptions): Promise<ClusterDocument> 
   const { dir, timeoutMs } = checkOptions('bringDown', options, downChecks);
   const state = await requireState(dir);
   const running = state.nodes.filter((node) => isAlive(node));
-  // If no node is running, mark all nodes as stopped. Until then, `resolveNode` keeps directing commands to a cluster
-  // whose nodes were all killed.
+  // If no node is running, mark all nodes as stopped. Otherwise, `resolveNode` would keep directing commands to a
+  // cluster whose nodes were all killed.
   const stopping = new Set((running.length > 0 ? running : state.nodes).map(({ id }) => id));
   await updateState(dir, (current) =>
     (current?.nodes ?? []).map((node): ClusterNode =>
@@ -326,15 +326,15 @@ export interface RestartOptions {
 
 /**
  * Restarts a node with the same name and ports, and resolves when it is ready. If the node is still running, it is
- * first stopped gracefully, or killed if that takes longer than `timeoutMs` or 10 s.
+ * first stopped gracefully. It is killed if it has not stopped after `timeoutMs` or 10 s, whichever is shorter.
  * @throws GrpError CLUSTER_NODE_UNKNOWN, CLUSTER_START_FAILED, CLUSTER_START_TIMEOUT
  */
 export async function restartNode(dir: string, id: string, options: RestartOptions): Promise<ObservedNode> {
   checkValue('restartNode', 'id', id, is.string);
   const { empty, timeoutMs } = checkOptions('restartNode', options, restartChecks);
   const state = await requireState(dir);
-  // If a directory that had five nodes is started again with three, its Raft groups still include n4 and n5, and `grp
-  // top` advises restarting them. The state file no longer lists them, so explain how to get them back.
+  // If a directory that had five nodes is started again with three, its Raft groups still include n4 and n5, and
+  // `grp top` advises restarting them. The state file no longer lists them, so explain how to get them back.
   const count = Number(/^n(\d+)$/.exec(id)?.[1]);
   if (count > 0 && !state.nodes.some((one) => one.id === id) && existsSync(nodeFiles(dir, id).data)) {
     const hint = `It is from a larger cluster. Stop this one, and start it again with --nodes ${count}.`;
@@ -373,7 +373,7 @@ export interface PartitionResult {
 /**
  * Splits the cluster into sides that cannot reach each other, by telling each node to ignore the addresses of the other
  * sides. A node that is on no side can still reach all nodes. Replaces any earlier partition. A node that restarts
- * forgets which addresses to ignore.
+ * forgets which addresses to ignore, but the nodes on the other sides keep ignoring it.
  * @throws GrpError CLUSTER_NODE_UNKNOWN, or the error of a request to a node
  */
 export async function partition(dir: string, sides: readonly (readonly string[])[]): Promise<PartitionResult> {
@@ -409,7 +409,10 @@ async function setBlocked(
   return state.nodes.map(({ id }) => id).filter((id) => !notified.has(id));
 }
 
-/** Returns the addresses of a node that a partition blocks: all but those of the HTTP API, the web page and S3. */
+/**
+ * Returns the addresses to block in order to cut off a node. The HTTP API, the web page and S3 are left out, because
+ * they are for clients.
+ */
 function addressesOf({ bind, ports }: ClusterNode): readonly string[] {
   const { host } = parseAddress(bind);
   return Object.entries(ports)

@@ -221,8 +221,7 @@ function pagesText({ nodes }: ClusterDocument, dirFlag: string, isByInvitation: 
 
 /**
  * Keeps `cluster up` in the foreground. Reports each node that ends unexpectedly, and stops all nodes on Ctrl-C. Also
- * returns when no node is left. A node that was killed on purpose still counts as present, because the user may restart
- * it.
+ * returns when no node is running any more, unless a node was killed on purpose, because the user may restart it.
  */
 async function watchInForeground(
   grp: GrpCommand,

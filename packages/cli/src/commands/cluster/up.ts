@@ -1,8 +1,8 @@
-// Starts a local cluster: the node processes n1, n2, … on this machine. `bringUp` is the entry point, for `grp cluster
-// up`, the demo and users' tests. It takes these steps:
+// Starts a local cluster: the node processes n1, n2, … on this machine. `grp cluster up`, the demo and users' tests
+// call `bringUp`, which takes these steps:
 //
 // 1. Choose a base port for each node. A node's other ports are at fixed offsets from its base port.
-// 2. Write the planned nodes to the state file and, if they run Raft, write the list of the first voters.
+// 2. Write the planned nodes to the state file and, if they run Raft, write the list of the initial voters.
 // 3. Launch the processes (control.ts), and wait until each is ready.
 // 4. Wait until the cluster has converged, which means that the nodes agree on who is in it (`untilComplete`).
 //
@@ -54,7 +54,7 @@ import { bringDown, launch, untilReady, clusterDocument, type ClusterDocument } 
 /** The number of consecutive ports reserved for a node, from its base port. The last of them is for HTTP. */
 export const portsPerNode = 8;
 
-/** The offset of the chat's web page from the base port. No built-in role uses this offset. */
+/** The offset of the chat's web page from the base port. It belongs to the role messenger, which no node can run. */
 const pageAboveBase = 2;
 /** The offset of the S3 endpoint. The role tracker has the same offset, so a node with that role gets no S3. */
 const s3AboveBase = 3;
@@ -154,8 +154,9 @@ export async function untilComplete(nodes: readonly PolledNode[], options: GoalO
     if (gms.has(id) && !isViewComplete(await client.ask(gmsApi.view, {}), gms)) return false;
     // Check readiness as well, because after a restart the store's Raft log lists the file servers before they are
     // ready.
-    if (dfs.has(id) && !(hasAllFileServers(await client.ask(dfsApi.repair, {}), dfs) && (await client.ready())))
+    if (dfs.has(id) && !(hasAllFileServers(await client.ask(dfsApi.repair, {}), dfs) && (await client.ready()))) {
       return false;
+    }
     if (!hasRaft(node)) return true;
     const status = await raftStatus(http);
     return waitsToBeAdded(status) || status.leader !== null;
@@ -245,7 +246,7 @@ function unmetError(goal: keyof typeof unmet, timeoutMs: number, nodes: readonly
   return cliError('CLUSTER_WAIT_TIMEOUT', { context: { goal, timeoutMs, reason } });
 }
 
-/** The most nodes that one poll asks concurrently. The requests compete with the nodes for the CPU. */
+/** The maximum number of nodes that one poll asks. The limit leaves the CPU to the nodes, which share this machine. */
 const nodesPerPollMax = 5;
 
 /**
@@ -321,8 +322,8 @@ export type UpProgress =
 /**
  * Starts a cluster on this machine, waits until all nodes know each other, and returns the state of the cluster. The
  * nodes keep running after this process ends, so stop them with `bringDown`. If the start fails, all nodes are killed.
- * @param tries with `basePort` 0, how many attempts to make if another process takes a chosen port before a node binds
- * it
+ * @param tries the maximum number of attempts. The start is retried only if `basePort` is 0 and another process takes
+ * a chosen port before a node has bound it.
  * @throws GrpError CLUSTER_EXISTS, CLUSTER_PORT_IN_USE, CLUSTER_START_FAILED, CLUSTER_START_TIMEOUT, CLUSTER_TOO_SMALL,
  * CLUSTER_WAIT_TIMEOUT
  */
@@ -371,7 +372,8 @@ interface AbsentVoters {
 
 /**
  * Asks the first node for the voters of its Raft groups, and returns those that are not among `nodes`. Returns
- * undefined if there are none. The node is asked only if the directory has a folder for one more node.
+ * undefined if there are none. The node is asked only if a larger cluster has left a folder behind, such as that of n4
+ * when `nodes` has three entries.
  */
 export async function absentVoters(
   dir: string,
@@ -445,11 +447,12 @@ function planNode({ template, ownRoles = [] }: UpOptions, id: string, port: numb
 /**
  * Starts the nodes in three stages:
  * 1. The first node starts alone, because the others join through it.
- * 2. The rest of the first Raft voters start concurrently, because they wait for each other.
+ * 2. The next nodes, up to `firstVotersMax` in all, start concurrently, because the initial voters of a Raft group
+ *    wait for each other.
  * 3. The remaining nodes start a few at a time, leaving one core free.
  *
- * If starting nodes took all of the CPU, the running nodes would respond late and suspect each other, and handling
- * those suspicions would delay them further.
+ * If the nodes that are starting took all of the CPU, the running nodes would respond late and suspect each other, and
+ * handling those suspicions would delay them further.
  */
 async function startAll(options: UpOptions, planned: readonly ClusterNode[]): Promise<void> {
   const [first] = planned;
@@ -500,8 +503,8 @@ async function startOne(options: UpOptions, node: ClusterNode, join: readonly st
       startCommand: `grp cluster restart {name} --dir ${shellWord(folder)}`,
       record: options.record === true ? await nextRecording(folder, id) : undefined,
       ...(hasRaft(node) && { clusterConfig: clusterConfigFile(folder) }),
-      // `webFiles` opens all files to anybody with a chat account. That is safe here, because only this machine can
-      // reach the page, and the HTTP API already offers the same files without a password.
+      // `webFiles` lets anybody with a chat account read and change the files outside rooms and buckets. That is safe
+      // here, because only this machine can reach the page, and the HTTP API already offers them without a password.
       ...(web !== undefined && { web: formatAddress(host, web), webFiles: roles.includes('dfs') }),
       ...(s3 !== undefined && { s3: formatAddress(host, s3) }),
     },

@@ -1,5 +1,5 @@
 // An HTTP server on the loopback address, and a handler that serves the files of a built web page. `grp console` and
-// the `lab` commands use them to show a page without a node that serves it.
+// `grp lab open` use them to show a page that no node serves.
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tryParseAddress } from '@grp/core';

@@ -30,8 +30,8 @@ const bodyBytesMax = 1_048_576;
 const pagePaths = /^\/(?:$|[?]|assets\/)/;
 
 /**
- * Starts the relay. Each request goes to the node that responded last. If that node does not respond, the others are
- * tried in turn.
+ * Starts the relay. Each request goes to the node that responded most recently. If that node does not respond, the
+ * others are tried in turn.
  */
 export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Promise<LocalServer> {
   let [current = ''] = urls;

@@ -20,8 +20,8 @@ export interface Judgement extends Fact {
 }
 
 /**
- * How long a change, such as a crash, took to reach the first and the last node's member list. Null means that it never
- * got that far.
+ * How long it took until the first node, and until the last node, noticed a change such as a crash. `firstMs` is null
+ * if no node noticed it, and `lastMs` is null unless all nodes did.
  */
 export interface Spread {
   readonly firstMs: number | null;
@@ -29,8 +29,8 @@ export interface Spread {
 }
 
 /**
- * Calculates the spread from the times at which the nodes saw a change that happened at `since`. `lastMs` is null if
- * fewer than `expected` nodes saw it.
+ * Calculates the spread from the times at which the nodes noticed a change that happened at `since`.
+ * @param expected the number of nodes that should notice the change
  */
 export function spreadOf(arrivals: Iterable<number>, since: number, expected: number): Spread {
   const delays = [...arrivals].map((at) => Math.round(at - since)).toSorted((a, b) => a - b);

@@ -144,8 +144,8 @@ async function startCluster({ dir, count, signal, narrator }: StoryOptions) {
 /** How long the group runs under load before the crash, and again after it. */
 const groupPhaseMs = 1_500;
 /**
- * The leader crashes after this many more sends. It sends each multicast to the other four members one by one, so it
- * stops when only some of them have received a message.
+ * The leader crashes after this many more sends. It sends each multicast to the other four members one by one. Seven is
+ * not a multiple of four, so the last multicast reaches only some of them.
  */
 const sendsBeforeCrash = 7;
 const coloursShown = 24;
@@ -296,7 +296,7 @@ export class GroupRecord {
   }
 
   /**
-   * Returns the longest wait for the first delivery of a new message, starting at `since`, which is a value of
+   * Returns the longest period after `since` in which no node delivered a new message. `since` is a value of
    * `performance.now()`. The time after the last delivery is not included.
    */
   longestGapMs(since: number): number {
