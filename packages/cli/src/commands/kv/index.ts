@@ -1,7 +1,7 @@
 // The `grp kv` commands, which use the replicated key-value store (@grp/kv) through the nodes' HTTP API.
 //
-// Most commands are thin wrappers around one call of the store's client. They extend `KvCommand`, as the `grp job`
-// commands do. It finds the servers, opens the client and, if the store is unavailable, tries to tell the user why.
+// Most commands are thin wrappers around one call of the store's client. Their base class `KvCommand` finds the
+// servers, opens the client and, if the store is unavailable, tries to tell the user why. `grp job` uses it, too.
 //
 // `kv lock` and `kv elect` do more: they take a lock, run a child process while they hold it, and stop that process if
 // the lock is lost. See `HoldingCommand` and `runHeld`.
@@ -68,8 +68,9 @@ export function parseTransaction(text: string): KvTransaction {
   for (const [key, list] of Object.entries(value)) {
     if (!Array.isArray(list)) throw invalidTransaction(`"${key}" is not a list`);
     const bad = list.find((one) => !(key === 'if' ? isCondition(one) : isStep(one)));
-    if (bad !== undefined)
+    if (bad !== undefined) {
       throw invalidTransaction(`${JSON.stringify(bad)} is no ${key === 'if' ? 'condition' : 'step'}`);
+    }
   }
   return value;
 }
@@ -212,8 +213,8 @@ async function explainFailure(
     return (await import('@grp/kv/api')).kvError('KV_UNAVAILABLE', { context: { problem: entryText(problem) } });
   }
   if (failures.length < urls.length) return undefined;
-  // Every probe has failed. Prefer a TLS problem, an error response or a timeout, which tell the user more than a
-  // failed connection does. Only the errors of failed connections and TLS problems have a `reason`.
+  // Every probe has failed. Prefer an error that tells the user more than a failed connection does: a TLS problem, or
+  // an error without a `reason`, such as a rejected token or a timeout.
   const failure =
     failures.find(({ context }) => context['isTls'] === true || context['reason'] === undefined) ?? failures[0];
   if (failure?.kind !== 'unreachable' || failure.context['isTls'] === true) return failure;
@@ -710,8 +711,8 @@ ${scanLimitText('GRP_LOCK_TOKEN')}`,
     oneNode: false,
     async run({ flags }) {
       const { servers, revision, keys, notReady } = await this.askStatus(flags);
-      // Probe each server directly. The reported `alive` may be stale, because the leader notices a stopped follower
-      // only when it needs that follower.
+      // Probe each server directly. The reported `alive` may be stale, because it comes from SWIM or from periodic
+      // polls, and both take a while to notice that a server has stopped.
       const responses = await Promise.all(servers.map(({ http }) => this.answers(flags, http)));
       const lines = servers.map(({ id, voter, leader, http, alive }, index) => {
         const role = leader ? 'leader' : voter ? 'follower' : 'learner';

@@ -140,7 +140,7 @@ function requireHash({ traceHash: hash }: { readonly traceHash: string }, file: 
 
 export function writeRecording(file: string, { recording }: LessonRun, release: string): Promise<void> {
   const { plan, ...head } = recording;
-  // Users who edit the plan have to delete the line with `traceHash`. That line is not the last field, so deleting it
+  // Users who edit the plan have to delete the line with `traceHash`. Write other fields after it, so that deleting it
   // leaves no trailing comma.
   return writeText(file, `${JSON.stringify({ ...head, release, plan }, undefined, 2)}\n`, 'LAB_RECORDING_UNWRITABLE');
 }
@@ -312,8 +312,8 @@ function paint(tone: Tone, text: string, colours: Colours): string {
 }
 
 /**
- * Formats the final state of the group's members ("workers") as a table. Every message that a worker delivers changes
- * its colour, so workers that have delivered the same sequence have the same colour.
+ * Formats the final state of the group's members ("workers") as a table. A worker's state is a colour that each
+ * delivered message changes, so workers that have delivered the same sequence have the same colour.
  */
 function workersText({ workers, divergence }: LabReport, { colours, width }: LessonTextOptions): string {
   const columns = [

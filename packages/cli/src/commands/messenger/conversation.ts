@@ -32,8 +32,8 @@ export type Output =
   | ChatMessage
   | Extract<MessengerEvent, { type: 'view' }>
   /**
-   * Any other event. `code` identifies it for programs, and `text` describes it for people. `line` quotes a text of the
-   * user that was not sent or may not have been delivered.
+   * Any other event. `code` identifies it for programs, and `text` describes it for people. `line` quotes one of the
+   * user's texts that was not sent or may not have been delivered.
    */
   | {
       readonly type: 'notice';
@@ -182,9 +182,7 @@ export class Conversation {
     this.#show({ ...notice(code, group, `${code.replaceAll('-', ' ')}: ${line}`), line });
   }
 
-  /**
-   * Returns how many of the user's texts still lack a member's acknowledgement, in the group `only` or in all groups.
-   */
+  /** Counts the user's texts that not every member has acknowledged yet, in the group `only` or in all groups. */
   unsettledCount(only?: string): number {
     const { messenger } = this.#options;
     const states = messenger.groups().filter(({ group }) => group === (only ?? group));
@@ -416,8 +414,8 @@ export class Conversation {
       let page = await this.#tracker.request('policy', { group });
       if (page.bans === undefined) return this.#note('bans', 'only moderators see the bans', group);
       const bans = [...page.bans];
-      // The policy's lists are paged together, so `next` can also mean that only another list continues. In that case
-      // it is greater than the number of bans.
+      // The policy's lists are paged together, and `next` is the index at which the next page starts. If it is greater
+      // than the number of bans fetched so far, the bans have ended and only other lists continue.
       while (page.next === bans.length) {
         page = await this.#tracker.request('policy', { group, after: page.next });
         bans.push(...(page.bans ?? []));
@@ -530,7 +528,7 @@ const reasons: Readonly<Record<string, string>> = {
   agreed: 'does not respond; the others continue without it',
 };
 
-/** The same reasons, worded for the case that the user is the member who was removed. */
+/** The same reasons, worded for when the user is the member who was removed. */
 const ownReasons: typeof reasons = {
   leave: 'you have left',
   quit: 'you have quit',
@@ -566,8 +564,9 @@ const outputs: {
     const text = 'blocked: the tracker does not respond, and only a minority of the channel does';
     return status === 'blocked' ? notice('blocked', group, text) : undefined;
   },
-  // Only a change to the relay gets a notice. If a member has no path at all and does not return, it is removed from
-  // the group, which gets its own notice.
+  // Show a notice only when a member's messages start to be relayed by the tracker. A member that becomes unreachable
+  // needs none: while the tracker is lost, the prompt counts the reachable members, and a member that does not come
+  // back is removed from the group, which causes a `left` notice.
   path: ({ group, nick, path }) =>
     path === 'relay' ? notice('path', group, `${nick} can be reached only through the tracker`) : undefined,
   motd: ({ text }) => notice('motd', '', text),

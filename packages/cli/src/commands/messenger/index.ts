@@ -127,7 +127,7 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       const options = this.terminal;
       const screen = await lineScreen(this, options);
       const { commands: signs = 'bang', stay } = flags;
-      // The number of lines that were not sent or may not have been delivered. Only a script fails because of them.
+      // Lines that were not sent or may not have been delivered make the command fail, unless it is interactive.
       let unsaidCount = 0;
       if (isTerminal) await run.converseOnTerminal({ ...common, text: options });
       else unsaidCount = await run.converse({ ...common, screen, input: process.stdin, stay, signs });

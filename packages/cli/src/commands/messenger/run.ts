@@ -204,8 +204,8 @@ export async function messengerInput(flags: MessengerFlags): Promise<MessengerIn
 
 /**
  * Loads or creates the secret key (`seed`) of a nick. The tracker ties roles to this key, so it is stored on disk and
- * reused. `yields` makes the tracker refuse a second client with the same nick and key, instead of letting it take over
- * from the first.
+ * reused. The option `yields` makes the tracker refuse this client while another client with the same nick and key is
+ * connected, instead of letting it take the nick over.
  *
  * If `dataDir` is not given and the default directory is unusable, as in some containers, calls `warn` and returns no
  * key. The messenger then uses a new key for this run only.
