@@ -61,7 +61,8 @@ export interface Run {
  * Why a newer backup cannot replace an older one:
  * - `unreadable`: the older manifest cannot be read.
  * - `unknown-origin`: a group id is missing, so the backups may come from different clusters.
- * - `other-origin`: they come from different clusters, or from before and after a restore or recovery.
+ * - `other-origin`: they have no group in common, or a group's id differs. They then probably come from different
+ *   clusters, or from before and after a restore or recovery.
  * - `more-data`: the older backup may have data that the newer one lacks.
  */
 export type Difference = 'unreadable' | 'unknown-origin' | 'other-origin' | 'more-data';

@@ -172,7 +172,7 @@ const groupOfPort = new Map([
 ]);
 
 /**
- * Infers the groups that a silent node holds. Returns undefined if there is no telling, so that it may hold any group.
+ * Infers the groups that a silent node holds. Returns undefined if they are unknown, so it may hold any group.
  * @param earlier the node's record in the previous backup
  */
 function groupsOfSilent(
@@ -192,7 +192,7 @@ function groupsOfSilent(
  * `nodes` to record in the manifest.
  *
  * A node that does not respond makes the backup incomplete only if it may hold a group that is not in `saved`. For
- * example, it does not matter if one of a group's three servers is down, but it does if the only file server is.
+ * example, the backup is complete if one of a group's three servers is down, but not if the only file server is down.
  * @param earlier the nodes recorded in the previous backup of this cluster
  */
 export function coverageOf(

@@ -462,7 +462,7 @@ export async function measureSize(options: MeasureOptions): Promise<SizeResult> 
   return result;
 }
 
-/** grp guarantees that a crash shows in the first list, and in the last list, within these times. */
+/** grp guarantees that some member detects a crash within `firstMs`, and that all members do within `lastMs`. */
 const limits = { firstMs: 5_000, lastMs: 6_000 } as const;
 
 /**
@@ -563,7 +563,7 @@ async function steadyState({ up, options: { driver, plan, signal } }: Cluster) {
       wire: from && to ? { udp: rate(from.udp, to.udp), tcp: rate(from.tcp, to.tcp) } : null,
       ...(typeof capture === 'string' && { wireMissing: capture }),
       own: driver.sent === undefined ? null : rate(before.own, after.own),
-      // CPU time and memory both come from /proc, but only the memory reading turns into NaN if that fails.
+      // `readCpuSeconds` ignores failures to read /proc, so the NaN of the memory reading is used to detect them.
       cpuPercent: Number.isNaN(after.residentBytes) ? null : share((after.cpuSeconds - before.cpuSeconds) * 100, 3),
       residentBytes: Number.isNaN(after.residentBytes) ? null : Math.round(after.residentBytes / up.length),
     };

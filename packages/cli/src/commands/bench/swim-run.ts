@@ -30,7 +30,7 @@ type SwimBenchOptions = Parameters<typeof planOf>[0] & {
   readonly against: string | undefined;
   /** The directory for the members' logs. If it is undefined, the logs are deleted afterwards. */
   readonly logs: string | undefined;
-  /** Stops the benchmark early. The report then covers the measurements that were complete. */
+  /** Stops the benchmark early. The report then has only the cluster sizes that were measured to the end. */
   readonly signal: AbortSignal;
   readonly onProgress: (line: string) => void;
 };

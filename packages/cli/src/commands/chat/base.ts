@@ -1,8 +1,8 @@
 // The base class and the helpers that the `grp chat` commands share.
 //
-// A command that acts for a chat user does not use the nodes' HTTP API, which is meant for operators. It connects a
-// `ChatClient` to the chat servers' own port. `ChatCommand` finds the addresses of those servers and the session that
-// `grp chat login` has saved (logins.ts), and adds hints to errors.
+// A command that acts for a chat user connects a `ChatClient` to the chat servers' own port. `ChatCommand` finds the
+// session that `grp chat login` has saved (logins.ts) and the addresses of those servers, for which it may have to ask
+// a node's HTTP API. It also adds hints to errors.
 //
 // A saved login can have two lists of addresses: `servers`, which were used to log in, and `learnt`, which the chat
 // itself reported most recently. With the second list, a login keeps working after the first servers have been
@@ -275,7 +275,8 @@ export async function isMissingRoom(client: ChatClient, room: string): Promise<b
 
 /**
  * Returns whether sending this message created a public room. Checking for sequence number 1 is not enough, because a
- * new room continues the numbering of a deleted room of the same name. So the timestamps are compared too.
+ * new room continues the numbering of a deleted room of the same name. Such a room is recognized by its creation time,
+ * which equals the time of the message.
  */
 export async function hasCreatedRoom(client: ChatClient, { room, at, sequence }: ChatMessage): Promise<boolean> {
   const details = await client.describeRoom(room, { identity: true, timeoutMs: learnTimeoutMs }).catch(() => undefined);

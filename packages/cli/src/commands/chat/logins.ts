@@ -19,7 +19,8 @@ export interface Login {
   readonly name: string;
   readonly token: string;
   /**
-   * The servers at which the user logged in. Later commands fall back on them. Absent if they are the local cluster's.
+   * The servers at which the user logged in. Later commands fall back on them. After a login at the local cluster, only
+   * the copy in the per-user directory has this field (see `keepLogins`).
    */
   readonly servers?: readonly string[] | undefined;
   /** The servers that the chat itself reported most recently. They are used in addition to `servers`. */
@@ -148,7 +149,10 @@ function isSame(login: Login | undefined, name: string): boolean {
   return login?.name.toLowerCase() === name.toLowerCase();
 }
 
-/** Returns undefined if the file cannot be read, or if its JSON is not a login. Throws if it is not JSON at all. */
+/**
+ * Returns undefined if the file cannot be read, or if its JSON is not a login. Throws if other users may read the file,
+ * or if it is not JSON at all.
+ */
 async function readLoginFile(file: string): Promise<Login | undefined> {
   let text: string;
   try {

@@ -86,7 +86,7 @@ async function sendLine({ client, room, pin, signal, onRefused, onGone }: Talk, 
     if (signal.aborted) return;
     const { code, kind, message } = cause as GrpError;
     const isGone = code === 'CHAT_ROOM_UNKNOWN';
-    // These kinds of error are definite rejections. After any other, such as a timeout, the message may be stored.
+    // These errors are definite rejections. After any other, such as a timeout, the message may have been stored.
     const verdict = ['usage', 'denied', 'not-found'].includes(kind) ? 'Not sent' : 'Possibly not sent';
     onRefused(`${isGone ? '' : `${sanitizeText(message)}\n`}${verdict}: ${shownLine(text)}`);
     if (isGone) onGone(cause);
@@ -200,8 +200,8 @@ export async function* pipedTexts(options?: Partial<PipedLinesOptions>): AsyncGe
 const backlogMax = 1_000;
 
 /**
- * Decides where to start watching. Returns the sequence number `after` which messages are shown, and how many older
- * unread messages are `skipped` because of `backlogMax`.
+ * Decides where to start watching. The command shows the messages whose sequence number is greater than `after`.
+ * `skipped` is the number of older unread messages that are left out because of `backlogMax`.
  * @param given the value of `--after`, which takes precedence
  * @param showsUnread whether to start at the first unread message, instead of showing only new messages
  */
