@@ -4,12 +4,15 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /**
- * These roles allocate many short-lived objects. If V8's young generation were small, these objects would cause several
- * full garbage collections per second.
+ * These roles allocate many short-lived objects. With the tight heap limits that other nodes get, they would cause
+ * several full garbage collections per second.
  */
 const busyRoles: readonly string[] = ['chat', 'gms', 'kv', 'raft'];
 
-/** Whether a node with these roles needs a larger young generation. */
+/**
+ * Whether a node with these roles needs more room for garbage. Such a node keeps V8's default limit on heap growth, and
+ * in a local cluster it also gets a larger young generation.
+ */
 export function isBusy(roles: readonly string[]): boolean {
   return roles.some((role) => busyRoles.includes(role));
 }

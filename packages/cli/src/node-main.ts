@@ -1,5 +1,5 @@
-// The process of one node of a local cluster, as `grp cluster up` starts it. It does not load oclif, and so it starts
-// in a third of the time and memory that `grp node start` needs.
+// The process of one node of a local cluster, as `grp cluster up` starts it. It does not load oclif (the CLI
+// framework), which would triple the time and memory that it needs to start.
 //
 // Usage: node node-main.js OPTIONS.json EXIT.json
 import { readFileSync, writeFileSync } from 'node:fs';

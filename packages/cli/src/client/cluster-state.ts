@@ -136,7 +136,7 @@ export interface ClusterState {
   readonly nodes: readonly ClusterNode[];
 }
 
-/** Returns the directory for per-user state, such as chat logins, which does not depend on the working directory. */
+/** Returns the directory for per-user state, such as chat logins. It does not depend on the working directory. */
 export function userStateDir(): string {
   return join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local', 'state'), 'grp');
 }
@@ -324,8 +324,8 @@ export async function nextRecording(dir: string, id: string): Promise<string> {
 }
 
 /**
- * Returns the paths of the recordings in `folder`, which is either a cluster's directory or contains the recordings
- * itself. They are in natural order, so n2 comes before n10.
+ * Returns the paths of the recordings in `folder`, which is either a cluster's directory or a plain directory of
+ * recordings. They are in natural order, so n2 comes before n10.
  */
 export async function findRecordings(folder: string): Promise<readonly string[]> {
   const inner = join(folder, recordingsFolder);

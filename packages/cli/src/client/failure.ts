@@ -160,7 +160,7 @@ export async function withReason(
   const found = await Promise.all(servers.map((url) => explainFailure({ ...how, url }, cause)));
   if (found.includes(undefined)) return cause;
   // Prefer the diagnosis of a server that accepts connections, because it tells the user more than "nothing listens".
-  // Only such a diagnosis wraps the original `cause`.
+  // It can be recognized by its `cause`: for a server that is down, the diagnosis wraps a different error.
   const { message, hint } = found.find((one) => one?.cause === cause) ?? found[0] ?? cause;
   return reworded(cause, { message, hint });
 }

@@ -152,7 +152,7 @@ export class GroupClient {
     send: (client: NodeClient, signal: AbortSignal) => Promise<Document>,
     { isRepeatable, timeoutMs, group }: GroupRequest,
   ): Promise<Document> {
-    // What the attempts have run into. `errorOf` below chooses from these.
+    // The errors of the attempts so far. If all attempts fail, `errorOf` below chooses which one to report.
     let last: unknown;
     let noLeader: GrpError | undefined;
     let exhausted: GrpError | undefined;
@@ -220,8 +220,8 @@ export class GroupClient {
       return { type: 'setback', outcome: cause.context['isConnected'] === false ? 'unreached' : 'unknown', problem };
     }
     if (code === 'CLI_NODE_TIMEOUT') return { type: 'setback', outcome: 'unknown', problem };
-    // `isRepeatable` is left out on purpose. A node that reports an unknown outcome has already waited for the result,
-    // so not even a repeatable request is sent again.
+    // `mayRetry` deliberately gets no `isRepeatable`. A node that reports an unknown outcome has already waited for the
+    // result, so not even a repeatable request is sent again.
     if (!mayRetry(cause, { canFailOver: true })) throw cause;
 
     const servers = await this.#learnServers(client, group);

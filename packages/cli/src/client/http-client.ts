@@ -60,7 +60,7 @@ async function* readEvents(response: IncomingMessage, signal: AbortSignal): Asyn
       yield* ready.splice(0);
     }
   } catch (cause) {
-    // A reset is a normal end, because a node that stops closes its streams. The caller decides if that is an error.
+    // A node that stops may reset the connection. Treat that as the end of the stream, and let the caller react.
     if (!signal.aborted && (cause as NodeJS.ErrnoException).code !== 'ECONNRESET') throw cause;
   }
 }
@@ -212,7 +212,7 @@ export class NodeClient {
 
   /**
    * Sends the bytes of `source` in a PUT request, and returns the JSON object in the response. If `source` fails, the
-   * request is aborted and throws, and the node stores nothing.
+   * call rejects and the node stores nothing.
    */
   async upload<Document extends object>(
     path: string,

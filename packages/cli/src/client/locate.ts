@@ -55,7 +55,8 @@ export async function locateNode(
     return named;
   }
   const url = `http://${formatAddress(given.host, port)}`;
-  // If something other than HTTP listens on the default base port, assume that it is a node. Otherwise, ask.
+  // If an unknown protocol listens on the default base port, assume that it is a node. In any other case, ask the HTTP
+  // API at `url` whether the given port is its base port.
   const isBase = (given.port === defaultBasePort && found === 'other') || (await hasBasePort(url, given.port, files));
   return isBase ? { url, isInstead: false } : named;
 }

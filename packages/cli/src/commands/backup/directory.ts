@@ -35,7 +35,7 @@ import {
 const schema = 'grp.backup.manifest/1';
 const partial = '.partial';
 const deleting = '.deleting';
-/** Matches the entries that belong to a run. Its name is its start time in UTC, such as `2026-12-20T180405.123Z`. */
+/** Matches the directory entries of a run. A run's name is its start time in UTC, such as `2026-12-20T180405.123Z`. */
 const entryName = /^(\d{4}-\d\d-\d\dT\d{6}\.\d{3}Z)(?:\.partial|\.deleting|\.lock(?:\..+)?)?$/;
 /** An unfinished run that has written nothing for a day is treated as killed, even if its lock is still held. */
 const idleMsMax = 86_400_000;
@@ -45,7 +45,7 @@ export interface Backup extends Manifest {
   readonly path: string;
 }
 
-/** Another run in the directory, with the reason why it was kept or may be the better one to restore. */
+/** Another run in the directory. `reason` says why `prune` kept it, or why the user may want to restore it instead. */
 export interface OtherRun {
   readonly path: string;
   readonly reason: KeepReason;

@@ -27,8 +27,8 @@ export async function markRestoring(run: string): Promise<void> {
 }
 
 /**
- * Marks a run, calls `restore`, and removes the mark if that succeeds. A mark that was already there belongs to a
- * restore with several steps, and is removed only if `isLastStep` is true.
+ * Marks a run, calls `restore`, and removes the mark if that succeeds. If the run was already marked, a later step
+ * may still need it, so the mark is then removed only if `isLastStep` is true.
  */
 export async function whileRestoring<Result>(
   run: string,
