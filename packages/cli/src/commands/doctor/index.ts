@@ -222,7 +222,7 @@ function nodeQueryFailed(cause: unknown, flags: GlobalFlags): NodeCheck {
 
 /**
  * Checks a running node and its cluster. Without `--node`, it looks for a node on this machine whose base port is
- * `port`. The base port is the first of a node's ports, and its HTTP API listens 7 above it.
+ * `port`. The base port is the first of a node's ports, and the HTTP API listens on the base port + 7.
  */
 async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Promise<NodeCheck> {
   if (flags.node === undefined && port === 0) return { findings: [] };

@@ -1,6 +1,6 @@
 // The checks of `grp doctor` (index.ts) that concern this machine's network: whether UDP works, whether the node's
-// ports are free, and whether the MTU and the socket buffers are large enough. They send nothing to other machines,
-// which is the job of peer.ts.
+// ports are free, and whether the MTU and the socket buffers are large enough. They send nothing to other machines.
+// The checks that do are in peer.ts.
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
@@ -33,7 +33,7 @@ export function checkReach(host: string, peers: readonly string[]): readonly Fin
   return [warning('bind', message, `Use an address that the others reach in --bind: ${ownAddresses()}`)];
 }
 
-/** The size of the longest datagram that @grp/link and @grp/swim send by default, including its UDP header. */
+/** The longest datagram that @grp/link and @grp/swim send to other machines by default, including its UDP header. */
 const datagramBytes = pathBytes + 8;
 
 /**
@@ -45,8 +45,7 @@ export async function checkMtu(
   readMtu = (name: string): Promise<string> => readFile(`/sys/class/net/${name}/mtu`, 'utf8'),
 ): Promise<Finding> {
   const isEveryAddress = isWildcard(host);
-  // Add the IP header.
-  const linkBytesWanted = datagramBytes + (isIPv6(host) ? 40 : 20);
+  const linkBytesWanted = datagramBytes + (isIPv6(host) ? 40 : 20); // the MTU includes the IP header
   const interfaces = Object.entries(systemInterfaces());
   if (interfaces.length === 0) return ok('mtu', 'This system does not list its network interfaces.');
   const names = interfaces

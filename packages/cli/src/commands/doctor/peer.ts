@@ -187,7 +187,7 @@ async function responds(
 
 // The start of a memberlist ping: message type 0, and then the MessagePack map {SeqNo: 1, Node: "", Pad: bytes}. The
 // empty `Node` makes any member respond. Members ignore `Pad`, which only fills the ping to the wanted size. `pingOf`
-// appends its two-byte length and its content.
+// appends the two-byte length of the padding, and the padding itself.
 const pingHead = Buffer.from('\u0000\u0083\u00A5SeqNo\u0001\u00A4Node\u00A0\u00A3Pad\u00C5', 'latin1');
 
 /** Builds a swim ping that is `bytes` long, including the overhead of the label and the encryption. */
@@ -233,7 +233,7 @@ function udpFinding(where: string, { udp, isListed }: Outcome, { timeoutMs, keyr
   }
   const message = `UDP to ${where}: no response within ${timeoutMs} ms.`;
   const allow = 'Allow UDP to this port on the peer, both ways.';
-  // A peer that sent its member list is running and accepts our key and label, so the network must be at fault.
+  // A peer that sent its member list is running and accepts our key and label, so skip the hints about those.
   if (isListed) return problem('peer-udp', message, allow);
   const key = keyring === undefined ? 'a cluster key: give it in --key-file' : 'another cluster key';
   const other = label === undefined ? 'a label (give it in --label)' : 'another label';

@@ -1,8 +1,10 @@
 // The `grp gms` commands, which inspect and exercise the multicast group (the role gms) through a node's HTTP API.
 //
 // The members of the group deliver the same messages in the same order, and a message's "sequence" is its position in
-// that order. A "view" is a numbered list of the current members. `gms view` shows the view, `gms mcast` sends a
-// message, `gms tail` prints delivered messages, and `gms kill` crashes a member. `gms workers` is in wall/command.ts.
+// that order. A "view" is the list of members, and gets a new number whenever it changes.
+//
+// `gms view` shows the view, `gms mcast` sends a message, `gms tail` prints delivered messages, and `gms kill` crashes
+// a member. `gms workers` is in wall/command.ts.
 import { sanitizeText } from '@grp/core';
 import { type ViewDocument, gmsApi, timeText } from '@grp/node/api';
 import { NodeClient } from '../../client/http-client.ts';

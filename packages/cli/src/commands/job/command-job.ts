@@ -1,9 +1,9 @@
 // Runs an external command as a scheduled job. It is shared by `grp job once` (index.ts) and by nodes that run the jobs
 // from a file (jobs-file.ts, node-jobs.ts).
 //
-// @grp/jobs decides when a job runs and on which host. Each scheduled time gives one "run", which may take several
-// "attempts". This file defines the options of such a job, and `runJobCommand`, which performs one attempt: it starts
-// the command, stops it if the attempt is aborted, and turns its exit code into success or failure.
+// @grp/jobs decides when a job runs and on which host. A "run" is one execution of a job, and may take several
+// "attempts". This file defines the options of a command job, and `runJobCommand`, which performs one attempt: it
+// starts the command, stops it if the attempt is aborted, and turns its exit code into success or failure.
 import type { GrpError } from '@grp/core';
 import type { JobContext, JobOptions } from '@grp/jobs';
 import type { Interfaces } from '@oclif/core';
@@ -67,8 +67,8 @@ export function jobOptions(values: JobValues): JobOptions {
 /** How long a command gets to exit after SIGTERM, before it receives SIGKILL. */
 const graceMs = 10_000;
 /**
- * Replaces `graceMs` if this host has lost the run (JOB_LOST), because another host may begin the next attempt within a
- * second.
+ * Replaces `graceMs` if this host has lost its lease on the run (JOB_LOST). With the default TTL, a host gives up its
+ * lease only a second before another host may begin the next attempt.
  */
 const lostGraceMs = 500;
 /** The exit code for a command that was stopped at its time limit but exited with 0. timeout(1) uses the same code. */

@@ -54,8 +54,8 @@ const tailBytes = 4_000;
 /** How long a background process that the command has left behind may delay the end of the run. */
 const lingerMs = 1_000;
 /**
- * How much more we read after the command has ended. This exceeds the capacity of a pipe, so anything beyond it must
- * come from a background process.
+ * After the command has ended, we wait for at most this much further output. This exceeds the capacity of a pipe, so
+ * anything beyond it must come from a background process.
  */
 const lingerBytes = 2 ** 21;
 /**
@@ -100,8 +100,7 @@ export class OwnStreams {
     this.#isFirst = false;
     const stats = fs.fstatSync(0);
     if (isFirst && this.#hasRetries && isPosix && (stats.isFIFO() || stats.isSocket())) {
-      // Keep saving even if `signal` is aborted. Otherwise, the next attempt would mistake part of the input for all of
-      // it.
+      // Keep saving even if `signal` is aborted. Otherwise, the next attempt would run on truncated input.
       this.#input = (await saveInput()) ?? 0;
       // The input may have ended only because Ctrl-C killed its producer. Wait for our own signal to be handled, so
       // that the command does not start with truncated input.
@@ -365,7 +364,10 @@ function isSameFile(one: number, other: number): boolean {
   return isPosix && first.dev === second.dev && first.ino === second.ino;
 }
 
-/** Decodes the tail of an output. Binary output, such as a dump, is useless to people, so it yields an empty string. */
+/**
+ * Decodes the tail of an output. Returns an empty string for binary output, such as a dump, which people cannot read
+ * and which should not end up in the store.
+ */
 function textOf(bytes: Buffer): string {
   return bytes.includes(0) ? '' : bytes.toString('utf8');
 }

@@ -1,10 +1,9 @@
 // Calls a job's hook when the job starts failing, and when it works again. Each such notification is a `JobNews`.
 //
 // A hook is either an HTTP(S) URL, which receives the notification as a JSON POST, or a shell command, which finds it
-// in environment variables. `grp job once` (index.ts) and nodes (node-jobs.ts) create one `Hook` for each job that has
-// one.
+// in environment variables. Both `grp job once` (index.ts) and nodes (node-jobs.ts) use this file.
 //
-// A hook often contains a password or a token, so messages must never quote it. They mention at most a URL's host.
+// A hook often contains a password or a token, so error messages must never quote it, except for a URL's host.
 import type { IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { causeText, systemErrorCode, type Millis } from '@grp/core';

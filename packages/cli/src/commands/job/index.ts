@@ -142,17 +142,14 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
       const hook =
         flags.hook === undefined ? undefined : new Hook(flags.hook, { pausesMs: hookPausesMs, onFailure: warn });
       const streams = new OwnStreams({ hasRetries: (flags.retries ?? 0) > 0 });
-      /**
-       * The outcome of the last attempt on this host, which decides the exit code. It is undefined if there was none.
-       */
+      /** The outcome of the last attempt on this host, if there was one. It decides the exit code. */
       let attempt: { readonly failure?: unknown } | undefined;
       const work = async (context: JobContext): Promise<string> => {
         attempt = {};
         try {
           return await runJobCommand(words, context, await streams.open(context.signal));
         } catch (failure) {
-          // If this host lost the run, report that rather than the exit code of the command that we stopped because of
-          // it.
+          // If we stopped the command because this host lost the run, report the loss instead of the exit code.
           const isLost = (context.signal.reason as Partial<GrpError> | undefined)?.code === 'JOB_LOST';
           attempt = { failure: isLost ? context.signal.reason : failure };
           throw failure;

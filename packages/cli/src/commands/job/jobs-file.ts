@@ -126,8 +126,8 @@ function withQuotes(lines: readonly string[]): readonly string[] {
   return lines.map((line, index) => {
     if (!isContent(line)) return line;
     const indent = indentOf(line);
-    // A new job starts. If it uses braces (`name: {`), its lines end with commas, which must not be quoted along with
-    // the value. No line has the indentation Infinity, so such a job is left alone.
+    // A line at `jobIndent` starts a new job. If the job uses braces (`name: {`), its lines end with commas, which must
+    // not be quoted along with the value. No line has the indentation Infinity, so such a job is left alone.
     if (indent <= jobIndent) optionIndent = line.includes('{') ? Infinity : undefined;
     else optionIndent ??= indent;
     const [, start = '', key, value = ''] = /^(\s+(cron|command|hook):\s+)(\S.*?)\s*$/.exec(line) ?? [];
@@ -152,8 +152,8 @@ function commandToQuote(value: string): string | undefined {
   // anchor, an alias, a comment or a tag.
   if (/^(?:["'“”‘’[{|>&*#]|!\S|https?:\/\/\S+(?:\s+#|$))/i.test(value)) return undefined;
   const [beforeComment = ''] = value.split(/\s#/);
-  // YAML rejects a colon before a space or at the end, and these characters at the start. `readSettings` rejects a word
-  // that starts with //, which it takes for a comment.
+  // YAML rejects a colon before a space or at the end, and a leading @, % or backtick. It silently drops the ! of
+  // `! grep …`. `readSettings` rejects a word that starts with //, which it takes for a comment.
   const isRefused = /:(?:\s|$)|(?:^|\s)\/\/|^[@%`!]/.test(beforeComment);
   // YAML would cut `echo 'step #1'` off at the #. Keep the whole line, and let the shell decide what is a comment.
   const mayBeCut = beforeComment !== value && /["']/.test(beforeComment);

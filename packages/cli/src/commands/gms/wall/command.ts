@@ -11,8 +11,8 @@
 // - The `Wall` (wall.ts) collects the colours that the source reports, and compares them.
 // - The `WallScreen`, below, draws the wall on a terminal or prints it as lines of JSON, and handles the keys.
 //
-// The command keeps multicasting messages until the user quits or `--duration` expires. It then gives lagging workers a
-// few seconds to catch up, and fails if any colours differed or a worker is stuck.
+// The command multicasts messages for as long as it runs. When the user quits or `--duration` expires, it gives lagging
+// workers a few seconds to catch up, and then fails if any colours differed or a worker is stuck.
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { causeText, GrpError, sanitizeText } from '@grp/core';

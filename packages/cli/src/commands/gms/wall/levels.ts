@@ -2,7 +2,7 @@
 // worker is a child process (worker-main.ts) that runs it.
 //
 // This file starts the processes, sends them orders over IPC, and copies their reports to the wall (wall.ts), which
-// compares their colours. Starting takes two rounds, because a worker's name in the protocol is its TCP port:
+// compares their colours. A worker's name in the protocol is its TCP port, so it must listen before it can be started:
 //
 //   worker  -> command   listening   the worker's port
 //   command -> worker    start       the ports of all members, or of one member to join through
@@ -174,7 +174,7 @@ class LevelWorkers implements WorkerSource {
    */
   #poll(): void {
     const newest = Math.max(...this.#inState('joined').map(({ sequence }) => sequence));
-    // The leader may have been paused in the middle of a multicast, so being behind means nothing until it resumes.
+    // While the leader is paused, a worker that is behind is not stuck: the leader may be halfway through a multicast.
     const isLeaderPaused = this.#inState('paused').some(({ leads }) => leads);
     for (const [id, worker] of this.#workers) {
       const { state, sequence, leads } = worker;

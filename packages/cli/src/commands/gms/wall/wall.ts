@@ -52,15 +52,15 @@ interface ShownColour {
 export interface WallState {
   readonly workers: readonly Readonly<WallWorker>[];
   /**
-   * False if workers have diverged or one is stuck. Otherwise true, except that it is undefined until two workers have
-   * been compared and while a worker is `behind`.
+   * False if workers have diverged or one is stuck. Undefined if it is too early to tell, because no two workers have
+   * been compared yet or a worker is `behind`. Otherwise true.
    */
   readonly equal: boolean | undefined;
   /** The first sequence at which two workers showed different colours. */
   readonly divergedAt: number | undefined;
   /** The first message that a stuck worker lacks. */
   readonly stuckAt: number | undefined;
-  /** The members that still lack a message that another member had delivered when `noteEnd` was called. */
+  /** The members that have not yet reached the point that `noteEnd` recorded. It is empty before that call. */
   readonly behind: readonly Readonly<WallWorker>[];
 }
 
@@ -146,9 +146,7 @@ export class Wall {
     Object.assign(this.#workers.get(id) as WallWorker, change);
   }
 
-  /**
-   * Returns a worker's colours for `length` messages, starting at the sequence `from`. Unknown colours are undefined.
-   */
+  /** Returns a worker's colours for `length` messages, starting at `from`. Unknown colours are undefined. */
   strip(id: string, from: number, length: number): readonly (string | undefined)[] {
     const colours = this.#strips.get(id);
     return Array.from({ length }, (_, offset) => colours?.get(from + offset));
@@ -175,8 +173,6 @@ export interface WorkerSource {
   feed(signal: AbortSignal): Promise<void>;
   /** Has one of the workers multicast a change of colour. */
   paint(): Promise<void>;
-  /**
-   * Applies an action, and returns a sentence for the user. It is absent if the command does not control the processes.
-   */
+  /** Applies an action, and returns a sentence for the user. Only sources that control their processes have it. */
   act?(id: string, action: WorkerAction): Promise<string>;
 }

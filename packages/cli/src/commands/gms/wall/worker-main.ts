@@ -42,7 +42,7 @@ export type WorkerReport =
   | { readonly type: 'view'; readonly view: number; readonly leads: boolean }
   | { readonly type: 'colour'; readonly view: number; readonly sequence: number; readonly colour: string };
 
-/** A connection is closed if it sends more than this without completing its first line, the greeting. */
+/** A connection is closed if it sends more bytes than this without completing its first line, the greeting. */
 const greetingBytesMax = 1_048_576;
 /**
  * The most bytes that are queued for a member that is not reading, such as a paused one. Further messages are dropped.
