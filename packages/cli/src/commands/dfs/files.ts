@@ -50,7 +50,7 @@ export function filePath(name: string, query: Readonly<Record<string, unknown>> 
 /**
  * Returns the name under which `dfs put` stores `source`. As with `cp`, the file keeps its own name if `given` is
  * undefined or is a directory such as `backup/`.
- * @throws GrpError DFS_SOURCE_NAMELESS or CLI_ARGUMENT if that name is needed, but the source is a pipe
+ * @throws GrpError DFS_SOURCE_NAMELESS or CLI_ARGUMENT in those cases if the source is a pipe, which has no name
  */
 export async function nameOfPut(source: string, given: string | undefined): Promise<string> {
   if (given !== undefined && !given.endsWith('/')) return given;
@@ -103,8 +103,7 @@ export async function openSource(path: string): Promise<Source> {
       const pipe = handle.createReadStream({ autoClose: false, highWaterMark: pieceBytes });
       return pipeSource(pipe, () => handle?.close() ?? Promise.resolve());
     }
-    // Files in /proc and /sys report a wrong size. They occupy no blocks, so treat the size of any such file as
-    // unknown.
+    // Files in /proc and /sys report a wrong size. They can be recognized because they occupy no blocks.
     return fileSource(path, handle, stat.blocks === 0 ? undefined : stat.size);
   } catch (cause) {
     await handle?.close();
@@ -247,7 +246,7 @@ export async function sendFile(options: SendOptions): Promise<PutDocument> {
   return firstResponse(clients, sendTo, (cause) => !isUsedUp && signal?.aborted !== true && isUnreachable(cause));
 }
 
-/** Ignores all other errors, because even a refusal shows that the node is running. */
+/** Handles the error of a liveness probe. A refusal is ignored, because it shows that the node is running. */
 function throwIfUnreachable(cause: unknown): void {
   if (isUnreachable(cause)) throw cause;
 }

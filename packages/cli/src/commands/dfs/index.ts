@@ -1,9 +1,8 @@
 // Defines the `grp dfs` commands, which work with the replicated file store. commands.ts registers the table
 // `dfsCommands` at the end of this file.
 //
-// A command that only sends one request, such as `ls` or `stat`, is generated from its HTTP route by `buildCommand`.
-// The commands that transfer content are written out here, with their help texts, flags and output. Other files do most
-// of their work:
+// Simple commands, such as `ls` and `stat`, are generated from their HTTP routes by `buildCommand`. The commands that
+// transfer content are written out here, with their help texts, flags and output. Other files do most of their work:
 // - files.ts uploads and downloads single files, for `put`, `get`, `get-versions` and `cat`.
 // - put-directory.ts and export.ts copy whole directories.
 // - backup.ts and restore-report.ts are the entry points for `backup` and `restore`.
@@ -11,8 +10,8 @@
 // `rm` is defined in remove.ts, and `repair` and `setrep` in replicas.ts. A module that only one command needs is
 // usually imported when that command runs, so that the others start faster.
 //
-// Transfers run inside `transfer`, which shows the progress and handles Ctrl-C. Its option `leftover` returns what to
-// tell the user after an interruption: the state in which things were left, and what to do next.
+// Most transfers run inside `transfer`, which shows the progress and handles Ctrl-C. Its option `leftover` returns what
+// to tell the user after an interruption: the state in which things were left, and what to do next.
 import { stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { fromUtf8 } from '@grp/core/wire';
@@ -369,7 +368,7 @@ Exit code 1: the store has other versions of a file, a version stays unreadable,
   args: { file: argument('a file that "dfs backup" wrote, or - for stdin') },
   flags: {
     check: toggle('only check the file'),
-    // Not called --name, because its variable would be GRP_NAME, which many hosts set to the node's name.
+    // Not called --name, because its environment variable would be GRP_NAME, which many hosts set to the node's name.
     only: several('restore the file with this name', 'NAME'),
     prefix: several('restore the files whose names start with this', 'PREFIX'),
     bucket: several('restore this bucket, with its settings', 'NAME'),

@@ -68,7 +68,7 @@ ${removedHint}`,
 
       const query = { 'if-version': flags['if-version'], erase: flags.erase || undefined };
       const name = await this.storedName(flags, args.name);
-      // Both requests share these clients. Opening them reads the TLS files, and a pipe can be read only once.
+      // Open the clients once for both requests, because a TLS file may be a pipe, which can be read only once.
       const group = new GroupClient(await this.clients(flags));
       const timeoutMs = flags.timeout ?? transferTimeoutMs;
       const listed = flags.erase ? [] : await listFile(this, group, name, timeoutMs);
@@ -101,7 +101,7 @@ async function listFile(grp: DfsCommand, group: GroupClient, name: string, timeo
   return list(Math.min(timeoutMs, scriptListTimeoutMs)).catch(() => []);
 }
 
-/** Returns the field that replaces the warning about a final removal with `--json`, which prints nothing to stderr. */
+/** With `--json`, no warning is printed about a final removal. The result gets this field instead. */
 function finalField(removed: readonly ListedFile[]): { readonly removalIsFinal?: true } {
   return removed.some(({ removalIsFinal }) => removalIsFinal) ? { removalIsFinal: true } : {};
 }

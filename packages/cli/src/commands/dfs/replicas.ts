@@ -1,5 +1,5 @@
-// The commands `grp dfs repair`, which has all replicas checked, and `grp dfs setrep`, which changes the replication
-// factor of stored files.
+// The commands `grp dfs repair`, which checks all replicas, and `grp dfs setrep`, which changes the replication factor
+// of stored files.
 //
 // Neither command copies any data. The "master", which is the leader of the store's metadata, creates and deletes
 // replicas in the background. A command only starts the work, and then polls the master's repair status until the work
@@ -21,7 +21,8 @@ import { DfsCommand } from './base.ts';
 /** The interval at which the commands poll for progress. */
 const checkPollMs = 100;
 /**
- * After this many polls, a check is polled less often, and by default a repair without progress is considered stalled.
+ * By default, a repair is considered stalled after this many polls without progress. A check that takes more polls than
+ * this is polled less often from then on.
  */
 const stalledPollsMax = 20;
 /** `untilCopied` gives up after this many polls that show new reports of corruption, with no progress in between. */
@@ -30,7 +31,7 @@ const futileReportsMax = 5;
 interface CopyWait {
   /**
    * True if a check has just found damaged replicas. The status `idle` then does not end the wait, because the master
-   * may still be having those replicas read again before it acts.
+   * first has a reported replica read again, and can appear idle in the meantime.
    */
   readonly isDamaged?: boolean;
   /** The wait ends after this many consecutive polls without progress. */
@@ -271,8 +272,8 @@ With --status, the command only shows the state. Idle means that there is nothin
       draw,
       intervalMs: flags.interval ?? watchMsDefault,
       write: (status) => (this.jsonEnabled() ? this.emit(status) : this.print(draw(status))),
-      // `--watch` prints a status again only if this key changes. It ignores all details of a server except whether it
-      // is up.
+      // With `--json` or without a terminal, `--watch` prints a status only when this key changes. The key ignores all
+      // details of a server except whether it is up.
       key: ({ servers, ...status }) => JSON.stringify([status, servers.map(({ node, up }) => [node, up])]),
     });
   },

@@ -48,8 +48,9 @@ export function unclaimedOf(stored: readonly StoredVersion[]): Unclaimed {
  * `unclaimed`. A wrong guess does no harm, because the node verifies the content before it stores a replica.
  *
  * Version numbers are not compared, because an earlier restore may have changed them. It may also have changed how the
- * content is split into parts, and with that its hash, but it has kept the time. So this looks for the same size and
- * time first, and otherwise for the same size and hash.
+ * content is split into parts, and with that its hash, but it has kept the time. So among the versions of the same
+ * size, this prefers one with the same time, whose hash may differ only if either version is stored in parts. Failing
+ * that, it takes any version with the same hash.
  */
 export function claim(unclaimed: Unclaimed, { facts }: SavedVersion): StoredVersion | undefined {
   const versions = facts.deleted === true ? [] : (unclaimed.get(facts.bytes) ?? []);

@@ -217,9 +217,11 @@ async function sendContent<Result>(
 }
 
 /**
- * Stores versions with ordinary puts and removals, so they get new numbers but keep their times and S3 ids. The
- * versions of one file are stored in order. Unlike `storeAsSaved`, this ignores `ifVersion`, so it does not notice if a
- * client has changed a file in the meantime.
+ * Stores versions with ordinary puts and removals, so they get new numbers. They keep their times and S3 ids, except
+ * for the deletion markers of a file that does not keep all its versions. The versions of one file are stored in order.
+ *
+ * Unlike `storeAsSaved`, this ignores `ifVersion`, so it does not notice if a client has changed a file in the
+ * meantime.
  */
 export async function storeRenumbered(
   { client }: Target,
@@ -261,8 +263,8 @@ function restoreHeaders({ attributes, ...facts }: VersionFacts): Record<string, 
 const keepsAll = 100_000;
 
 /**
- * Restores a deletion marker by removing the file. Nodes of older releases cannot store a marker as the first version
- * of a file. They respond that the file was not found, which is ignored.
+ * Restores a deletion marker by removing the file. If the file does not exist, only a newer node can store the marker,
+ * and only for an S3 object. Otherwise, the node responds that the file was not found, which is ignored.
  */
 async function removeAgain(
   client: NodeClient,

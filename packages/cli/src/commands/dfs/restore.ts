@@ -170,7 +170,7 @@ interface Run extends StoreRestoreOptions {
  * Restores the chosen part of a backup into a running store. If a node fails, the backup is read again from its start
  * with the next node, unless it comes from a pipe.
  *
- * The result has the fields of `Tally`, and also:
+ * The result has the fields of `Tally` except for `hadFile`, and also:
  * - `missing`: the versions that the store could not read when the backup was taken.
  * - `corrupt` and `gaps`: what the backup has lost to corruption since then. A gap is a corrupt stretch that may have
  *   contained whole files, whose names are unknown.
@@ -212,8 +212,8 @@ export async function restoreStore(options: StoreRestoreOptions) {
       tally.unreadable = [];
       tally.files = 0;
       tally.chosenFiles = 0;
-      // The new pass will count what earlier passes have stored or repaired as present. Start below zero to cancel that
-      // out.
+      // The new pass will find the versions that earlier passes have stored or repaired, and count them as present.
+      // Start below zero to cancel that out.
       tally.present = 0 - tally.put - tally.repaired.length;
     }
     hasBegun = true;
@@ -276,7 +276,7 @@ function relevantCorruption({ versions, gaps }: Corruption, choice: Choice): Cor
   };
 }
 
-/** Whether a gap may have contained buckets or S3 keys, which are at the start of a backup. */
+/** Whether a gap may have contained buckets or S3 keys, which are normally at the start of a backup. */
 export function mayHideBuckets({ after = ownPrefix }: Corruption['gaps'][number]): boolean {
   return after.startsWith(ownPrefix);
 }
@@ -302,7 +302,7 @@ async function* withKeysFirst(
       yield saved;
     }
   } catch {
-    // The second read fails at the same place, but only after the files before that place have been restored.
+    // Ignore the error. The second read will throw it too, but only after it has yielded the files before that place.
   } finally {
     ahead.close();
   }
@@ -419,8 +419,7 @@ async function planBatch(run: Run, batch: readonly SavedVersion[]): Promise<read
     const { replicas: wanted, version } = saved.facts;
     const replicas = target.serverCount > 0 && target.serverCount < writeQuorumOf(wanted) ? target.serverCount : wanted;
     if (replicas < wanted) tally.loweredFrom = Math.max(tally.loweredFrom ?? 0, wanted);
-    // Do not lower the number of versions that the file keeps, because that could delete versions that the backup
-    // lacks.
+    // Do not lower the file's `keep`, because the store could then delete versions that the backup lacks.
     const keep = Math.max(saved.file.keep, run.file.stored.at(-1)?.keep ?? 0);
     const file = { ...saved.file, keep, ifVersion: run.file.newest };
     due.push({ ...saved, file, facts: { ...saved.facts, replicas } });
@@ -465,8 +464,8 @@ async function repairBatch(run: Run, batch: readonly SavedVersion[], files: Read
  * and records present versions, conflicts and skipped keys in the tally.
  *
  * A version is due only after the newest version in the store has matched. Suppose that the backup has the versions a,
- * b, c. A store with a, b gets c. A store with a, x has a conflict, and so does a store with a, b, c, x, which
- * `endFile` detects.
+ * b, c. A store with a, b gets c. A store with a, x has a conflict, and so does a store with only b, because it lacks
+ * a. A store with a, b, c, x has a conflict too, which `endFile` detects.
  * @param unreadable the same version in the store, if `repairBatch` has found it unreadable
  * @throws Discarded if the backup has only part of the content
  */
