@@ -88,7 +88,7 @@ function commit(state: MetaState, command: CommandOf<'put'>, holders: readonly S
   const version = command.restoredVersion ?? state.position;
   const described = { blob, name, version, bytes, sha256, replicas, at, author, attributes, parts };
   // This put completes a multipart upload. The upload's file is deleted, and the new version takes over its parts.
-  if (partsOf !== undefined && parts !== undefined) state.forgetFile(partsOf, { keepsParts: true });
+  if (partsOf !== undefined && parts !== undefined) state.forgetFile(partsOf, /* keepsParts */ true);
   const record = state.addBlob({ ...described, holders, changedAt: state.position });
   if (command.content !== undefined && state.rules.keepsInline) state.inline.add(blob, command.content);
   state.addVersion(name, record, keep);

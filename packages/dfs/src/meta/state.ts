@@ -187,7 +187,7 @@ export class MetaState {
    * Deletes a file with all its versions. A file with too many versions for one command is left for the master to
    * purge. With `keepsParts`, the file's parts are not deleted, because another file has taken them over.
    */
-  forgetFile(name: string, { keepsParts = false } = {}): void {
+  forgetFile(name: string, keepsParts = false): void {
     if (this.files.countOf(name) > versionsPerCommand) return this.#purgeLater(name);
     const file = this.files.get(name);
     if (file === undefined) return;
