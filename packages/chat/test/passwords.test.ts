@@ -41,9 +41,11 @@ describe('without argon2 in Node.js', () => {
     const verify = async (): Promise<void> => {
       await hasher.verify(password, undefined);
       steps.push('hash');
-      setTimeout(() => steps.push('timer'), 0);
     };
+    // This timer becomes due during each hash. One that is set afterwards would race with the hasher's own pause.
+    const timer = setInterval(() => steps.at(-1) === 'hash' && steps.push('timer'), 1);
     await Promise.all([verify(), verify(), verify()]);
+    clearInterval(timer);
     expect(steps).toEqual(['hash', 'timer', 'hash', 'timer', 'hash']);
   });
 
