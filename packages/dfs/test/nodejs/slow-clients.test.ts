@@ -53,6 +53,7 @@ test('a put whose source sends nothing for an hour fails', () =>
       await sleep(clock, 5_000_000);
     };
     await expect(client.put('a', silent())).rejects.toMatchObject({ code: 'DFS_NO_QUORUM' });
+    await sleep(clock, 100); // the client may hear from one server just before the other gives up
     expect(stores.map((store) => store.status().writing)).toEqual([0, 0]);
   }));
 
