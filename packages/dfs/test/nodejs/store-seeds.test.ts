@@ -6,7 +6,7 @@ import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import type { StoreFolder } from '../../src/nodejs/store/files.ts';
 import { openSimulated } from './simulated-folder.ts';
 import { storeRuns } from './store-runs.ts';
-import { store } from './store-support.ts';
+import { isIntact, store } from './store-support.ts';
 
 test('a store keeps what it has acknowledged, and nothing that was removed comes back', async () => {
   const report = await runSeeds({ from: 1, to: scaled(8), repeatEvery: 8, run: storeRuns });
@@ -87,4 +87,107 @@ test('a blob that is removed while it is copied stays away, even if the disk is 
   world.restart('n');
   await world.runUntil(() => world.everyNode(() => true));
   expect(world.node('n').has(blob)).toBe(false);
+});
+
+/** A store on a simulated disk, which a test can crash and start again. */
+function storeWorld(through?: (folder: StoreFolder) => StoreFolder) {
+  const world = createWorld<BlobStore>({ seed: 1 });
+  world.addNode('n', (host) => openSimulated(host, through));
+  const started = async (): Promise<BlobStore> => {
+    await world.runUntil(() => world.everyNode(() => true));
+    return world.node('n');
+  };
+  return {
+    world,
+    started,
+    restart(kind: 'process' | 'host'): Promise<BlobStore> {
+      world.crash('n', kind);
+      world.disk('n').setFaults({});
+      world.restart('n');
+      return started();
+    },
+    async finish<Result>(work: Promise<Result>): Promise<Result> {
+      let isDone = false;
+      const [result] = await Promise.all([work.finally(() => (isDone = true)), world.runUntil(() => isDone)]);
+      return result;
+    },
+  };
+}
+
+// Found by seed 460 of `dfs-store`.
+test.each([300, 20_000])(
+  'a blob of %i bytes that a start has found survives a power failure, even if the process had died in a failed sync',
+  async (bytes) => {
+    const blob = 'ab'.repeat(16);
+    let hasFailed = false;
+    const { world, started, restart, finish } = storeWorld((folder) => ({
+      ...folder,
+      async open(name, how) {
+        const file = await folder.open(name, how);
+        const sync = file.sync.bind(file);
+        // The store never hears of the failure.
+        file.sync = () => sync().catch(() => new Promise(() => (hasFailed = true)));
+        return file;
+      },
+    }));
+    const first = await started();
+    world.disk('n').setFaults({ syncError: 1 });
+    void store(first, bytes, { blob });
+    await world.runUntil(() => hasFailed);
+
+    expect((await restart('process')).has(blob)).toBe(true);
+    expect(await finish(isIntact(await restart('host'), blob, bytes))).toBe(true);
+  },
+);
+
+test('a start writes only those segments again that were open when the last run ended', async () => {
+  const rewritten = new Set<string>();
+  const { world, started, restart, finish } = storeWorld((folder) => ({
+    ...folder,
+    async open(name, how) {
+      const file = await folder.open(name, how);
+      const write = file.write.bind(file);
+      if (how === 'existing') file.write = (parts, offset) => (rewritten.add(name), write(parts, offset));
+      return file;
+    },
+  }));
+  const segments = () =>
+    world
+      .disk('n')
+      .files()
+      .filter((name) => name.endsWith('.log'));
+  const first = await started();
+  // This fills and seals the first segment for small blobs, and begins a second.
+  for (let count = 0; count < 30; count++) await finish(store(first, 3_000));
+  await finish(store(first, 20_000));
+  const [_sealed, ...open] = segments();
+  expect(open).toHaveLength(2);
+
+  await restart('process');
+  expect([...rewritten]).toEqual(open);
+
+  rewritten.clear();
+  const third = await restart('process');
+  expect(open.filter((name) => rewritten.has(name))).toEqual([]);
+
+  await finish(store(third, 3_000));
+  await finish(third.close());
+  expect(world.disk('n').files()).toEqual(segments());
+  rewritten.clear();
+  await restart('process');
+  expect([...rewritten]).toEqual([]);
+});
+
+test('a store starts after a crash, even if its file system has no room to overwrite a segment', async () => {
+  const full = Object.assign(new Error('no space'), { code: 'ENOSPC' });
+  const { started, restart, finish } = storeWorld((folder) => ({
+    ...folder,
+    async open(name, how) {
+      const file = await folder.open(name, how);
+      if (how === 'existing') file.write = () => Promise.reject(full);
+      return file;
+    },
+  }));
+  const blob = await finish(store(await started(), 20_000));
+  expect(await finish(isIntact(await restart('process'), blob, 20_000))).toBe(true);
 });

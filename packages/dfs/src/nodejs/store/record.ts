@@ -283,8 +283,8 @@ export function parseSegmentName(name: string): SegmentName | undefined {
 const doubtPrefix = 'doubtful-';
 
 /**
- * Returns the name of the empty marker file that a store creates when its disk fails. The name lists the "doubtful"
- * segments, whose fsync may have failed. Recovery writes them again (see `StoreState.fail`).
+ * Returns the name of an empty marker file that lists "doubtful" segments, whose fsync may have failed. Recovery writes
+ * them again. See `Lane.#create`.
  */
 export function formatDoubt(segments: readonly number[]): string {
   return `${doubtPrefix}${segments.join('-')}`;

@@ -17,11 +17,12 @@
 // Local damage does not stop the recovery. The scan skips corrupt regions, and unreadable blocks are treated as
 // corrupt. Lost replicas are later replaced from other servers.
 //
-// A store whose disk fails leaves a marker file that names its unsealed segments. These are "doubtful", because their
-// content may be only in the page cache. Step 1 writes them to the disk again (see `writeAgain`).
+// While the store appends to a segment, a marker file names it. If the marker is still there at the next start, the
+// segment is "doubtful": an fsync may have failed, and left content that is only in the page cache. Step 1 writes such
+// a segment to the disk again (see `writeAgain`).
 import { crc32 } from 'node:zlib';
 import { frameBytes } from './config.ts';
-import { isUnreadable, storeError } from './errors.ts';
+import { isFull, isUnreadable, storeError } from './errors.ts';
 import type { StoreFile } from './files.ts';
 import { blockBytes, frameCrc, frameLength } from './frame-buffers.ts';
 import {
@@ -222,7 +223,9 @@ async function readSegment(state: StoreState, name: SegmentName, isDoubtful: boo
   const scanned = await state.segments.use(name.number, async (file) => {
     const salvaged = await salvage(file);
     const listing = await scan(salvaged, name.salt);
-    if (isDoubtful) await writeAgain(file, salvaged);
+    // On a copy-on-write file system, even overwriting needs space. The store must start anyway, to be able to free some.
+    if (isDoubtful)
+      await writeAgain(file, salvaged).catch((cause) => (isFull(cause) ? undefined : Promise.reject(cause)));
     // After a crash of the process alone, the records that were just read may exist only in the page cache.
     if (isDoubtful || !listing.isSealed) await file.sync();
     if (salvaged.badBlocks.size === 0) return listing;

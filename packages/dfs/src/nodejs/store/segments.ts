@@ -105,10 +105,6 @@ export class StoreState {
   /**
    * Stops the store because its disk has failed. Nothing is written or acknowledged afterwards. Returns the error to
    * throw.
-   *
-   * After a failed fsync, the page cache can hold bytes that the kernel considers written but that are not on disk, and
-   * recovery would trust them. So this tries to leave a marker file that names the unsealed segments, which recovery
-   * then writes again.
    */
   fail(cause: unknown): Error {
     if (this.failure !== undefined) return this.failure;
@@ -116,12 +112,6 @@ export class StoreState {
     const context = { folder: this.folder.path, problem: message ?? String(cause) };
     const error = storeError('DFS_STORE_FAILED', { context, cause });
     this.failure = error;
-    const doubtful = this.segments.all().filter(({ isSealed }) => !isSealed);
-    const marker = formatDoubt(doubtful.map(({ name }) => name.number));
-    this.folder.open(marker, 'new').then(
-      (file) => file.release(),
-      () => {},
-    );
     this.lanes?.small.fail(error);
     this.lanes?.bulk.fail(error);
     this.logger.log('error', 'dfs.store-failed', context);
@@ -433,11 +423,19 @@ export class Lane {
     );
   }
 
+  /**
+   * Creates a segment, and a marker file that calls it "doubtful" until it is sealed.
+   *
+   * After a failed fsync, the page cache can hold bytes that the kernel considers written but that are not on disk.
+   * Recovery would trust them, unless the marker tells it to write the segment again. The marker must exist beforehand,
+   * because the process may be killed before it learns of the failure.
+   */
   async #create(): Promise<SegmentWriter> {
     const { folder, segments } = this.#state;
     const name = { number: ++this.#state.number, salt: folder.randomU32() };
     // Both modes ask for a descriptor with O_DSYNC. `direct-synced` also bypasses the page cache.
     const file = await folder.open(formatSegmentName(name), this.#layout === 'blocks' ? 'direct-synced' : 'synced');
+    (await folder.open(formatDoubt([name.number]), 'new')).release();
     await folder.sync();
     const writer = new SegmentWriter(this.#state, this.#layout, name, file);
     await writer.prepare();
@@ -452,6 +450,9 @@ export class Lane {
       // On a full disk, the file stays without a seal. Compaction and recovery then have to scan all of it.
       if (!isFull(cause)) return void this.#state.fail(cause);
     }
+    // If the marker cannot be removed, the only cost is that the next start writes the segment again.
+    if (this.#state.failure === undefined)
+      await this.#state.folder.remove(formatDoubt([writer.number])).catch(() => {});
 
     const segment = this.#state.segments.get(writer.number);
     if (segment === undefined) return;
