@@ -116,7 +116,7 @@ function storeWorld(through?: (folder: StoreFolder) => StoreFolder) {
 
 // Found by seed 460 of `dfs-store`.
 test.each([300, 20_000])(
-  'a blob of %i bytes that a start has found survives a power failure, even if the process had died in a failed sync',
+  'a blob of %i bytes found at startup survives a power failure, even if the process had died in a failed sync',
   async (bytes) => {
     const blob = 'ab'.repeat(16);
     let hasFailed = false;
@@ -140,7 +140,7 @@ test.each([300, 20_000])(
   },
 );
 
-test('a start writes only those segments again that were open when the last run ended', async () => {
+test('a start rewrites only the segments that were open when the last run ended', async () => {
   const rewritten = new Set<string>();
   const { world, started, restart, finish } = storeWorld((folder) => ({
     ...folder,
@@ -178,16 +178,40 @@ test('a start writes only those segments again that were open when the last run 
   expect([...rewritten]).toEqual([]);
 });
 
-test('a store starts after a crash, even if its file system has no room to overwrite a segment', async () => {
-  const full = Object.assign(new Error('no space'), { code: 'ENOSPC' });
-  const { started, restart, finish } = storeWorld((folder) => ({
+const noSpace = Object.assign(new Error('no space'), { code: 'ENOSPC' });
+
+test.each(['write', 'sync'] as const)(
+  'a store starts on a full copy-on-write file system that refuses the %s, and rewrites the segment next time',
+  async (call) => {
+    let isFull = true;
+    const { world, started, restart, finish } = storeWorld((folder) => ({
+      ...folder,
+      async open(name, how) {
+        const file = await folder.open(name, how);
+        if (how === 'existing' && isFull) file[call] = () => Promise.reject(noSpace);
+        return file;
+      },
+    }));
+    const blob = await finish(store(await started(), 20_000));
+    expect(await finish(isIntact(await restart('process'), blob, 20_000))).toBe(true);
+    expect(world.disk('n').files()).toContain('doubtful-2');
+
+    isFull = false;
+    await restart('process');
+    expect(world.disk('n').files()).not.toContain('doubtful-2');
+  },
+);
+
+test('a store that cannot create a marker goes on in its current segment, and leaves no other behind', async () => {
+  let hasInodes = true;
+  const { world, started, finish } = storeWorld((folder) => ({
     ...folder,
-    async open(name, how) {
-      const file = await folder.open(name, how);
-      if (how === 'existing') file.write = () => Promise.reject(full);
-      return file;
-    },
+    open: (name, how) => (hasInodes || name.endsWith('.log') ? folder.open(name, how) : Promise.reject(noSpace)),
   }));
-  const blob = await finish(store(await started(), 20_000));
-  expect(await finish(isIntact(await restart('process'), blob, 20_000))).toBe(true);
+  const opened = await started();
+  const files = world.disk('n').files();
+  hasInodes = false;
+  for (let count = 0; count < 30; count++) await finish(store(opened, 3_000));
+  await world.run(100);
+  expect(world.disk('n').files()).toEqual(files);
 });

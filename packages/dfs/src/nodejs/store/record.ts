@@ -283,14 +283,17 @@ export function parseSegmentName(name: string): SegmentName | undefined {
 const doubtPrefix = 'doubtful-';
 
 /**
- * Returns the name of an empty marker file that lists "doubtful" segments, whose fsync may have failed. Recovery writes
- * them again. See `Lane.#create`.
+ * Returns the name of the empty marker file of a "doubtful" segment, whose fsync may have failed. Recovery writes such
+ * a segment again. See `Lane.#create`.
  */
-export function formatDoubt(segments: readonly number[]): string {
-  return `${doubtPrefix}${segments.join('-')}`;
+export function formatDoubt(segment: number): string {
+  return `${doubtPrefix}${segment}`;
 }
 
-/** Returns the segment numbers in a name from `formatDoubt`, or undefined for any other name. */
+/**
+ * Returns the segment numbers in the name of a marker, or undefined for any other name. Before 0.9.0, one marker could
+ * list several segments.
+ */
 export function parseDoubt(name: string): readonly number[] | undefined {
   return name.startsWith(doubtPrefix) ? name.slice(doubtPrefix.length).split('-').map(Number) : undefined;
 }

@@ -86,7 +86,7 @@ export async function recover(state: StoreState): Promise<Recovery> {
   const names = files.flatMap((name) => parseSegmentName(name) ?? []);
   const seals: Seal[] = [];
   for (const name of names.toSorted((a, b) => a.number - b.number)) {
-    const scanned = await readSegment(state, name, doubtful.has(name.number));
+    const scanned = await readSegment(state, name, doubtful);
     damagedCount += scanned.damagedCount;
     for (const offset of scanned.corruptAt) replayed.corrupt.add(`${name.number} ${offset}`);
     // Every startup creates new segments, so empty ones would pile up.
@@ -116,8 +116,9 @@ export async function recover(state: StoreState): Promise<Recovery> {
     return [];
   });
 
-  // Step 4: delete leftover files. The doubtful segments have been written again, so their markers can go too.
-  for (const name of files) if (parseDoubt(name) !== undefined) await folder.remove(name);
+  // Step 4: delete leftover files. A marker can go once each of its segments has been written again or is gone.
+  const isSettled = (segment: number): boolean => !doubtful.has(segment) || segments.get(segment) === undefined;
+  for (const name of files) if (parseDoubt(name)?.every(isSettled) === true) await folder.remove(name);
   const unnamed = await removeUnfinished(state, new Set(replayed.largeFiles.values()), named);
   return { removals, damagedCount, unnamed };
 }
@@ -214,20 +215,29 @@ function replay({ index, segments }: StoreState, replayed: ReplayState, entry: S
 
 /**
  * Registers a segment, lists its records, and makes sure that they are on disk.
- * @param isDoubtful whether an fsync of this segment may have failed before the restart
+ * @param doubtful the segments whose fsync may have failed. This segment is taken out once it has been written again.
  */
-async function readSegment(state: StoreState, name: SegmentName, isDoubtful: boolean) {
+async function readSegment(state: StoreState, name: SegmentName, doubtful: Set<number>) {
   const segment = state.segments.add(name);
   // Segments and large files are numbered from one counter, which must end up at the highest number in use.
   state.number = Math.max(state.number, name.number);
   const scanned = await state.segments.use(name.number, async (file) => {
     const salvaged = await salvage(file);
     const listing = await scan(salvaged, name.salt);
-    // On a copy-on-write file system, even overwriting needs space. The store must start anyway, to be able to free some.
-    if (isDoubtful)
-      await writeAgain(file, salvaged).catch((cause) => (isFull(cause) ? undefined : Promise.reject(cause)));
-    // After a crash of the process alone, the records that were just read may exist only in the page cache.
-    if (isDoubtful || !listing.isSealed) await file.sync();
+    if (doubtful.has(name.number)) {
+      try {
+        await writeAgain(file, salvaged);
+        await file.sync();
+        doubtful.delete(name.number);
+      } catch (cause) {
+        // On a copy-on-write file system, even overwriting needs space. The store must still start, so that deletions
+        // can free some. The segment remains doubtful, and the next start tries again.
+        if (!isFull(cause)) throw cause;
+      }
+    } else if (!listing.isSealed) {
+      // After a crash of the process alone, the records that were just read may exist only in the page cache.
+      await file.sync();
+    }
     if (salvaged.badBlocks.size === 0) return listing;
 
     reportUnreadable(state, salvaged);

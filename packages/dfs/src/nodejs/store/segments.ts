@@ -424,7 +424,7 @@ export class Lane {
   }
 
   /**
-   * Creates a segment, and a marker file that calls it "doubtful" until it is sealed.
+   * Creates a segment, and a marker file that marks it as "doubtful" until it is sealed.
    *
    * After a failed fsync, the page cache can hold bytes that the kernel considers written but that are not on disk.
    * Recovery would trust them, unless the marker tells it to write the segment again. The marker must exist beforehand,
@@ -435,8 +435,14 @@ export class Lane {
     const name = { number: ++this.#state.number, salt: folder.randomU32() };
     // Both modes ask for a descriptor with O_DSYNC. `direct-synced` also bypasses the page cache.
     const file = await folder.open(formatSegmentName(name), this.#layout === 'blocks' ? 'direct-synced' : 'synced');
-    (await folder.open(formatDoubt([name.number]), 'new')).release();
-    await folder.sync();
+    try {
+      (await folder.open(formatDoubt(name.number), 'new')).release();
+      await folder.sync();
+    } catch (cause) {
+      file.release();
+      await Promise.allSettled([folder.remove(formatSegmentName(name)), folder.remove(formatDoubt(name.number))]);
+      throw cause;
+    }
     const writer = new SegmentWriter(this.#state, this.#layout, name, file);
     await writer.prepare();
     segments.add(name, file);
@@ -446,13 +452,12 @@ export class Lane {
   async #seal(writer: SegmentWriter): Promise<void> {
     try {
       await writer.seal(++this.#state.sequence);
+      // The seal lists only records that are on disk. If the marker stays, the next start merely does needless work.
+      await this.#state.folder.remove(formatDoubt(writer.number)).catch(() => {});
     } catch (cause) {
       // On a full disk, the file stays without a seal. Compaction and recovery then have to scan all of it.
       if (!isFull(cause)) return void this.#state.fail(cause);
     }
-    // If the marker cannot be removed, the only cost is that the next start writes the segment again.
-    if (this.#state.failure === undefined)
-      await this.#state.folder.remove(formatDoubt([writer.number])).catch(() => {});
 
     const segment = this.#state.segments.get(writer.number);
     if (segment === undefined) return;
