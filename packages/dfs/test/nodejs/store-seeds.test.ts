@@ -100,13 +100,13 @@ function storeWorld(through?: (folder: StoreFolder) => StoreFolder) {
   return {
     world,
     started,
-    restart(kind: 'process' | 'host'): Promise<BlobStore> {
+    restart: (kind: 'process' | 'host'): Promise<BlobStore> => {
       world.crash('n', kind);
       world.disk('n').setFaults({});
       world.restart('n');
       return started();
     },
-    async finish<Result>(work: Promise<Result>): Promise<Result> {
+    finish: async <Result>(work: Promise<Result>): Promise<Result> => {
       let isDone = false;
       const [result] = await Promise.all([work.finally(() => (isDone = true)), world.runUntil(() => isDone)]);
       return result;
