@@ -29,8 +29,6 @@ test.each([
   { seed: 106, what: 'its disk fills up while a segment is rewritten' },
   // The system took bytes for written that were only in its memory, and the next start believed it.
   { seed: 178, what: 'it starts again after a failed sync, and then the power fails' },
-  // The rewriting ended at the gap, and lost the removal behind it.
-  { seed: 888, what: 'it rewrites a segment in which a power failure has left a gap' },
 ])(
   'a store loses nothing when $what',
   async ({ seed }) => {
@@ -39,25 +37,27 @@ test.each([
   120_000,
 );
 
-test('a store starts on a full disk, although a crash has left copies that need a removal record', async () => {
-  expect((await storeRuns(234)).violations).toEqual([]);
-}, 120_000);
+/** Lets a test decide what happens to each write that contains a record of this blob. */
+function interceptWrites(blob: string, intercept: (write: () => Promise<void>) => Promise<void>) {
+  return (folder: StoreFolder): StoreFolder => ({
+    ...folder,
+    async open(name, how) {
+      const file = await folder.open(name, how);
+      const write = file.write.bind(file);
+      file.write = (parts, offset) =>
+        Buffer.concat(parts).includes(blob, 0, 'hex') ? intercept(() => write(parts, offset)) : write(parts, offset);
+      return file;
+    },
+  });
+}
 
 test('a blob that is removed while it is copied stays away, even if the disk is full at that moment', async () => {
   const blob = 'ab'.repeat(16);
   /** What happens before each of the next writes of a record of the blob. */
   const steps: (() => unknown)[] = [];
-  const through = (folder: StoreFolder): StoreFolder => ({
-    ...folder,
-    async open(name, how) {
-      const file = await folder.open(name, how);
-      const write = file.write.bind(file);
-      file.write = async (parts, offset) => {
-        if (Buffer.concat(parts).includes(blob, 0, 'hex')) await steps.shift()?.();
-        return write(parts, offset);
-      };
-      return file;
-    },
+  const through = interceptWrites(blob, async (write) => {
+    await steps.shift()?.();
+    return write();
   });
   const world = createWorld<BlobStore>({ seed: 1 });
   world.addNode('n', (host) => openSimulated(host, through));
@@ -214,4 +214,52 @@ test('a store that cannot create a marker goes on in its current segment, and le
   for (let count = 0; count < 30; count++) await finish(store(opened, 3_000));
   await world.run(100);
   expect(world.disk('n').files()).toEqual(files);
+});
+
+test('a removed blob stays away when the compaction finds its removal record behind a gap', async () => {
+  const lost = 'ab'.repeat(16);
+  // A power failure leaves a gap if a later write has reached the disk, but an earlier one has not.
+  const { started, restart, finish } = storeWorld(interceptWrites(lost, async () => {}));
+  const first = await started();
+  const blob = await finish(store(first, 20_000));
+  // This blob keeps the segment with the original record from being compacted.
+  await finish(store(first, 60_000));
+  await finish(store(first, 3_000, { blob: lost }));
+  await finish(first.remove(blob));
+  const filler = await finish(store(first, 4_000));
+
+  const second = await restart('host');
+  expect(second.has(lost)).toBe(false);
+  await finish(second.remove(filler));
+  await finish(second.settled());
+  expect(second.status().compactions).toBe(1);
+
+  expect((await restart('host')).has(blob)).toBe(false);
+});
+
+test('a store starts on a full disk, although a crash has left a copy that needs a removal record', async () => {
+  const blob = 'ab'.repeat(16);
+  let onWrite = (write: () => Promise<void>): Promise<void> => write();
+  const { started, restart, finish } = storeWorld(interceptWrites(blob, (write) => onWrite(write)));
+  const first = await started();
+  await finish(store(first, 20_000, { blob }));
+  const filler = await finish(store(first, 60_000));
+
+  // Removing the filler starts a compaction. The blob is removed while it is being copied, and then the disk fills up.
+  const second = await restart('host');
+  let refusals = 0;
+  onWrite = async (writeCopy) => {
+    onWrite = (write) => write();
+    await second.remove(blob);
+    await writeCopy();
+    onWrite = () => (refusals++, Promise.reject(noSpace));
+  };
+  await finish(second.remove(filler));
+  await finish(second.settled());
+  expect(refusals).toBeGreaterThan(0);
+
+  refusals = 0;
+  const third = await restart('host');
+  expect(refusals).toBeGreaterThan(0);
+  expect(third.has(blob)).toBe(false);
 });
