@@ -37,12 +37,13 @@ test.each([
   120_000,
 );
 
-/** Lets a test decide what happens to each write that contains a record of this blob. */
+/** Lets a test decide what happens to each write that appends a record of this blob. */
 function interceptWrites(blob: string, intercept: (write: () => Promise<void>) => Promise<void>) {
   return (folder: StoreFolder): StoreFolder => ({
     ...folder,
     async open(name, how) {
       const file = await folder.open(name, how);
+      if (how === 'existing') return file;
       const write = file.write.bind(file);
       file.write = (parts, offset) =>
         Buffer.concat(parts).includes(blob, 0, 'hex') ? intercept(() => write(parts, offset)) : write(parts, offset);
@@ -140,7 +141,7 @@ test.each([300, 20_000])(
   },
 );
 
-test('a start rewrites only the segments that were open when the last run ended', async () => {
+test('a start overwrites only the segments that were open when the last run ended', async () => {
   const rewritten = new Set<string>();
   const { world, started, restart, finish } = storeWorld((folder) => ({
     ...folder,
@@ -180,27 +181,105 @@ test('a start rewrites only the segments that were open when the last run ended'
 
 const noSpace = Object.assign(new Error('no space'), { code: 'ENOSPC' });
 
+/** Runs `step` before each overwrite of an earlier run's segment, or before the fsync that follows one. */
+function beforeOverwrite(call: 'write' | 'sync', step: () => void) {
+  return (folder: StoreFolder): StoreFolder => ({
+    ...folder,
+    async open(name, how) {
+      const file = await folder.open(name, how);
+      if (how !== 'existing') return file;
+      const [write, sync] = [file.write.bind(file), file.sync.bind(file)];
+      let isWritten = false;
+      file.write = async (parts, offset) => {
+        if (call === 'write') step();
+        isWritten = true;
+        return write(parts, offset);
+      };
+      file.sync = async () => {
+        if (call === 'sync' && isWritten) step();
+        return sync();
+      };
+      return file;
+    },
+  });
+}
+
 test.each(['write', 'sync'] as const)(
-  'a store starts on a full copy-on-write file system that refuses the %s, and rewrites the segment next time',
+  'a store starts on a full copy-on-write file system that refuses the %s, and overwrites the segment next time',
   async (call) => {
     let isFull = true;
-    const { world, started, restart, finish } = storeWorld((folder) => ({
-      ...folder,
-      async open(name, how) {
-        const file = await folder.open(name, how);
-        if (how === 'existing' && isFull) file[call] = () => Promise.reject(noSpace);
-        return file;
-      },
-    }));
+    let overwrites = 0;
+    const { world, started, restart, finish } = storeWorld(
+      beforeOverwrite(call, () => {
+        if (isFull) throw noSpace;
+        overwrites++;
+      }),
+    );
+    const markers = () =>
+      world
+        .disk('n')
+        .files()
+        .filter((name) => name.startsWith('doubtful-'));
     const blob = await finish(store(await started(), 20_000));
     expect(await finish(isIntact(await restart('process'), blob, 20_000))).toBe(true);
-    expect(world.disk('n').files()).toContain('doubtful-2');
+    // Segment 2 has the blob. Segment 1 was empty and is gone, and 3 and 4 are the new current ones.
+    expect(markers()).toEqual(['doubtful-2', 'doubtful-3', 'doubtful-4']);
 
     isFull = false;
     await restart('process');
-    expect(world.disk('n').files()).not.toContain('doubtful-2');
+    expect(overwrites).toBeGreaterThan(0);
+    expect(markers()).not.toContain('doubtful-2');
   },
 );
+
+test('a store does not start if the disk fails while it overwrites a segment', async () => {
+  const { started, restart, finish } = storeWorld(
+    beforeOverwrite('write', () => {
+      throw Object.assign(new Error('the disk is broken'), { code: 'EIO' });
+    }),
+  );
+  await finish(store(await started(), 20_000));
+  await expect(restart('process')).rejects.toThrow('the disk is broken');
+});
+
+test("a start that has no space to overwrite a segment still syncs the compaction's copies in it", async () => {
+  const blob = 'ab'.repeat(16);
+  let onWrite = (write: () => Promise<void>): Promise<void> => write();
+  const intercepted = interceptWrites(blob, (write) => onWrite(write));
+  const full = beforeOverwrite('write', () => {
+    throw noSpace;
+  });
+  const { world, started, restart, finish } = storeWorld((folder) => full(intercepted(folder)));
+  const first = await started();
+  await finish(store(first, 20_000, { blob }));
+  const filler = await finish(store(first, 60_000));
+  await finish(first.close());
+  const original = world.disk('n').files()[1];
+  expect(original).toMatch(/^0+2-.*\.log$/);
+
+  // Removing the filler starts a compaction. The process is killed after it has written the copy, but before the fsync.
+  const second = await restart('host');
+  let isCopied = false;
+  onWrite = (write) => write().then(() => new Promise(() => (isCopied = true)));
+  await finish(second.remove(filler));
+  await world.runUntil(() => isCopied);
+
+  // The next run finds the copy, and deletes the segment with the original.
+  const third = await restart('process');
+  await finish(third.settled());
+  expect(world.disk('n').files()).not.toContain(original);
+
+  expect(await finish(isIntact(await restart('host'), blob, 20_000))).toBe(true);
+});
+
+test('a segment keeps its marker if a full disk refuses the seal', async () => {
+  const { world, started, finish } = storeWorld();
+  const opened = await started();
+  await finish(store(opened, 20_000));
+  world.disk('n').setFaults({ full: true });
+  await finish(opened.close());
+  expect(world.disk('n').files()).toContain('doubtful-2');
+});
 
 test('a store that cannot create a marker goes on in its current segment, and leaves no other behind', async () => {
   let hasInodes = true;
@@ -244,6 +323,7 @@ test('a store starts on a full disk, although a crash has left a copy that needs
   const first = await started();
   await finish(store(first, 20_000, { blob }));
   const filler = await finish(store(first, 60_000));
+  await finish(first.close());
 
   // Removing the filler starts a compaction. The blob is removed while it is being copied, and then the disk fills up.
   const second = await restart('host');

@@ -214,8 +214,9 @@ function replay({ index, segments }: StoreState, replayed: ReplayState, entry: S
 }
 
 /**
- * Registers a segment, lists its records, and makes sure that they are on disk.
- * @param doubtful the segments whose fsync may have failed. This segment is taken out once it has been written again.
+ * Registers a segment, lists its records, and syncs them to the disk.
+ * @param doubtful the segments whose fsync may have failed. This function removes the segment's number from the set
+ *   once it has written the segment again.
  */
 async function readSegment(state: StoreState, name: SegmentName, doubtful: Set<number>) {
   const segment = state.segments.add(name);
@@ -224,6 +225,9 @@ async function readSegment(state: StoreState, name: SegmentName, doubtful: Set<n
   const scanned = await state.segments.use(name.number, async (file) => {
     const salvaged = await salvage(file);
     const listing = await scan(salvaged, name.salt);
+    // After a crash of the process alone, the records that were just read may exist only in the page cache. Unlike the
+    // overwrite below, this must succeed, because the compaction deletes the originals of any copies among them.
+    if (!listing.isSealed) await file.sync();
     if (doubtful.has(name.number)) {
       try {
         await writeAgain(file, salvaged);
@@ -234,9 +238,6 @@ async function readSegment(state: StoreState, name: SegmentName, doubtful: Set<n
         // can free some. The segment remains doubtful, and the next start tries again.
         if (!isFull(cause)) throw cause;
       }
-    } else if (!listing.isSealed) {
-      // After a crash of the process alone, the records that were just read may exist only in the page cache.
-      await file.sync();
     }
     if (salvaged.badBlocks.size === 0) return listing;
 

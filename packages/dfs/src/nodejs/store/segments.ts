@@ -452,7 +452,8 @@ export class Lane {
   async #seal(writer: SegmentWriter): Promise<void> {
     try {
       await writer.seal(++this.#state.sequence);
-      // The seal lists only records that are on disk. If the marker stays, the next start merely does needless work.
+      // The seal is now on disk and lists only durable records, so the marker can go. If removing it fails, the next
+      // start merely overwrites the segment without need.
       await this.#state.folder.remove(formatDoubt(writer.number)).catch(() => {});
     } catch (cause) {
       // On a full disk, the file stays without a seal. Compaction and recovery then have to scan all of it.
