@@ -205,7 +205,7 @@ function beforeOverwrite(call: 'write' | 'sync', step: () => void) {
 }
 
 test.each(['write', 'sync'] as const)(
-  'a store starts on a full copy-on-write file system that refuses the %s, and overwrites the segment next time',
+  'a store starts although a full file system refuses the %s of an overwrite, and tries again next time',
   async (call) => {
     let isFull = true;
     let overwrites = 0;
@@ -242,34 +242,63 @@ test('a store does not start if the disk fails while it overwrites a segment', a
   await expect(restart('process')).rejects.toThrow('the disk is broken');
 });
 
-test("a start that has no space to overwrite a segment still syncs the compaction's copies in it", async () => {
-  const blob = 'ab'.repeat(16);
-  let onWrite = (write: () => Promise<void>): Promise<void> => write();
-  const intercepted = interceptWrites(blob, (write) => onWrite(write));
-  const full = beforeOverwrite('write', () => {
-    throw noSpace;
-  });
-  const { world, started, restart, finish } = storeWorld((folder) => full(intercepted(folder)));
-  const first = await started();
-  await finish(store(first, 20_000, { blob }));
-  const filler = await finish(store(first, 60_000));
-  await finish(first.close());
-  const original = world.disk('n').files()[1];
-  expect(original).toMatch(/^0+2-.*\.log$/);
+test.each([
+  { what: 'the process is killed before the fsync', hasSyncFailed: false, hasMarkers: true },
+  { what: 'a release before 0.9.0 is killed before the fsync', hasSyncFailed: false, hasMarkers: false },
+  { what: 'the fsync fails', hasSyncFailed: true, hasMarkers: true },
+])(
+  'a blob that a compaction has copied survives on a full copy-on-write file system when $what',
+  async ({ hasSyncFailed, hasMarkers }) => {
+    const blob = 'ab'.repeat(16);
+    let onWrite = (write: () => Promise<void>): Promise<void> => write();
+    const intercepted = interceptWrites(blob, (write) => onWrite(write));
+    const full = beforeOverwrite('write', () => {
+      throw noSpace;
+    });
+    const { world, started, restart, finish } = storeWorld((folder) => ({
+      ...full(intercepted(folder)),
+      list: async (below) => (await folder.list(below)).filter((name) => hasMarkers || !name.startsWith('doubtful-')),
+    }));
+    const first = await started();
+    await finish(store(first, 20_000, { blob }));
+    const filler = await finish(store(first, 60_000));
+    await finish(first.close());
+    const original = world.disk('n').files()[1];
+    expect(original).toMatch(/^0+2-.*\.log$/);
 
-  // Removing the filler starts a compaction. The process is killed after it has written the copy, but before the fsync.
-  const second = await restart('host');
-  let isCopied = false;
-  onWrite = (write) => write().then(() => new Promise(() => (isCopied = true)));
-  await finish(second.remove(filler));
-  await world.runUntil(() => isCopied);
+    // Removing the filler starts a compaction, whose copy of the blob gets no further than the page cache.
+    const second = await restart('host');
+    let isCopied = false;
+    onWrite = async (writeCopy) => {
+      onWrite = (write) => write();
+      await writeCopy();
+      isCopied = true;
+      if (hasSyncFailed) world.disk('n').setFaults({ syncError: 1 });
+      else await new Promise(() => {});
+    };
+    await finish(second.remove(filler));
+    await world.runUntil(() => (hasSyncFailed ? second.status().failure !== undefined : isCopied));
 
-  // The next run finds the copy, and deletes the segment with the original.
-  const third = await restart('process');
-  await finish(third.settled());
-  expect(world.disk('n').files()).not.toContain(original);
+    // The next run finishes the compaction, and deletes the segment with the original.
+    const third = await restart('process');
+    await finish(third.settled());
+    expect(world.disk('n').files()).not.toContain(original);
 
-  expect(await finish(isIntact(await restart('host'), blob, 20_000))).toBe(true);
+    expect(await finish(isIntact(await restart('host'), blob, 20_000))).toBe(true);
+  },
+);
+
+test('a store does not start if a full disk refuses to sync the records that a crash has left', async () => {
+  const { started, restart, finish } = storeWorld((folder) => ({
+    ...folder,
+    async open(name, how) {
+      const file = await folder.open(name, how);
+      if (how === 'existing') file.sync = () => Promise.reject(noSpace);
+      return file;
+    },
+  }));
+  await finish(store(await started(), 20_000));
+  await expect(restart('process')).rejects.toThrow('no space');
 });
 
 test('a segment keeps its marker if a full disk refuses the seal', async () => {

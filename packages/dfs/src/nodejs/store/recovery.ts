@@ -73,7 +73,15 @@ export interface Recovery {
  */
 export async function recover(state: StoreState): Promise<Recovery> {
   const { folder, index, segments } = state;
-  const replayed: ReplayState = { removed: new Map(), outdated: [], largeFiles: new Map(), corrupt: new Set() };
+  const files = await folder.list();
+  const doubtful = new Set(files.flatMap((name) => parseDoubt(name) ?? []));
+  const replayed: ReplayState = {
+    removed: new Map(),
+    outdated: [],
+    largeFiles: new Map(),
+    corrupt: new Set(),
+    doubtful,
+  };
   /** The key "BLOB SEGMENT" of each removal record. */
   const removedFrom = new Set<string>();
   /** The numbers of the large files that any record refers to, even if the blob was removed later. */
@@ -81,8 +89,6 @@ export async function recover(state: StoreState): Promise<Recovery> {
   let damagedCount = 0;
 
   // Step 1: list the records of each segment.
-  const files = await folder.list();
-  const doubtful = new Set(files.flatMap((name) => parseDoubt(name) ?? []));
   const names = files.flatMap((name) => parseSegmentName(name) ?? []);
   const seals: Seal[] = [];
   for (const name of names.toSorted((a, b) => a.number - b.number)) {
@@ -181,16 +187,19 @@ interface ReplayState {
   readonly largeFiles: Map<string, number>;
   /** The key "SEGMENT OFFSET" of each record whose content does not match its CRCs. */
   readonly corrupt: Set<string>;
+  /** The segments that are still doubtful, because there was no space to overwrite them. */
+  readonly doubtful: ReadonlySet<number>;
 }
 
 /** Applies one record to the index, unless a record of the same blob with a higher sequence was already applied. */
 function replay({ index, segments }: StoreState, replayed: ReplayState, entry: SealEntry, segment: number): void {
   const { kind, blob, sequence, epoch, offset, bytes, of, recordBytes } = entry;
   const indexed = index.get(blob);
-  // A copy made by compaction has the same sequence as its original, and normally replaces it. But if a power failure
-  // has torn the copy, the original must win.
-  const isTornCopy = sequence === indexed?.sequence && replayed.corrupt.has(`${segment} ${offset}`);
-  if (isTornCopy || sequence < ((indexed ?? replayed.removed.get(blob))?.sequence ?? 0)) {
+  // A copy made by compaction has the same sequence as its original, and normally replaces it. But the original
+  // must win if a power failure has torn the copy, or if the copy may never have reached the disk.
+  const isCopy = sequence === indexed?.sequence;
+  const isUnsafeCopy = isCopy && (replayed.corrupt.has(`${segment} ${offset}`) || replayed.doubtful.has(segment));
+  if (isUnsafeCopy || sequence < ((indexed ?? replayed.removed.get(blob))?.sequence ?? 0)) {
     if (kind !== recordKinds.removed) replayed.outdated.push({ blob, segment });
     return;
   }
@@ -225,8 +234,9 @@ async function readSegment(state: StoreState, name: SegmentName, doubtful: Set<n
   const scanned = await state.segments.use(name.number, async (file) => {
     const salvaged = await salvage(file);
     const listing = await scan(salvaged, name.salt);
-    // After a crash of the process alone, the records that were just read may exist only in the page cache. Unlike the
-    // overwrite below, this must succeed, because the compaction deletes the originals of any copies among them.
+    // After a crash of the process alone, the records that were just read may exist only in the page cache. Some may be
+    // copies made by a compaction, which will soon delete the originals. So this fsync must succeed, even if the disk
+    // is full.
     if (!listing.isSealed) await file.sync();
     if (doubtful.has(name.number)) {
       try {
