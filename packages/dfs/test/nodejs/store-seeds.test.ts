@@ -246,9 +246,10 @@ test.each([
   { what: 'the process is killed before the fsync', hasSyncFailed: false, hasMarkers: true },
   { what: 'a release before 0.9.0 is killed before the fsync', hasSyncFailed: false, hasMarkers: false },
   { what: 'the fsync fails', hasSyncFailed: true, hasMarkers: true },
+  { what: 'the fsync fails and the next run is killed', hasSyncFailed: true, hasMarkers: true, kills: 1 },
 ])(
   'a blob that a compaction has copied survives on a full copy-on-write file system when $what',
-  async ({ hasSyncFailed, hasMarkers }) => {
+  async ({ hasSyncFailed, hasMarkers, kills = 0 }) => {
     const blob = 'ab'.repeat(16);
     let onWrite = (write: () => Promise<void>): Promise<void> => write();
     const intercepted = interceptWrites(blob, (write) => onWrite(write));
@@ -268,6 +269,8 @@ test.each([
 
     // Removing the filler starts a compaction, whose copy of the blob gets no further than the page cache.
     const second = await restart('host');
+    // These blobs keep the segment of that copy from being compacted.
+    for (let count = 0; count < 4; count++) await finish(store(second, 60_000));
     let isCopied = false;
     onWrite = async (writeCopy) => {
       onWrite = (write) => write();
@@ -284,9 +287,59 @@ test.each([
     await finish(third.settled());
     expect(world.disk('n').files()).not.toContain(original);
 
+    for (let count = 0; count < kills; count++) await finish((await restart('process')).settled());
     expect(await finish(isIntact(await restart('host'), blob, 20_000))).toBe(true);
   },
 );
+
+test('a good copy wins over an earlier, torn copy, even if there is no space to overwrite its segment', async () => {
+  const [blob, next] = ['ab'.repeat(16), 'cd'.repeat(16)];
+  let [isTearing, isTorn, isFull] = [false, false, false];
+  const full = beforeOverwrite('write', () => {
+    if (isFull) throw noSpace;
+  });
+  // A power failure leaves the copy of `blob` without one of its sectors, but the copy of `next` complete.
+  const tearing = (folder: StoreFolder): StoreFolder => ({
+    ...folder,
+    async open(name, how) {
+      const file = await folder.open(name, how);
+      const write = file.write.bind(file);
+      file.write = async (parts, offset) => {
+        if (!isTearing) return write(parts, offset);
+        const bytes = Buffer.concat(parts);
+        const at = bytes.indexOf(blob, 0, 'hex');
+        if (at >= 0) bytes.fill(0, at + 8_192, at + 8_192 + 512);
+        await write([bytes], offset);
+        if (!bytes.includes(next, 0, 'hex')) return;
+        await file.sync();
+        await new Promise(() => (isTorn = true));
+      };
+      return file;
+    },
+  });
+  const { world, started, restart, finish } = storeWorld((folder) => full(tearing(folder)));
+  const first = await started();
+  await finish(store(first, 10_000, { blob }));
+  await finish(store(first, 10_000, { blob: next }));
+  const filler = await finish(store(first, 60_000));
+  await finish(first.close());
+
+  const second = await restart('host');
+  // These blobs keep the segment of the torn copy from being compacted.
+  for (let count = 0; count < 4; count++) await finish(store(second, 60_000));
+  isTearing = true;
+  await finish(second.remove(filler));
+  await world.runUntil(() => isTorn);
+  isTearing = false;
+
+  // The third run copies the blob again, and deletes the original.
+  await finish((await restart('host')).settled());
+
+  isFull = true;
+  const fourth = await restart('process');
+  await finish(fourth.settled());
+  expect(await finish(isIntact(fourth, blob, 10_000))).toBe(true);
+});
 
 test('a store does not start if a full disk refuses to sync the records that a crash has left', async () => {
   const { started, restart, finish } = storeWorld((folder) => ({

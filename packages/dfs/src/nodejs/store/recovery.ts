@@ -191,15 +191,30 @@ interface ReplayState {
   readonly doubtful: ReadonlySet<number>;
 }
 
-/** Applies one record to the index, unless a record of the same blob with a higher sequence was already applied. */
+interface RecordPlace {
+  readonly segment: number;
+  readonly offset: number;
+}
+
+/**
+ * Whether a compaction's copy is less safe than an earlier record with the same content, which is the original or a
+ * previous copy. This is so if a power failure has torn the copy, or if the copy may never have reached the disk while
+ * the earlier record is sound.
+ */
+function isLessSafe({ corrupt, doubtful }: ReplayState, copy: RecordPlace, earlier: RecordPlace): boolean {
+  const isTorn = ({ segment, offset }: RecordPlace): boolean => corrupt.has(`${segment} ${offset}`);
+  return isTorn(copy) || (doubtful.has(copy.segment) && !doubtful.has(earlier.segment) && !isTorn(earlier));
+}
+
+/**
+ * Applies one record to the index, unless a record of the same blob with a higher sequence was already applied. A copy
+ * made by compaction has the same sequence as its original, and replaces it unless it is less safe.
+ */
 function replay({ index, segments }: StoreState, replayed: ReplayState, entry: SealEntry, segment: number): void {
   const { kind, blob, sequence, epoch, offset, bytes, of, recordBytes } = entry;
   const indexed = index.get(blob);
-  // A copy made by compaction has the same sequence as its original, and normally replaces it. But the original
-  // must win if a power failure has torn the copy, or if the copy may never have reached the disk.
-  const isCopy = sequence === indexed?.sequence;
-  const isUnsafeCopy = isCopy && (replayed.corrupt.has(`${segment} ${offset}`) || replayed.doubtful.has(segment));
-  if (isUnsafeCopy || sequence < ((indexed ?? replayed.removed.get(blob))?.sequence ?? 0)) {
+  const isWorseCopy = sequence === indexed?.sequence && isLessSafe(replayed, { segment, offset }, indexed);
+  if (isWorseCopy || sequence < ((indexed ?? replayed.removed.get(blob))?.sequence ?? 0)) {
     if (kind !== recordKinds.removed) replayed.outdated.push({ blob, segment });
     return;
   }
