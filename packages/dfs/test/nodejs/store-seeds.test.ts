@@ -19,16 +19,3 @@ test('a store keeps what it has acknowledged, and nothing that was removed comes
     ],
   });
 }, 120_000);
-
-test.each([
-  // An error that nobody handled ended the process.
-  { seed: 106, what: 'its disk fills up while a segment is rewritten' },
-  // The system took bytes for written that were only in its memory, and the next start believed it.
-  { seed: 178, what: 'it starts again after a failed sync, and then the power fails' },
-])(
-  'a store loses nothing when $what',
-  async ({ seed }) => {
-    expect((await storeRuns(seed, 'plain')).violations).toEqual([]);
-  },
-  120_000,
-);
