@@ -3,11 +3,27 @@
 //
 // The expected state is computed from the simulated disks. It does not use the placement rule of the master (the Raft
 // leader, which directs the repair), because a bug in that rule would then go unnoticed.
-import type { RepairStatus } from '@grp/dfs';
-import type { StoreView } from './losses.ts';
+import type { BlobId, RepairStatus } from '@grp/dfs';
+import type { Losses, StoreView } from './losses.ts';
 
 interface ZonedStore extends StoreView {
+  readonly losses: Losses;
   zoneOf(name: string): string;
+}
+
+/**
+ * Whether the faults have destroyed every replica that the store could rely on, and only late duplicates are left. A
+ * late duplicate was ordered before its server was told to delete the blob, but written afterwards. The master must not
+ * count on it, because a delayed deletion could still remove it. See "Rare cases" in the PROTOCOL.md of `@grp/dfs`.
+ */
+function hasOnlyLateDuplicates(store: ZonedStore, blob: BlobId, good: readonly string[]): boolean {
+  const { blobs, servers } = store.truth.state;
+  const isLate = (server: string): boolean => {
+    if (blobs.get(blob)?.holders.includes(server) === true) return false;
+    const droppedAt = servers.get(server)?.dropped.get(blob) ?? -1;
+    return (store.disk(server).blobs.get(blob)?.epoch ?? Infinity) <= droppedAt;
+  };
+  return store.losses.isExcused(blob) && good.every(isLate);
 }
 
 /**
@@ -16,7 +32,8 @@ interface ZonedStore extends StoreView {
  * - No server has a deletion pending, or a small file that it has yet to write to disk.
  * - Each blob (the content of a file version) has as many good replicas as its replication factor asks for, in as many
  *   zones as possible, as far as full disks allow. It has no surplus or corrupt replicas, and the metadata lists
- *   exactly the servers that store it. A blob without any good replica is lost, and is exempt from this.
+ *   exactly the servers that store it. A blob without a good replica that the master can count on is lost, and is
+ *   exempt from this.
  * - No disk has a blob that belongs to no version.
  */
 export function findShortfall(store: ZonedStore, status: RepairStatus | undefined): string | undefined {
@@ -30,8 +47,9 @@ export function findShortfall(store: ZonedStore, status: RepairStatus | undefine
   for (const { blob, name, version, holders, replicas } of state.blobs.values()) {
     const stored = store.servers.filter((server) => store.disk(server).blobs.has(blob));
     const good = stored.filter((server) => store.disk(server).hasGood(blob));
-    if (good.length < Math.min(replicas, store.servers.length)) expected.underReplicated++;
-    if (good.length === 0) {
+    const isLost = good.length === 0 || hasOnlyLateDuplicates(store, blob, good);
+    if (isLost || good.length < Math.min(replicas, store.servers.length)) expected.underReplicated++;
+    if (isLost) {
       expected.lost++;
       continue;
     }
