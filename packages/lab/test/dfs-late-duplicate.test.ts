@@ -57,3 +57,20 @@ test('a late duplicate that is the last replica is kept, and counts once its ser
   expect(run.master()?.status().lost).toBe(0);
   expect(shortfall()).toBeUndefined();
 });
+
+test.each([
+  { what: 'no fault explains the loss of the holder', isExcused: false, epochAbove: 0 },
+  { what: 'the remaining replica was ordered after the deletion', isExcused: true, epochAbove: 1 },
+])('the checker does not accept a lost version if $what', ({ isExcused, epochAbove }) => {
+  const { run, holder, late, shortfall } = storeWithLateDuplicate();
+  run.crash(holder, 'host');
+  if (isExcused) run.losses.wipe(holder);
+  else run.disk(holder).wipe();
+  run.restart(holder);
+  run.world.runFor(3_000);
+  expect(run.master()?.status().lost).toBe(1);
+
+  const droppedAt = run.truth.state.servers.get(late)?.dropped.get(blob) as number;
+  run.disk(late).blobs.set(blob, { content, epoch: droppedAt + epochAbove, isBad: false });
+  expect(shortfall()).toContain(`is good on ${late}`);
+});

@@ -198,8 +198,9 @@ interface RecordPlace {
 
 /**
  * Whether a compaction's copy is less safe than an earlier record with the same content, which is the original or a
- * previous copy. This is so if a power failure has torn the copy, or if the copy may never have reached the disk while
- * the earlier record is sound.
+ * previous copy. This is so if a power failure has torn the copy, or if the copy is in a doubtful segment while the
+ * earlier record is neither doubtful nor torn. If both are doubtful, we cannot tell which is on disk, and the copy
+ * wins.
  */
 function isLessSafe({ corrupt, doubtful }: ReplayState, copy: RecordPlace, earlier: RecordPlace): boolean {
   const isTorn = ({ segment, offset }: RecordPlace): boolean => corrupt.has(`${segment} ${offset}`);
