@@ -80,10 +80,8 @@ test('a blob that is removed while it is copied stays away, even if the disk is 
     await steps.shift()?.();
     return write();
   });
-  const world = createWorld<BlobStore>({ seed: 1 });
-  world.addNode('n', (host) => openSimulated(host, through));
-  await world.runUntil(() => world.everyNode(() => true));
-  const opened = world.node('n');
+  const { started, restart, finish } = storeWorld(through);
+  const opened = await started();
   const churn = async (count: number, bytes: number, beforeRemoval = () => {}): Promise<void> => {
     const blobs: string[] = [];
     while (blobs.length < count) blobs.push(await store(opened, bytes));
@@ -91,23 +89,18 @@ test('a blob that is removed while it is copied stays away, even if the disk is 
     await Promise.all(blobs.map((one) => opened.remove(one)));
     await opened.settled();
   };
-  let isDone = false;
-  const story = (async () => {
+  const story = async (): Promise<void> => {
     await store(opened, 20_000, { blob });
-    const full = Object.assign(new Error('no space'), { code: 'ENOSPC' });
-    const [copy, removal, removalOfCopy] = [() => opened.remove(blob), () => {}, () => Promise.reject(full)];
+    const [copy, removal, removalOfCopy] = [() => opened.remove(blob), () => {}, () => Promise.reject(noSpace)];
     await churn(50, 20_000, () => steps.push(copy, removal, removalOfCopy));
     // Keeps the segment of the copy in use, and has the segment of the first removal rewritten.
     for (let kept = 0; kept < 20; kept++) await store(opened, 20_000);
     for (let round = 0; round < 3; round++) await churn(50, 3_000);
     await opened.close();
-  })().finally(() => (isDone = true));
-  await Promise.all([story, world.runUntil(() => isDone)]);
+  };
+  await finish(story());
   expect(steps).toEqual([]);
-  world.crash('n');
-  world.restart('n');
-  await world.runUntil(() => world.everyNode(() => true));
-  expect(world.node('n').has(blob)).toBe(false);
+  expect((await restart('process')).has(blob)).toBe(false);
 });
 
 // Found by seed 460 of `dfs-store`.
