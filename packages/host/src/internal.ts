@@ -45,7 +45,7 @@ export { loadPeers, openPeersFile, type PeersFile } from './data/peers-file.ts';
 export { advertisedPort, httpOffset, raftPort, type HostParts } from './network/ports.ts';
 export { digestOf, Recorder, type RecordedMark, type RecordedMessage, type RecordedRequest } from './data/record.ts';
 export { arrangeRoles, isReplicated, listedRoles, withDefault } from './roles/role-list.ts';
-export type { OfflineState } from './roles/role.ts';
+export type { InternalRoleContext, OfflineState } from './roles/role.ts';
 export { checkSettings, checksOf, optionsOfSection, loadTables, type DeclaredOptions } from './roles/role-options.ts';
 export type { Endpoints, Forgetting, Obstacle, Peer, RetireProgress } from './roles/running-role.ts';
 export { keyFingerprint, parseKey, readKeyFile, readTokenFile } from './options/secrets.ts';

@@ -36,7 +36,7 @@ const isRole = is.such(
   'a role, such as the result of defineRole',
   (value) => typeof (value as { definition?: { name?: unknown } } | null | undefined)?.definition?.name === 'string',
 );
-const stopChecks = { leave: is.flag, timeoutMs: is.timeout };
+const stopChecks = { leave: is.boolean, timeoutMs: is.timeout };
 
 export function hostHandle({ lifecycle, events, clock, report, reword, service, ...rest }: HandleParts): Host {
   const timedOut = (timeoutMs: number): Error => {

@@ -48,7 +48,7 @@ import { noteEvent, type Recorder } from '../data/record.ts';
 import { secretsReload } from '../options/reload.ts';
 import { blamed, guardRole, onceEach } from '../roles/role-guard.ts';
 import { isReplicated, listedRoles } from '../roles/role-list.ts';
-import type { HostControl, Role, RoleContext, ServiceOf } from '../roles/role.ts';
+import type { HostControl, InternalRoleContext, Role, RoleContext, ServiceOf } from '../roles/role.ts';
 import { isRoleReady, type Endpoints, type RunningRole } from '../roles/running-role.ts';
 import { keyFingerprint } from '../options/secrets.ts';
 import { PortWatch, SeedWatch } from '../network/silent-seeds.ts';
@@ -301,7 +301,7 @@ export class OpenHost {
     const raft = (): RaftHost => raftHost ?? throwInvalid('to keep a log, its definition needs replicated: true');
     // If the role calls `replicate` while it opens, this wraps the role so that its Raft group starts and stops too.
     let withGroup: ((running: RunningRole) => RunningRole) | undefined;
-    const context: RoleContext = {
+    const context: InternalRoleContext = {
       ...this.#context(),
       host,
       raft,

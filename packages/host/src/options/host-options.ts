@@ -83,7 +83,7 @@ export const commonChecks: OptionChecks<CommonOptions> = {
   allow: is.listOf(is.string),
   allowClients: is.listOf(is.string),
   clusterConfig: file,
-  bootstrap: is.flag,
+  bootstrap: is.boolean,
   raftPlaintext: is.oneOf('auto', 'accept', 'refuse'),
   priority: is.numeric(is.number({ min: -Infinity, max: Infinity })),
   neverVote: is.boolean,

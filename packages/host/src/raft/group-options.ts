@@ -47,6 +47,11 @@ export interface OpenOptions extends ConsistentState {
   readonly firstLimits?: { own(): object; heard(theirs: unknown): void } | undefined;
   /** The number of voters, if an operator has set it (default: it follows the number of hosts). */
   readonly voterCount?: number | undefined;
+  /**
+   * Whether the group's votes have been assigned automatically since its first start (default false). Otherwise, the
+   * learners in a directory without a group id are taken to be an operator's choice, and stay learners.
+   */
+  readonly wasAlwaysAutomatic?: boolean | undefined;
   /** Returns the servers of older releases that have asked to be added through the role's own protocol. */
   readonly announced?: (() => readonly RunningServer[]) | undefined;
 }
@@ -88,7 +93,7 @@ export function serverOptions(
     hasSeeds: options.seeds.length > 0,
     voters: { min: fewestVoters(parts), max: voterCount ?? votersMax },
     neverVotes: given.neverVote,
-    wasAlwaysAutomatic: announced !== undefined,
+    wasAlwaysAutomatic: parts.wasAlwaysAutomatic ?? announced !== undefined,
     stateMachine,
     state: parts,
     sized: parts.sized,

@@ -322,7 +322,7 @@ export interface ForkedGroups {
  * @throws GrpError RECOVERY_NO_SERVER, RECOVERY_COPY_INCOMPLETE, and the errors of `openDataDir`
  */
 export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = []): Promise<ForkedGroups> {
-  const checks = { dataDir: required(is.string), label: required(is.string), singleCopy: is.flag };
+  const checks = { dataDir: required(is.string), label: required(is.string), singleCopy: is.boolean };
   const { dataDir: path, label, singleCopy = false } = checkOptions('forkGroups', options, checks);
   refuseFolderOfProgram(path);
   const groups = await groupsIn(path);

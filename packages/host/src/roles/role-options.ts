@@ -51,7 +51,7 @@ function checkOfField(field: Field<unknown> | undefined): Check {
   const { type, enum: words, minimum: min, maximum: max } = field.schema;
   const { minLength = 0, maxLength = Infinity, minItems, maxItems } = field.schema as Readonly<Record<string, number>>;
   if (words !== undefined) return is.oneOf(...words);
-  if (type === 'boolean') return is.flag;
+  if (type === 'boolean') return is.boolean;
   if (type === 'integer') return is.whole(defined({ min, max }));
   if (type === 'number') return is.number(defined({ min, max }));
   if (type === 'array') return is.listOf(is.name, defined({ min: minItems, max: maxItems }));

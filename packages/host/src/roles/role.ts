@@ -118,6 +118,13 @@ export interface RoleContext extends HostContext {
   readonly replicate: <State, Command, Answer>(
     machine: ReplicatedMachine<State, Command, Answer>,
   ) => Replicated<State, Command, Answer>;
+}
+
+/**
+ * What grp's own roles get from the host. To use it, a role annotates the first parameter of its `open` with this type.
+ * The additional members can change in any release.
+ */
+export interface InternalRoleContext extends RoleContext {
   /**
    * Returns the object that opens and holds this node's Raft groups. It is a lower-level alternative to `replicate`,
    * for a role whose state machine works on bytes and which runs its group itself.
