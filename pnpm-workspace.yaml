@@ -14,6 +14,7 @@ publicHoistPattern:
   - '@changesets/cli'
   - '@grp/testkit'
   - '@mermaid-js/tiny'
+  - '@microsoft/api-extractor'
   - '@opentelemetry/api'
   - '@opentelemetry/context-async-hooks'
   - '@opentelemetry/sdk-trace'
@@ -45,6 +46,7 @@ allowBuilds:
 catalog:
   '@11ty/eleventy': 3.1.8
   '@11ty/eleventy-plugin-syntaxhighlight': 5.0.2
+  '@exodus/bytes': 1.16.0
   '@fastify/ajv-compiler': 4.0.7
   '@bufbuild/buf': 1.75.0
   '@bufbuild/protobuf': 2.17.0
@@ -55,6 +57,7 @@ catalog:
   '@grpc/grpc-js': 1.14.7
   '@inquirer/password': 5.3.0
   '@mermaid-js/tiny': 12.4.0
+  '@microsoft/api-extractor': 7.61.3
   '@msgpack/msgpack': 3.1.3
   '@noble/ciphers': 2.4.0
   '@noble/hashes': 2.4.0

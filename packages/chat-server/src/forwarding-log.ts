@@ -7,7 +7,7 @@ import type { RoleContext } from '@grp/host';
 import { encrypted, isLoopback } from '@grp/host/internal';
 import { Forwarding, type GroupLevel, type HostedGroup } from '@grp/host/raft';
 
-/** If a leader does not accept forwarded commands, as in release 0.2.0, it is not asked again for this long. */
+/** If a leader does not accept forwarded commands (see `takesForwarded`), it is not asked again for this long. */
 const refusedMs: Millis = 60_000;
 
 /**

@@ -27,11 +27,8 @@ import type { ChatView } from './view.ts';
 import { defineErrors } from '@grp/core';
 import { checkOptions, checkValue, is } from '@grp/core/edge';
 
-/**
- * The name and version of the export format, as given in the first line of an export. The version is that of the chat's
- * state, so a chat that uses newer features writes 2 or 4 instead of 1.
- */
-export const archiveSchema = 'grp.chat.export/1';
+/** The first line of an export names the format, followed by a slash and the version of the chat's state. */
+const schemaName = 'grp.chat.export';
 
 /** The options of an export. */
 export interface ArchiveOptions {
@@ -57,19 +54,14 @@ const wallMsMax = 8.64e15;
  */
 export function archiveLines(view: ChatView, options: ArchiveOptions = {}): Generator<object> {
   checkValue('archiveLines', 'view', view, is.objectWith('accounts', 'rooms'));
-  const { passwords = true } = checkOptions('archiveLines', options, {
-    passwords: is.either(
-      is.flag,
-      is.such('null', (value) => value === null),
-    ),
-  });
+  const { passwords = true } = checkOptions('archiveLines', options, { passwords: is.boolean });
   return linesOf(view, passwords);
 }
 
 function* linesOf(view: ChatView, passwords: boolean): Generator<object> {
   const counts: Counts = { accounts: 0, rooms: 0, members: 0, messages: 0 };
   const names = new Map<number, string>();
-  yield { schema: archiveSchema.replace('1', String(view.version)), index: view.appliedIndex, at: isoTime(view.nowMs) };
+  yield { schema: `${schemaName}/${view.version}`, index: view.appliedIndex, at: isoTime(view.nowMs) };
   for (const { name, passwordHash, index, passwordIndex, createdAtMs } of view.accounts()) {
     names.set(index, name);
     counts.accounts++;
@@ -97,8 +89,8 @@ function* linesOf(view: ChatView, passwords: boolean): Generator<object> {
     }
     for (const { sequence, from, atMs, text, id, index, deleted } of messages) {
       counts.messages++;
-      // Servers before 0.1.0 freed the names of deleted accounts. If the account with this name is newer than the
-      // message, it is not the author.
+      // The name of a removed account (deleted-accounts.ts) can have been taken again. If the account with this name is
+      // newer than the message, it is not the author.
       const author = view.account(from);
       const isGone = author === undefined || author.index > index || isDeleted(author);
       const marks = { ...(deleted && { deleted }), ...(isGone && { accountDeleted: true }) };
@@ -204,7 +196,7 @@ export class ArchiveReader {
     const version = Number(
       typeof schema === 'string' ? /^grp\.chat\.export\/([1-9]\d*)$/.exec(schema)?.[1] : undefined,
     );
-    if (Number.isNaN(version)) throw this.#invalid(`it has no "schema": "${archiveSchema}"`);
+    if (Number.isNaN(version)) throw this.#invalid(`it has no "schema": "${schemaName}/${newestVersion}"`);
     if (!versions.includes(version)) throw archiveError('CHAT_ARCHIVE_NEWER', { context: { version } });
     this.#headIndex = this.#wholeNumber(fields, 'index', 0);
     this.#state.restoreHead(this.#headIndex, this.#time(fields, 'at'), version);

@@ -1,16 +1,13 @@
 // How the chat represents deleted (also called "closed") accounts.
 //
-// A deleted account stays in the state as a tombstone, so that nobody can register its name again. Servers before 0.1.0
-// removed the account instead. In a chat that they have written to, an old message may therefore carry a name that now
-// belongs to somebody else. `FormerNames` detects such messages.
+// A deleted account stays in the state as a tombstone, so that nobody can register its name again. Stored logs can also
+// contain the command `deleteAccount`, which "removes" the account from the state instead. An old message may therefore
+// carry a name that now belongs to somebody else. `FormerNames` detects such messages.
 import { decodeText, utf8 } from './fields.ts';
 import type { Account, MessageRecord } from './model.ts';
 import { foldName } from './names.ts';
 
-/**
- * The password hash that marks a tombstone. It is well-formed but matches no password, so even servers before 0.1.0,
- * which do not know about tombstones, refuse every login to the account.
- */
+/** The password hash that marks a tombstone. It is well-formed but matches no password. */
 export const deletedHash = `$argon2id$v=19$m=19456,t=2,p=1$ZGVsZXRlZCBhY2NvdW50IQ$${'A'.repeat(43)}`;
 
 export function isDeleted({ passwordHash }: Pick<Account, 'passwordHash'>): boolean {
@@ -23,9 +20,8 @@ export function formerName(name: string): string {
 }
 
 /**
- * The names of accounts that servers before 0.1.0 removed from the state. Snapshots do not store these names, so a
- * restore derives them from the authors of the messages. Servers can therefore have different sets, and the outcome of
- * a log entry must not depend on them.
+ * The names of removed accounts. Snapshots do not store these names, so a restore derives them from the authors of the
+ * messages. Servers can therefore have different sets, and the outcome of a log entry must not depend on them.
  */
 export class FormerNames {
   /** The names in lower case (see `foldName`). */

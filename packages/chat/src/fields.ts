@@ -9,11 +9,8 @@
 // - A `ByteRange` refers to a part of a buffer without copying it.
 // - A "key" is a string with one character for each byte (see `keyOf`). Request ids and hashes are held as keys,
 //   because a `Map` compares strings by value, but byte arrays by identity.
+import { textIn, utf8 as encodeUtf8 } from '@grp/core/wire';
 
-const encoder = new TextEncoder();
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-/** Up to this length, ASCII text is converted in a loop, which is faster than `TextEncoder` and `TextDecoder`. */
-const shortMax = 24;
 /** Up to this many bytes, copying in a loop is faster than `Uint8Array.set`. */
 const loopMax = 40;
 
@@ -59,25 +56,12 @@ const emptyRange = new ByteRange(new Uint8Array(0));
 
 /** Encodes a text as UTF-8. A lone surrogate becomes U+FFFD. */
 export function utf8(text: string): ByteRange {
-  const { length } = text;
-  if (length > shortMax) return new ByteRange(encoder.encode(text));
-  const bytes = new Uint8Array(length);
-  for (let at = 0; at < length; at++) {
-    const code = text.charCodeAt(at);
-    if (code >= 0x80) return new ByteRange(encoder.encode(text));
-    bytes[at] = code;
-  }
-  return new ByteRange(bytes);
+  return new ByteRange(encodeUtf8(text));
 }
 
 /** Decodes UTF-8. Returns undefined if the bytes are not valid UTF-8. */
-export function decodeText(range: ByteRange): string | undefined {
-  if (range.length <= shortMax && isAscii(range)) return keyOf(range);
-  try {
-    return decoder.decode(range.view());
-  } catch {
-    return undefined;
-  }
+export function decodeText({ bytes, from, to }: ByteRange): string | undefined {
+  return textIn(bytes, from, to);
 }
 
 /** Whether the bytes are valid UTF-8. ASCII is recognized without decoding it. */

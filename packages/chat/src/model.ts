@@ -382,7 +382,7 @@ export interface MessageRecord {
 
 /** Each record is preceded by its length, as a 32-bit big-endian number. */
 export const recordLengthBytes = 4;
-/** The tag of the field `SnapshotRecord.message` in log.proto. The field numbers below are those of `MessageRecord`. */
+/** The tag of the field `SnapshotRecord.message` in log-messages.ts, which also has the field numbers below. */
 const messageTag = field(5);
 
 /** Returns the encoded size of a record, including its length prefix. */

@@ -17,7 +17,7 @@
 // - An account's "index" is the log index of its registration. A message's "sequence" is its number within its room.
 // - A "deleted" message has lost its text, but keeps its place. A "forgotten" message is gone completely.
 // - A "closed" account has been deleted by its user or an operator. It stays as a tombstone that reserves its name.
-//   Releases before 0.1.0 "removed" the account from the state instead.
+//   A "removed" account is gone from the state (see deleted-accounts.ts).
 // - A "retention" is a maximum age of messages, after which they are forgotten.
 // - Token hashes and request ids are used as map keys in the form that `keyOf` returns: one character per byte.
 import { stateConfig, type StateConfig } from './config.ts';
@@ -484,8 +484,8 @@ export class ChatState implements ChatView {
   }
 
   /**
-   * Removes an account with its sessions and memberships, but keeps its messages. Only servers before 0.1.0 propose
-   * this command. Later releases close the account through `#changePassword` instead, so that its name stays reserved.
+   * Removes an account with its sessions and memberships, but keeps its messages. This command occurs only in stored
+   * logs. Servers close an account through `#changePassword` instead, so that its name stays reserved.
    */
   #deleteAccount(index: number, account: Account): Outcome {
     this.#accounts.delete(foldName(account.name));

@@ -36,11 +36,10 @@ test.each<[string, () => unknown]>([
   await expect((async () => call())()).rejects.toMatchObject({ code: 'ARGUMENT_INVALID', message });
 });
 
-test('an unknown option gives a warning, and a misspelt one for TLS an error', () => {
-  const warned = warnings();
-  client.watch('general', wrong({ afer: 3 }));
-  expect(warned()).toContain('Did you mean after?');
-  expect(() => new ChatClient(wrong({ servers: [], ssl: {} }))).toThrow('has no option ssl');
+test('an unknown option is refused', () => {
+  const hint = expect.stringContaining('Did you mean after?');
+  expect(() => client.watch('general', wrong({ afer: 3 }))).toThrow(expect.objectContaining({ hint }));
+  expect(() => new ChatClient(wrong({ servers: [], credentials: {} }))).toThrow('has no option credentials');
 });
 
 test('a listener that throws stops neither the machine nor other listeners', () => {

@@ -1,4 +1,4 @@
-// The bytes of each kind of message, as `log.proto` and version 1 have them.
+// The bytes of each kind of message. Logs and snapshots on disk contain them, so they must not change.
 import { decodeShape, encodeShape, type Shape } from '@grp/core/wire';
 import { expect, test } from 'vitest';
 import { Command, SnapshotRecord } from '../src/log-messages.ts';

@@ -6,8 +6,7 @@
 // it is full.
 import { checkOptions, checkValue, is, type OptionChecks } from './edge/checks.ts';
 import { bindContext, detached } from './edge/context.ts';
-import { edgeError } from './edge/errors.ts';
-import { callbackError, guarded, isThenable, warn, warnOnce } from './edge/guard.ts';
+import { callbackError, guarded, isThenable, warn } from './edge/guard.ts';
 import { stoppable } from './edge/handle.ts';
 import type { Cancel } from './ports.ts';
 
@@ -98,12 +97,7 @@ export class Events<Event> {
     // Guess which overload was meant even if the arguments are invalid, so that the error names the right argument.
     const hasName = typeof first === 'string' || (typeof first !== 'function' && second !== undefined);
     const nameCheck = this.#names === undefined ? is.name : is.oneOf(...this.#names);
-    // Programs add an `error` listener out of habit, because an EventEmitter without one would crash the process. So if
-    // there is no such event, only warn instead of throwing.
-    if (first === 'error' && !nameCheck.holds(first)) {
-      const context = { call: 'on', name: 'the name', wanted: nameCheck.wanted, given: '"error"' };
-      warnOnce(edgeError('ARGUMENT_INVALID', { context }), 'The listener is never called. Use the option onError.');
-    } else if (hasName) checkValue('on', 'the name', first, nameCheck);
+    if (hasName) checkValue('on', 'the name', first, nameCheck);
 
     const callback = (hasName ? second : first) as (event: Event) => unknown;
     checkValue('on', 'the listener', callback, is.function);

@@ -33,8 +33,8 @@ export { callServers, isSetback, type FailoverAttempt, type FailoverCallOptions 
 export { FailoverServers, type FailoverServersOptions } from './failover.ts';
 export { freeMemory } from './wire/bytes.ts';
 export { Keyring, type KeyringOptions } from './keyring.ts';
-export { foreignNotation, sanitizeText, decodeText, textError, TextLines } from './text.ts';
-export type { SanitizeOptions, TextErrorCode, TextLine, TextLinesOptions } from './text.ts';
+export { foreignNotation, sanitizeText, type SanitizeOptions } from './text.ts';
+export { decodeText, TextLines, type TextLine, type TextLinesOptions } from './decoding.ts';
 export { isGranted, type Grants, type Right } from './rights.ts';
 export { below, chance, fraction, pick, sample, shuffle } from './random.ts';
 export { systemClock, systemRandom } from './system.ts';

@@ -18,7 +18,7 @@ const noTime = { call: 'clock.wakeAt', name: 'the time', wanted: 'a number of mi
  * @param options set `keepsAlive` to false to let Node.js exit while a timer is pending (default true)
  */
 export function systemClock(options: { readonly keepsAlive?: boolean } = {}): Clock {
-  const { keepsAlive = true } = checkOptions('systemClock', options, { keepsAlive: is.flag });
+  const { keepsAlive = true } = checkOptions('systemClock', options, { keepsAlive: is.boolean });
   const now = (): number => performance.now();
   return {
     now,

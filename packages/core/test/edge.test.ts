@@ -56,14 +56,14 @@ describe('a check of a value', () => {
   });
 });
 
-describe('what programs of 0.1.0 pass:', () => {
+describe('values of another type:', () => {
   test('the text of a number has the range of the number, and an empty text is none', () => {
     const check = is.numeric(is.whole({ max: 10 }));
     expect([3, '3', '11', '1.5', '', 'three', null, true].filter((value) => check.holds(value))).toEqual([3, '3']);
   });
 
   const read = (options: unknown) =>
-    checkOptions<object>('read', options as object, { ...waitChecks, isStale: is.flag });
+    checkOptions<object>('read', options as object, { ...waitChecks, isStale: is.boolean });
 
   test('a negative timeout counts as 0', () => {
     expect(read({ timeoutMs: -5 })).toEqual({ timeoutMs: 0 });
@@ -71,29 +71,26 @@ describe('what programs of 0.1.0 pass:', () => {
   });
 
   test.each([
-    [1, true, 0],
-    [0, false, 0],
-    [3, true, 1],
-    ['yes', true, 1],
-    ['1', true, 1],
-    ['False', false, 1],
-    ['0', false, 1],
-    ['', false, 1],
-  ])('the flag %j counts as %s, with %i warnings', (given, isStale, count) => {
+    [1, true],
+    [0, false],
+    ['true', true],
+    ['false', false],
+  ])('the flag %j counts as %s, with one warning', (given, isStale) => {
     expect([read({ isStale: given }), read({ isStale: given })]).toEqual([{ isStale }, { isStale }]);
-    expect(warnings).toHaveLength(count);
+    expect(warnings).toHaveLength(1);
   });
 
-  test('false, the name of a signal and an event stand for no options, and an index gives a warning', () => {
+  test.each([3, 'yes', 'disabled', 'off', ''])('the flag %j is refused', (isStale) => {
+    expect(() => read({ isStale })).toThrow('isStale must be true or false');
+  });
+
+  test('false, the name of a signal and an event stand for no options', () => {
     expect([false, '', 'SIGTERM', new Event('abort')].map((given) => read(given))).toEqual([{}, {}, {}, {}]);
     expect(warnings).toEqual([]);
-    expect([0, 1].map((given) => read(given))).toEqual([{}, {}]);
-    expect(warnings).toEqual(['read: options must be an object, but it is a number. It is ignored.']);
   });
 
-  test('a text or an error in the place of the options gives a warning, and what may hold options is refused', () => {
-    expect([true, 'utf8', new TypeError('a')].map((given) => read(given))).toEqual([{}, {}, {}]);
-    expect(warnings).toHaveLength(3);
+  test('any other value in the place of the options is refused, because it may be meant as one', () => {
+    for (const given of [60, true, 'utf8', new TypeError('a')]) expect(() => read(given)).toThrow('must be an object');
     for (const given of [[], new Map(), Promise.resolve({})]) expect(() => read(given)).toThrow('must be an object');
     expect(() => checkOptions<object>('open', 'data' as never, { keys: secret(is.anything) })).toThrow(
       'must be an object',
@@ -109,7 +106,7 @@ describe('what programs of 0.1.0 pass:', () => {
     expect(() => checkOptions('list', given, table, { isKept: true })).toThrow('timeoutMs must be');
   });
 
-  test('the getters and methods of a class count, and a getter for another purpose is not called', () => {
+  test('the getters and methods of a class count', () => {
     class Settings {
       readonly #ms = -1;
       get timeoutMs() {
@@ -119,7 +116,7 @@ describe('what programs of 0.1.0 pass:', () => {
         return this.#ms;
       }
     }
-    const given = Object.defineProperty(new Settings(), 'database', { enumerable: true, get: fail });
+    const given = new Settings();
     const copy = { ...checkOptions<object>('read', given, { timeoutMs: is.timeout, onDone: is.function }) };
     expect([copy, (copy as Settings).onDone()]).toEqual([{ timeoutMs: 0, onDone: expect.any(Function) }, -1]);
   });
@@ -135,34 +132,24 @@ describe('a check of options', () => {
   };
   const check = (options: object) => checkOptions<object>('open', { name: 'a', ...options }, table);
 
-  test('warns once of an unknown name, with the nearest one', () => {
-    check({ timeout: 1 });
-    check({ timeout: 1 });
-    expect(warnings).toEqual(['open has no option timeout. It is ignored. Did you mean timeoutMs?']);
-  });
-
-  test.each(['keyfile', 'key_file', 'keyFiel', 'keyPath', 'keys', 'ssl', 'TLS', 'authToken'])('refuses %s', (name) => {
-    expect(() => check({ [name]: 'x' })).toThrow(expect.objectContaining({ code: 'OPTION_UNKNOWN' }));
-  });
-
   test.each([
-    { ttl: 'x' },
-    { keyPrefix: 'x' },
-    { file: 'x' },
-    { apiKey: 'x' },
-    { accessToken: 'x' },
-    { ssl: false },
-    { secretKey: 'x', keyFile: 'a' },
-    { useSsl: true, tls: {} },
-  ])('only warns of %j', (options) => {
-    check(options);
-    expect(warnings).toHaveLength(1);
+    ['timeout', 'Did you mean timeoutMs?'],
+    ['key_file', 'Did you mean keyFile?'],
+    ['ifAbsent', 'Its options are name, timeoutMs, keyFile, tls, tokenFile.'],
+  ])('refuses the unknown option %s with any value, and helps to find the right one', (name, hint) => {
+    for (const value of ['x', 0, false, null]) {
+      expect(() => check({ [name]: value })).toThrow(expect.objectContaining({ code: 'OPTION_UNKNOWN', hint }));
+    }
   });
 
-  test('refuses a misspelt secret also if a secret of another kind is given', () => {
-    expect(() => check({ keyFile: 'a', tokenfile: 'b' })).toThrow('has no option tokenfile');
-    expect(() => check({ keyFile: 'a', ssl: true })).toThrow('has no option ssl');
-    expect(() => checkOptions<object>('open', { tls: true }, { keys: secret(is.anything) })).toThrow('no option tls');
+  test('refuses an unknown name in nested options and in an instance of a class', () => {
+    const nested = { tls: is.options({ ca: is.string }) };
+    expect(() => checkOptions<object>('open', { tls: { cert: 'a' } }, nested)).toThrow('has no option tls.cert');
+    class Options {
+      name = 'a';
+      ttl = 1;
+    }
+    expect(() => checkOptions<object>('open', new Options(), table)).toThrow('has no option ttl');
   });
 
   test('takes null and undefined as not given', () => {

@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { keyBytes } from '../src/edge/index.ts';
 
 test.each([16, 24, 32])('a key of %i bytes is the same as base64, also with a line break', (length) => {
@@ -18,20 +18,15 @@ test('a Buffer is copied', () => {
   expect(copy).toEqual(new Uint8Array(16).fill(1));
 });
 
-test('a string with the length of a key counts as its bytes, as in 0.1.0, with a warning if it is also base64', () => {
-  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => spy.mockRestore());
-  const plain = ['sixteen-letters!', '0123456789abcdef', 'a passphrase with 32 characters.'];
-  const ambiguous = [
-    'Passphrase'.repeat(3) + '42',
-    '0123456789abcdef'.repeat(2),
-    Buffer.alloc(16, 9).toString('base64'),
-  ];
-  for (const text of plain) expect(keyBytes(text)).toEqual(new TextEncoder().encode(text));
-  expect(spy).not.toHaveBeenCalled();
-  for (const text of ambiguous) expect(keyBytes(text)).toEqual(new TextEncoder().encode(text));
-  expect(spy.mock.calls.map(([message]) => /\d+ characters/.exec(String(message))?.[0])).toEqual([
-    '32 characters',
-    '24 characters',
-  ]);
+test.each([
+  'sixteen-letters!',
+  'a passphrase with 32 characters.',
+  '0123456789abcdef'.repeat(2),
+  Buffer.alloc(16, 9).toString('base64'),
+  Buffer.alloc(24, 9).toString('base64'),
+])('refuses %j, which has the length of a key, and says how to keep the running key', (text) => {
+  expect(() => keyBytes(text)).toThrow(
+    expect.objectContaining({ code: 'KEY_AMBIGUOUS', hint: expect.stringContaining('Buffer.from(text) keeps') }),
+  );
+  expect(keyBytes(Buffer.from(text))).toEqual(new TextEncoder().encode(text));
 });

@@ -2,7 +2,8 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
-import { parseTokens, TokenFile } from '../src/edge/access.ts';
+import { parseTokens } from '../src/edge/access.ts';
+import { TokenFile } from '../src/edge/token-file.ts';
 
 const [first, second] = ['the-first-of-two-tokens', 'name=the-second-token'];
 const parsed = (text: string) => parseTokens(text, (problem) => new Error(problem));

@@ -407,7 +407,7 @@ class GroupNode implements LocalGroup<unknown> {
 
   onBatch(listener: (batch: DeliveredBatch) => void, options: BatchOptions = {}): Cancel {
     checkValue('group.onBatch', 'the listener', listener, is.function);
-    const { isReadOnce = false } = checkOptions('group.onBatch', options, { isReadOnce: is.flag });
+    const { isReadOnce = false } = checkOptions('group.onBatch', options, { isReadOnce: is.boolean });
     return this.#listeners.batches.on((batch) => {
       if (!isReadOnce) this.#mayReadLater = true;
       return listener(batch);

@@ -56,7 +56,5 @@ export { realParts, assembleHost } from './lifecycle/create-host.ts';
 export { resolveOptions } from './options/resolve-options.ts';
 export { sharePort } from './network/shared-port.ts';
 export { createMetrics } from './health/host-metrics.ts';
-// Programs written for release 0.3.0 import `settlesWithin` from this entry point.
-export { settlesWithin } from '@grp/core/edge';
 export { ownStoreOf } from './raft/own-store.ts';
 export { storeRecordName } from './data/layout.ts';

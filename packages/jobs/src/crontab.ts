@@ -66,8 +66,8 @@ function isKnownZone(timeZone: string): boolean {
 /**
  * Whether the record's last run is really the run for `at`, even though it is recorded under an earlier time.
  *
- * This happens when another host reads the same cron expression in a different zone. For example, hosts older than
- * 0.1.0 default to UTC. If cron starts `0 2 * * *` in New York at 06:00 UTC, such a host records the run under 02:00
+ * This happens when another host reads the same cron expression in a different zone. For example, if cron starts
+ * `0 2 * * *` in New York at 06:00 UTC, a host that reads the expression in UTC records the run under 02:00
  * UTC. We recognize the run because it began at about `at` or later.
  */
 export function isRunOfStart(record: JobRecord, own: Required<ScheduleText>, schedule: Schedule, at: Millis): boolean {

@@ -1,38 +1,21 @@
-// Compatibility with the "earlier release", that is, the previews before 0.1.0. Its hosts may share the store with ours
-// during an upgrade, and their scheduled times differ from ours in three cases:
+// Finds the stored jobs whose times have changed, so that their owners can be warned once. A record without
+// `JobRecord.rules` was scheduled by the "earlier rules", which differ from today's in three cases:
 // - They run a job if either the day of the month or the weekday matches, even if one of the two fields begins with
 //   `*`.
 // - When the clocks skip a time, they shift it by the length of the gap, so 02:30 becomes 03:30.
 // - When the clocks repeat an hour in which a job has several fixed times, they run the job again in the repeated hour.
 //
-// `earlierThrough` keeps those hosts from repeating a run, and `changeOfTimes` finds the jobs whose owners should be
-// warned. See schedule.ts for the terms "date" and "fixed times", and zones.ts for "span".
+// See schedule.ts for the terms "date" and "fixed times", and zones.ts for "span".
 import type { Millis } from '@grp/core';
 import { parsePeriod, readCalendar, type Calendar, type ScheduleText } from './schedule.ts';
 import { zoneOf, type Span } from './zones.ts';
 
-/** The largest amount by which any zone advances its clocks for daylight saving time. */
-const advanceMaxMs = 2 * 3_600_000;
 /** `changeOfTimes` ignores clock changes that are older than this. */
 const recentMs = 2 * 864e5;
 const yearMs = 366 * 864e5;
 
 /**
- * Returns the value to store as `JobRecord.through` so that hosts of the earlier release, too, regard every run up to
- * `at` as done. This is `at` itself, unless the clocks have just skipped a scheduled time. For example, we perform a
- * skipped run of 02:30 at 03:00. Those hosts would perform it again at 03:30, so the result is 03:30.
- */
-export function earlierThrough({ cron, timeZone = 'UTC' }: ScheduleText, at: Millis): Millis {
-  const { offsetOf, spanAt } = zoneOf(timeZone);
-  if (offsetOf(at) <= offsetOf(at - advanceMaxMs) || parsePeriod(cron) !== undefined) return at;
-  const calendar = readCalendar(cron);
-  if (!calendar.isFixed) return at;
-  const span = spanAt(at);
-  return Math.max(at, (changedDates(calendar, span).at(-1) ?? -Infinity) - span.before);
-}
-
-/**
- * Describes, for a warning, how the times of a schedule differ from those that the earlier release calculates. Looks
+ * Describes, for a warning, how the times of a schedule differ from those that the earlier rules give. Looks
  * one year ahead, and returns undefined if it finds no difference.
  */
 export function changeOfTimes({ cron, timeZone = 'UTC' }: ScheduleText, now: Millis): string | undefined {
@@ -62,11 +45,11 @@ function changeAtStartOf(span: Span, calendar: Calendar): string | undefined {
     return isChanged ? 'when the clocks repeat an hour, its runs are not repeated' : undefined;
   }
   if (calendar.isFixed) {
-    // The clocks go forward. Both releases agree only on a date at the very start of the gap, such as 02:00.
+    // The clocks go forward. Both rules agree only on a date at the very start of the gap, such as 02:00.
     const isChanged = dates.some((date) => date - before !== from);
     return isChanged ? 'when the clocks skip its time, it runs at the moment of the change' : undefined;
   }
-  // The earlier release moves the skipped runs into the next hour. That adds no run if the job runs then anyway.
+  // The earlier rules move the skipped runs into the next hour. That adds no run if the job runs then anyway.
   const isDate = (date: Millis): boolean => calendar.nextDate(date - 1) === date;
   const isChanged = dates.some((date) => !isDate(date + offset - before));
   return isChanged ? 'when the clocks skip an hour, the runs of this hour are left out' : undefined;

@@ -23,16 +23,6 @@ const texts = {
     message: 'The time zone $timeZone is not a name of the tz database. grp reads it as $reading.',
     hint: 'Write the full name of the zone that you mean, such as Europe/London.',
   },
-  JOB_OPTION_INVALID: {
-    kind: 'usage',
-    message: 'The option $option of the job $name is not valid: $problem.',
-    hint: 'Nothing was scheduled.',
-  },
-  JOB_TIME_INVALID: {
-    kind: 'usage',
-    message: 'The option $option is $value, which cannot be used as this duration.',
-    hint: 'Use 0 or more.',
-  },
   JOB_NAME_INVALID: {
     kind: 'usage',
     message: 'The name $name cannot be used for a job.',

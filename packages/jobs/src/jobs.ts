@@ -49,7 +49,6 @@ import { hostZones } from './host-zones.ts';
 import { JobsMachine, type HostTime, type JobsEffect, type JobsInput, type JobView, type JobWrite } from './machine.ts';
 import {
   closeWaitMs,
-  millisOf,
   resolvePolicy,
   resolveOptions,
   validateJob,
@@ -169,7 +168,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   /**
    * Runs a function at the scheduled times, on one of the hosts that schedule a job with this name. If the function
    * throws, the run has failed, and `onError` gets the error. The function runs in the async context of this call.
-   * @throws GrpError JOB_NAME_INVALID, JOB_NAME_TWICE, JOB_SCHEDULE_INVALID, JOB_TIME_ZONE_INVALID, JOB_OPTION_INVALID
+   * @throws GrpError JOB_NAME_INVALID, JOB_NAME_TWICE, JOB_SCHEDULE_INVALID, JOB_TIME_ZONE_INVALID, OPTION_UNKNOWN
    */
   readonly schedule = (name: string, options: JobOptions, work: JobFunction): void => {
     this.#define(name, options, work);
@@ -188,9 +187,9 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
    * @throws GrpError the errors of `schedule`; JOB_STOPPED if the jobs are closed in the meantime; JOB_WAIT_TIMEOUT
    */
   async once(name: string, options: JobOptions, work: JobFunction, wait?: WaitOptions): Promise<JobRun | undefined> {
-    validateJob(name, options);
+    const checked = { ...validateJob(name, options) };
     checkValue('jobs.once', 'work', work, is.function);
-    return this.#within('jobs.once', wait, (signal) => this.#once(name, { ...options }, work, signal));
+    return this.#within('jobs.once', wait, (signal) => this.#once(name, checked, work, signal));
   }
 
   /** Finds the most recent scheduled time, defines the job for that time only, and waits until its run is over. */
@@ -238,18 +237,18 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   }
 
   /** Validates a job and hands it to the machine. `once` passes the scheduled time that it is waiting for as `only`. */
-  #define(name: string, options: JobOptions, work: JobFunction, only?: Millis): void {
-    validateJob(name, options);
+  #define(name: string, given: JobOptions, work: JobFunction, only?: Millis): void {
+    const options = validateJob(name, given);
     checkValue('jobs.schedule', 'work', work, is.function);
     if (this.#jobs.has(name)) throw jobError('JOB_NAME_TWICE', { context: { name } });
     for (const warning of scheduleWarnings(options)) this.#reporter.unclear(name, warning);
-    const policy = resolvePolicy(name, options);
+    const policy = resolvePolicy(options);
     const { cron } = options;
     const timeZone = options.timeZone ?? 'UTC';
     // `on` lists the tags that a host must have in order to run the job.
     const on = { ...options.on };
     const mayRun = Object.entries(on).every(([tag, value]) => this.#options.tags?.[tag] === value);
-    this.#jobs.set(name, { work: bindContext(work), timeLimitMs: millisOf(options, 'timeLimit') });
+    this.#jobs.set(name, { work: bindContext(work), timeLimitMs: options.timeLimitMs });
     this.#push({ type: 'define', job: { name, cron, timeZone, mayRun, on, only, ...policy } });
     void detached(() => this.#read(name, 'view'));
   }
@@ -262,7 +261,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
    * Stops beginning runs. Aborts the signals of the jobs that are running here, immediately or after `waitMs`, and
    * waits until their functions have returned. Other hosts then restart the aborted runs, at the latest when this
    * host's lease ends. The store stays open. A second call can shorten the wait.
-   * @throws GrpError JOB_TIME_INVALID
+   * @throws GrpError ARGUMENT_INVALID
    * @example
    * process.once('SIGTERM', () => jobs.close({ waitMs: 25_000 }).then(() => kv.close()));
    */
@@ -547,7 +546,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
    */
   async #holdLease(): Promise<boolean> {
     const { signal } = this.#closed;
-    const lease = await this.#store.lease(this.#options.ttlMs / 1_000, { signal });
+    const lease = await this.#store.lease({ ttlMs: this.#options.ttlMs, signal });
     // A lease that is granted too late for `close` to revoke it must be revoked here.
     if (signal.aborted) void lease.revoke();
     const session = lease.id.toString(16);

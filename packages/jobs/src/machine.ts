@@ -117,7 +117,7 @@ export interface JobWrite {
 
 /** A condition that the machine has detected and the operator should know about. reporter.ts turns it into text. */
 export type JobNotice =
-  /** A release before 0.1.0 stored the job, and the current release runs it at different times. */
+  /** The job was scheduled by the earlier rules (earlier-rules.ts), and now runs at different times. */
   | { readonly type: 'times-changed'; readonly name: string; readonly change: string }
   /** A run is waiting, but no host with the job's tags begins it. */
   | { readonly type: 'no-host'; readonly name: string; readonly problem: string }
@@ -167,8 +167,8 @@ const checkIntervalMs = 5_000;
 /** If a wall clock shifts by more than this relative to the monotonic clock, all jobs are checked again. */
 const jumpMs = 1_000;
 /**
- * The version of the rules for scheduled times, which is stored in `JobRecord.rules`. A record without that field comes
- * from a release before 0.1.0, and may need the warning `times-changed`.
+ * The version of the rules for scheduled times, which is stored in `JobRecord.rules`. A record without that field may
+ * need the warning `times-changed`.
  */
 const rulesVersion = 2;
 /** The inputs that affect every job. */
@@ -797,7 +797,7 @@ function withSchedule(record: JobRecord, job: Job, since: Millis): JobRecord {
 }
 
 /**
- * If a release before 0.1.0 stored the job and it now runs at different times, describes the difference (see
+ * If the job was scheduled by the earlier rules and now runs at different times, describes the difference (see
  * earlier-rules.ts). Returns undefined if there is no difference, or if the warning has already been given.
  */
 function unannouncedChange(job: Job, old: JobRecord, next: JobRecord): string | undefined {

@@ -64,6 +64,6 @@ export interface JobStore {
       | { readonly type: 'delete'; readonly key: string }
     )[];
   }>;
-  /** Creates a lease with a time to live of `ttl` seconds. Keys that are put with it are deleted when it ends. */
-  lease(ttl: number, options?: JobStoreOptions): Promise<JobStoreLease>;
+  /** Creates a lease with this time to live. Keys that are put with it are deleted when it ends. */
+  lease(options: JobStoreOptions & { readonly ttlMs: number }): Promise<JobStoreLease>;
 }

@@ -4,7 +4,6 @@
 // calls the job's function on one host. rules.ts decides how a record changes, and records.ts stores it as JSON. Hosts
 // of different releases read the same records, so the field names are part of the stored format.
 import type { Millis } from '@grp/core';
-import { earlierThrough } from './earlier-rules.ts';
 import type { ScheduleText } from './schedule.ts';
 
 /**
@@ -61,19 +60,19 @@ export interface JobRecord extends Required<ScheduleText> {
   readonly through: Millis;
   /**
    * The runs that were already due when the job was paused or its schedule changed, the oldest first. A job with
-   * `missed: 'all'` still performs them. Hosts up to 0.5.0 preserve this field, but do not act on it.
+   * `missed: 'all'` still performs them.
    */
   readonly owed?: readonly OwedRuns[] | undefined;
   /** How many runs have been left out and not yet reported. The next scheduled run reports them as `missed`. */
   readonly leftOut?: number | undefined;
   /**
-   * Set if `through` was moved ahead to `stored`, to keep hosts older than 0.1.0 from repeating a run that daylight
-   * saving time has moved. As long as `through` equals `stored`, its true value is `exact`.
+   * Set if `through` was stored as a later time than the true one, which a stored record may have after the clocks
+   * skipped a scheduled time. As long as `through` equals `stored`, its true value is `exact`.
    */
   readonly shifted?: { readonly stored: Millis; readonly exact: Millis } | undefined;
   /**
-   * The version of the rules for scheduled times, currently 2. It is absent if a host older than 0.1.0 created the
-   * record and nobody has been warned since that the job's times have changed.
+   * The version of the rules for scheduled times, currently 2. It is absent if the job was scheduled by the earlier
+   * rules (earlier-rules.ts), and nobody has been warned since that its times have changed.
    */
   readonly rules?: number | undefined;
   /** The number of runs so far. */
@@ -109,14 +108,14 @@ export function isOpen(run: JobRun | undefined): run is JobRun {
   return run !== undefined && (run.result === undefined || run.retryAt !== undefined);
 }
 
-/** Returns the true value of `through`, without the shift for older hosts (see `JobRecord.shifted`). */
+/** Returns the true value of `through` (see `JobRecord.shifted`). */
 export function throughOf({ through, shifted }: JobRecord): Millis {
   return shifted?.stored === through ? shifted.exact : through;
 }
 
-/** Advances `through` to `at`, and shifts it further if older hosts need that (see `JobRecord.shifted`). */
+/** Advances `through` to `at`, without ever lowering the stored value (see `JobRecord.shifted`). */
 export function withThrough(record: JobRecord, at: Millis): JobRecord {
   if (at <= throughOf(record)) return record;
-  const through = Math.max(record.through, earlierThrough(record, at));
+  const through = Math.max(record.through, at);
   return { ...record, through, shifted: through === at ? undefined : { stored: through, exact: at } };
 }

@@ -4,14 +4,12 @@
 // port. A follower also observes the traffic on its forwarding streams, so that it can tell a client with a slow
 // request whether to keep waiting or to try a different server (see `reachesLeader`).
 //
-// Two terms are used below:
-// - The "format level" is the version of the log's format. It rises only when all servers can read the newer commands.
-// - A command's "position" is a log index that was committed before its first attempt. The leader recognizes a retry by
-//   its request id, but remembers only recent ids. If it does not know the id, and has forgotten ids from after the
-//   position, the command might be a duplicate, so the leader refuses it.
+// A command's "position" is a log index that was committed before its first attempt. The leader recognizes a retry by
+// its request id, but remembers only recent ids. If it does not know the id, and has forgotten ids from after the
+// position, the command might be a duplicate, so the leader refuses it.
 import { GrpError, type Address, type Clock, type Millis, type Random, type StreamEnd, type Streams } from '@grp/core';
 import type { Membership } from '@grp/host';
-import { Forwarding, replicatedLog, type GroupLevel, type HostedGroup } from '@grp/host/raft';
+import { Forwarding, replicatedLog, type HostedGroup } from '@grp/host/raft';
 import { kvError, type KvMember, type ReplicatedLog } from '@grp/kv';
 import { positionInRefusal, summaryOf } from '@grp/raft/internal';
 
@@ -23,8 +21,6 @@ interface KvLogOptions {
   readonly random: Random;
   /** The node's member list. Undefined if it does not run SWIM. */
   readonly membership: Membership | undefined;
-  /** Tracks and raises the group's format level. */
-  readonly level: GroupLevel;
 }
 
 /**
@@ -35,7 +31,6 @@ const leaderSilentMs: Millis = 1_000;
 
 /** The replicated log of the store. Most of its methods are documented in `ReplicatedLog`. */
 export class KvLog implements ReplicatedLog {
-  readonly levels: NonNullable<ReplicatedLog['levels']>;
   readonly #options: KvLogOptions;
   /** Proposes and reads through this server's own Raft instance, without forwarding. */
   readonly #local: ReturnType<typeof replicatedLog>;
@@ -56,16 +51,7 @@ export class KvLog implements ReplicatedLog {
   #lastBreak: { readonly to: Address; readonly at: Millis } | undefined;
 
   constructor(options: KvLogOptions) {
-    const { group, clock, level } = options;
-    this.levels = {
-      risen: () => level.required,
-      // The store's snapshots do not record the format level. On a server that has started from a snapshot,
-      // `level.obtain` would therefore wait for a level that the group already has. So check `level.required` first,
-      // which also reflects the marker in the data directory. `follow` returns whether this server can receive entries
-      // of that level, and `level.obtain` resolves with undefined unless the level was refused.
-      obtain: async (wanted) =>
-        level.required >= wanted ? level.follow(wanted) : (await level.obtain(wanted)) === undefined,
-    };
+    const { group, clock } = options;
     this.#options = options;
     const streams = observeStreams(options.streams, {
       onHeard: (from) => (this.#lastHeard = { from, at: clock.now() }),
@@ -128,10 +114,6 @@ export class KvLog implements ReplicatedLog {
 
   notReady(): string | undefined {
     return this.#options.group.notReady()?.reason;
-  }
-
-  async raiseLevel(level: number): Promise<string | undefined> {
-    return (await this.#options.level.raise(level))?.problem;
   }
 
   /** Explains why this server's clock cannot be trusted. Undefined if a majority has about the same time. */

@@ -16,25 +16,17 @@ export interface LeaseTarget {
   readonly storeId?: string | undefined;
   /** The cluster's encryption keys. Undefined if its traffic is not encrypted. */
   readonly keys: readonly Uint8Array[] | undefined;
-  readonly oldHandshake: 'accept' | 'refuse';
 }
 
 /** The helper thread imports this file by the URL in `module`, and calls `connect` (see `LeaseRoute`). */
 export const route = { module: import.meta.url, connect };
 
-function connect({
-  servers,
-  group,
-  label,
-  storeId,
-  keys,
-  oldHandshake,
-}: LeaseTarget): Pick<KvBackend, 'execute' | 'close'> {
+function connect({ servers, group, label, storeId, keys }: LeaseTarget): Pick<KvBackend, 'execute' | 'close'> {
   const clock = systemClock();
   const random = systemRandom();
   const plain = dialStreams();
   const keyring = keys && new Keyring({ aead: nodeAead(), random, keys });
-  const streams = keyring === undefined ? plain : sealStreams({ streams: plain, keyring, oldHandshake });
+  const streams = keyring === undefined ? plain : sealStreams({ streams: plain, keyring });
   const client = new RaftClient(
     { streams, clock, random, ownStore: () => storeId },
     { servers, group, label, logger: silentLogger },

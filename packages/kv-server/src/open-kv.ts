@@ -19,7 +19,7 @@ export interface OpenKvOptions extends ServerOptions {
 }
 
 const isThread = is.either(
-  is.flag,
+  is.boolean,
   is.such('the URL of a file', (value) => value instanceof URL),
 );
 

@@ -95,7 +95,7 @@ export function checkServerOptions<Options extends ServerOptions>(
 ): ReturnType<typeof splitOptions<Options>> {
   return splitOptions('openKv', given, kv.definition, {
     roles: isRoleList,
-    share: is.flag,
+    share: is.boolean,
     timeoutMs: isWaitMs,
     ...more,
   });
@@ -119,7 +119,7 @@ export async function openServer(given: ServerOptions): Promise<Kv> {
   const open = (): Promise<Kv> =>
     share ? openWithOthers(all, { build, timeoutMs, clock }) : openAlone(all, build, clock);
 
-  // A log that release 0.1.0 began does not contain the store's initial limits, so a new server may apply it with the
+  // A stored log may lack the store's initial limits, in which case a new server may apply the log with the
   // wrong ones. When the server finds that out, it saves the leader's limits and stops with NODE_LIMITS_DIFFER. A
   // second start then replays the log with the right limits.
   const retryOnce = (cause: unknown): Promise<Kv> =>

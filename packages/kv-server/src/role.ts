@@ -37,10 +37,7 @@ function kvMetrics(service: KvService, machine: KvMachine, registry: Registry): 
  * blocked too, so this function tells the thread how to reach the other servers. Returns undefined if they have no
  * majority without this server. In that case, no lease can expire anyway.
  */
-function leaseTarget(
-  group: HostedGroup,
-  { keyring, handshakes: { oldHandshake } }: RoleContext['options'],
-): LeaseTarget | undefined {
+function leaseTarget(group: HostedGroup, { keyring }: RoleContext['options']): LeaseTarget | undefined {
   const servers = group.servers();
   // After `grp raft fork`, the address of a server is unknown until that server has started.
   const others = servers.filter(({ node, peer }) => node !== group.nodeName && peer !== '');
@@ -52,7 +49,6 @@ function leaseTarget(
     label: group.label,
     storeId: ownStoreOf(group.server).expected(),
     keys: keyring?.keys(),
-    oldHandshake,
   };
 }
 
@@ -134,9 +130,8 @@ export async function openKvRole(
   { limits: given, config = {}, clockRevisions }: KvRoleOptions,
 ): Promise<RunningRole<Kv>> {
   const { clock, random, options } = context;
-  const raftHost = context.raft();
   const machine = new KvMachine();
-  // - `wasGivenBefore`: release 0.1.0 took the limits from each server's options, so its logs do not contain them.
+  // - `wasGivenBefore`: a stored log may lack the first limits, which then come from each server's options.
   // - `servesClients`: the Raft port accepts commands, which forwarding needs.
   // - `clientRole`, `isBesideApi`: clients use this role's port, which listens on the same host as the HTTP API.
   // - `checked`: the digests by which the servers compare their replicas.
@@ -149,12 +144,9 @@ export async function openKvRole(
   const { group } = limits;
 
   const streams = encrypted(context, context.network().streams);
-  // The format level is the version of the log's format, which rises once all servers can read the newer commands.
-  const level = raftHost.levelOf(kvGroup);
   const log = new LimitedLog(
     {
       group,
-      level,
       streams,
       clock,
       random: random.fork('kv-log'),

@@ -167,23 +167,6 @@ export interface ReplicatedLog {
   /** Whether this server's replica has diverged from the majority. If so, it refuses reads and ends its watches. */
   differs?(): boolean;
   /**
-   * Raises the format level (see `levels`) to at least `level`. It is called only on the leader. Resolves with
-   * undefined on success, and otherwise with the reason why the level could not be raised.
-   */
-  raiseLevel?(level: number): Promise<string | undefined>;
-  /**
-   * The "format level" of the log, a version number that is raised only when all servers can read the newer commands.
-   * If the log lacks this property, the store proposes only commands that release 0.3.0 can read.
-   */
-  readonly levels?: {
-    /** The level to which the servers have agreed. */
-    risen(): number;
-    /**
-     * Raises the level if needed, from any server. Resolves with false if a server is down or its release is too old.
-     */
-    obtain(level: number): Promise<boolean>;
-  };
-  /**
    * Explains why this server's clock cannot be trusted to set the revision. Returns undefined if a majority of the
    * servers has about the same time.
    */

@@ -7,7 +7,7 @@
 // - `ClockStart`: with the option `clockRevisions`, a new store starts at the clock instead of at 1.
 // - `DroppedRevisions`: a server that discarded the damaged tail of its log skips a million revisions.
 //
-// The last two propose a "clock command" (`clock_revision` in log.proto), so that every replica makes the same jump.
+// The last two propose a "clock command", so that every replica makes the same jump.
 // See docs/adr/0022-revisions-from-the-clock.md.
 import { sleep, type Clock, type Millis } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
@@ -44,10 +44,11 @@ export function skipLostRevisions(store: Store, wallMs: Millis): void {
 }
 
 const clockRevisionField = 11;
-/** The `Command` of `log.proto` that has only `clock_revision`. */
+/**
+ * The clock command: a `Command` that has only this field. It advances the store's revision to the field's value, which
+ * is normally the leader's clock in microseconds. It has no request id, and is never part of a batch.
+ */
 const ClockCommand = message({ revision: uint(clockRevisionField) });
-/** The format level that the clock command needs. Older releases would skip it, and their replicas would diverge. */
-const formatLevel = 3;
 
 /**
  * Applies `command` and returns true if it is a clock command, and otherwise returns false. The command never lowers
@@ -61,7 +62,7 @@ export function applyClockCommand(store: Store, command: Uint8Array): boolean {
 }
 
 const checkIntervalMs: Millis = 100;
-/** The pause before a retry if the clock is not trusted or the format level cannot be raised. */
+/** The pause before a retry if the clock is not trusted. */
 const refusedMs: Millis = 2_000;
 
 /**
@@ -97,10 +98,7 @@ export class ClockStart {
   /** Proposes the clock command. If that is not safe now, records the reason in `#problem` and returns false. */
   async #propose(clock: Clock): Promise<boolean> {
     const revision = revisionAt(clock.wallMs());
-    const refusal =
-      revision < clockRevisionMin
-        ? "the leader's clock is not set"
-        : (this.#log.clockDoubt?.() ?? (await this.#log.raiseLevel?.(formatLevel)));
+    const refusal = revision < clockRevisionMin ? "the leader's clock is not set" : this.#log.clockDoubt?.();
     if (refusal === undefined) await this.#log.propose(encodeShape(ClockCommand, { revision }), {});
     else this.#problem = refusal;
     return refusal === undefined;
@@ -144,10 +142,8 @@ export class DroppedRevisions {
     if (this.obstacle === undefined) return true;
     await this.#log.readBarrier({ signal });
     const revision = this.#store().revision + droppedRevisionsMax;
-    // There are two cases in which nothing is skipped. The clock command has no effect on revisions that come from a
-    // clock. And if the format level cannot be raised, for example because a learner is down, waiting for it would keep
-    // the server from recovering by itself after a power failure.
-    if (revision >= clockRevisionMin || (await this.#log.raiseLevel?.(formatLevel)) !== undefined) return true;
+    // The clock command has no effect on revisions that come from a clock.
+    if (revision >= clockRevisionMin) return true;
     await this.#log.propose(encodeShape(ClockCommand, { revision }), { signal });
     return true;
   }

@@ -1,5 +1,5 @@
 // Encodes and decodes the commands of the replicated log and their responses (`Command` and `Answer` in
-// proto/grp/kv/v1/log.proto).
+// log-messages.ts).
 //
 // A `Command` holds one request, such as a put, or a batch of commands. Its `Answer`, called the "result" in function
 // names, holds the store's revision (its change counter) and either the response or a "refusal", which is an error.
@@ -60,7 +60,7 @@ export function encodeCommand(request: CommandRequest, requestId = noRequestId):
 }
 
 // The tags of the fields that this file reads or writes directly, grouped by message. They must match the definitions
-// in log.proto and kv.proto.
+// in log-messages.ts and messages.ts.
 const commandTags = {
   requestId: bytesTag(1),
   put: bytesTag(2),
@@ -104,19 +104,13 @@ export function encodedCommand(kind: EncodedKind, request: Uint8Array): Uint8Arr
     .finish();
 }
 
-/**
- * The format level that the fields `lease_release` and `counts_returned` of `Command` need. The format level is a
- * version number of the log, which is raised only when all servers can read the newer commands. Older releases would
- * ignore these fields, and their replicas would diverge.
- */
-export const growthLevel = 6;
-
-/** The `Command` of `log.proto` that has only `lease_release`. */
+/** A `Command` that has only the field `lease_release`. It has no request id, and is never part of a batch. */
 const ReleaseCommand = message({ release: nested(12, message({ IDs: uints(1) })) });
 
 /**
  * Encodes a `lease_release` command, which removes abandoned leases (see lease-releaser.ts). A lease is abandoned if a
- * put with a time to live created it for one key, it no longer has any key, and it has never been renewed.
+ * put with a time to live created it for one key, it no longer has any key, and it has never been renewed. The
+ * command leaves any other listed lease alone.
  */
 export function encodeRelease(ids: readonly bigint[]): Uint8Array {
   return encodeShape(ReleaseCommand, { release: { IDs: ids.map(Number) } });

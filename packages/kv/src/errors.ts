@@ -173,8 +173,8 @@ const texts = {
   },
   KV_NAME_HELD: {
     kind: 'conflict',
-    message: 'This program itself holds the lock $name or leads the election $name, so it would wait for ever.',
-    hint: 'Give the job another name, or release the lock first. With the option waitMs, it waits for that long.',
+    message: 'This program itself holds the lock $name, so it would wait for ever.',
+    hint: 'Use another name, or release the lock first.',
   },
 
   // Opening, logging in and closing.

@@ -58,15 +58,3 @@ export { watchLines } from './http/watch-lines.ts';
 export { KvMachine, type AppliedCommand } from './kv-machine.ts';
 export type { ReplicatedLog } from './backend.ts';
 export { eventOf, KvService, type KvServiceOptions } from './service.ts';
-
-// Deprecated names, which remain exported for backward compatibility.
-export {
-  /** @deprecated Use `openJobs` from `@grp/jobs`, which lets another process take over a run. */
-  runCoordinator,
-  /** @deprecated Use `openJobs` from `@grp/jobs`, which lets another process take over a run. */
-  type RunCoordinator,
-} from './client/kv.ts';
-export type {
-  /** @deprecated Use `openJobs` from `@grp/jobs`. */
-  OnceOptions,
-} from './client/once.ts';

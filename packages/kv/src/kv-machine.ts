@@ -11,7 +11,7 @@
 // - A "release" removes abandoned leases. A lease is abandoned if it was created for the time to live of a single key,
 //   has never been renewed, and no longer has a key (lease-releaser.ts).
 //
-// A snapshot is a sequence of length-prefixed `SnapshotRecord`s (log.proto): a head, the leases, the versions of the
+// A snapshot is a sequence of length-prefixed `SnapshotRecord`s (log-messages.ts): a head, the leases, the versions of the
 // keys (one for each put or deletion that is still stored), and the remembered responses to recent requests.
 import { type Cancel, Events } from '@grp/core';
 import { checkValue, is, type SizedState } from '@grp/core/edge';
@@ -75,8 +75,7 @@ export class KvMachine {
   apply(command: Uint8Array, index?: number): Uint8Array {
     if (!(command instanceof Uint8Array)) checkValue('KvMachine.apply', 'command', command, is.bytes);
     const { state, requests } = this.#replicated;
-    // Programs written for 0.7.0, which had no `index`, may pass an unrelated second argument from their log.
-    requests.beginEntry(Number.isSafeInteger(index) ? index : undefined);
+    requests.beginEntry(index);
 
     // Clock commands and releases have no request id, and their responses contain only the revision.
     if (applyClockCommand(state.store, command)) return codec.encodeResult(state.store.revision, { case: undefined });

@@ -4,23 +4,18 @@
 // "abandoned": it has no keys, but would count against `leasesMax` until it expires. Every server keeps a list of these
 // leases, because any of them may become the leader. The leader "releases" them by proposing a `lease_release` command.
 //
-// It does so only when leases are scarce, for two reasons. The command needs format level 6, and once the log has that
-// level, the servers cannot be downgraded to a version that lacks it. Also, a program may still want to revoke such a
-// lease or attach another key to it, which is why each command takes only the older half of the list.
+// It does so only when leases are scarce, because a program may still want to revoke such a lease or attach another key
+// to it. For the same reason, each command takes only the older half of the list.
 import type { Cancel, Clock, Millis } from '@grp/core';
 import type { ReplicatedLog } from './backend.ts';
-import { encodeRelease, growthLevel } from './codec.ts';
+import { encodeRelease } from './codec.ts';
 import type { AppliedCommand, KvMachine } from './kv-machine.ts';
 import { isAbandoned, isKeyLease } from './leases.ts';
 
 /** The pause after an attempt that released nothing, for example because this server is a follower. */
 const checkIntervalMs: Millis = 1_000;
-/** The pause after a failure to raise the format level. It is longer, because each attempt contacts all servers. */
-const refusedMs: Millis = 5_000;
 /** A release is worthwhile only if the abandoned leases amount to at least this fraction of the free slots. */
 const scarceShare = 0.1;
-/** The format level is raised for a release only when at most this fraction of `leasesMax` is still free. */
-const lastShare = 0.1;
 /** The maximum number of leases in one `lease_release` command. */
 const releasedMax = 10_000;
 
@@ -54,14 +49,13 @@ export class LeaseReleaser {
   }
 
   /**
-   * Whether a release is due. At least half of `leasesMax` must be in use, or 90% if the format level would have to be
-   * raised first. There must also be enough abandoned leases (see `scarceShare`).
+   * Whether a release is due. At least half of `leasesMax` must be in use, and there must be enough abandoned leases
+   * (see `scarceShare`).
    */
   get #isScarce(): boolean {
     const { leases, config } = this.#machine.state;
     const left = config.leasesMax - leases.size;
-    if (left > leases.size || this.#abandoned.size < Math.max(1, scarceShare * left)) return false;
-    return left <= lastShare * config.leasesMax || (this.#log.levels?.risen() ?? 1) >= growthLevel;
+    return left <= leases.size && this.#abandoned.size >= Math.max(1, scarceShare * left);
   }
 
   #updateAbandoned({ changes, lease }: AppliedCommand): void {
@@ -106,8 +100,7 @@ export class LeaseReleaser {
   /** Releases the older half of the abandoned leases if that is due. Returns the pause before the next attempt. */
   async #release(): Promise<Millis> {
     const log = this.#log;
-    if (!log.leading || log.levels === undefined || !this.#isScarce) return checkIntervalMs;
-    if (!(await log.levels.obtain(growthLevel))) return refusedMs;
+    if (!log.leading || !this.#isScarce) return checkIntervalMs;
 
     const ids = [...this.#abandoned].slice(0, Math.min(releasedMax, Math.ceil(this.#abandoned.size / 2)));
     if (ids.length > 0) await log.propose(encodeRelease(ids), {});

@@ -81,7 +81,7 @@ export class Leases {
 
 // Generated ids are positive and have at most 53 bits, because some JavaScript clients would round larger numbers. In
 // the id of a key lease, the upper 16 of these bits are `keyLeaseMark`. The mark is part of the log format (see
-// `LeaseRelease` in log.proto), so it must not change.
+// `encodeRelease` in codec.ts), so it must not change.
 const keyLeaseMark = 0xe7b5n;
 const unmarkedBits = 37n;
 

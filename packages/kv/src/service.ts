@@ -82,7 +82,7 @@ const serviceChecks: OptionChecks<KvServiceOptions> = {
   clock: required(clockCheck),
   random: randomCheck,
   config: is.anything,
-  clockRevisions: is.flag,
+  clockRevisions: is.boolean,
   leaseRoute: is.function,
 };
 
@@ -206,9 +206,7 @@ export class KvService implements KvBackend {
     // The commands of a batch share one request id and one timeout, and cannot be aborted individually.
     const needsOwnEntry = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
     let command = codec.encodeCommand(request, needsOwnEntry ? (requestId ?? this.newRequestId()) : undefined);
-    if (request.case === 'txn' && this.#wantsCountsReturned(request.value)) {
-      command = await this.#withCountsReturned(command);
-    }
+    if (request.case === 'txn' && readsPartly(request.value)) command = codec.countingReturned(command);
     const bytes = needsOwnEntry
       ? await this.#propose(command, options, { hasCallersId: requestId !== undefined })
       : await this.#batcher.add(command, hasLongResult(request));
@@ -240,8 +238,7 @@ export class KvService implements KvBackend {
     for (const { request } of operationsOf(txn)) {
       if (request.case === 'requestRange') this.store.checkNotLost(Number(request.value.revision));
     }
-    // Count only what the reads return against the limit on the response size. Only this server evaluates the
-    // transaction, so it does not matter whether the others support that (see `#wantsCountsReturned`).
+    // Count only what the reads return against the limit on the response size.
     const countsReturned = true;
     const { answer } = this.#machine.state.apply({ case: 'txn', value: txn }, countsReturned);
     if (answer.case === 'refusal') throw codec.errorOfRefusal(answer.value);
@@ -260,30 +257,8 @@ export class KvService implements KvBackend {
     }
     const isLong = request !== undefined && hasLongResult({ case: 'txn', value: request });
     let command = codec.encodedCommand('txn', encoded);
-    if (request !== undefined && this.#wantsCountsReturned(request)) command = await this.#withCountsReturned(command);
+    if (request !== undefined && readsPartly(request)) command = codec.countingReturned(command);
     return codec.splitEncodedResult('txn', await this.#batcher.add(command, isLong));
-  }
-
-  /**
-   * Whether to propose a transaction with the flag `counts_returned`. Without the flag, the limit on the response size
-   * counts the whole range of each read, even if the read has a limit or asks only for keys.
-   *
-   * The log has a "format level", a version number that is raised only when all servers can read the newer commands
-   * (docs/adr/0020-format-levels.md). The flag needs the level `growthLevel`. Raising the level rules out a downgrade,
-   * so until it has risen, the flag is used only for a transaction that would otherwise be refused.
-   */
-  #wantsCountsReturned(txn: TxnRequest): boolean {
-    const { levels } = this.#log;
-    if (levels === undefined || !readsPartly(txn)) return false;
-    return levels.risen() >= codec.growthLevel || this.#machine.state.needsCountsReturned(txn);
-  }
-
-  /**
-   * Raises the format level if necessary, and adds `counts_returned` to an encoded transaction. Returns the transaction
-   * unchanged if the level cannot be raised.
-   */
-  async #withCountsReturned(txn: Uint8Array): Promise<Uint8Array> {
-    return (await this.#log.levels?.obtain(codec.growthLevel)) === true ? codec.countingReturned(txn) : txn;
   }
 
   /** Like `execute`, but takes an encoded request and returns an encoded response, without decoding either. */

@@ -73,7 +73,7 @@ export class KvState {
   /**
    * Executes a command, and returns its response and the versions that it has written. A refused command changes
    * nothing, and its error is returned as a response of the kind `refusal`.
-   * @param countsReturned the flag `counts_returned` of a transaction in `log.proto`. With it, the limit on the
+   * @param countsReturned the flag `counts_returned` of a transaction (see codec.ts). With it, the limit on the
    *   response size counts only what the reads can return, instead of their whole ranges.
    */
   apply(
@@ -113,23 +113,6 @@ export class KvState {
       store.put(key, value, 0n);
     }
     return store.commit();
-  }
-
-  /** Whether a transaction's response would be refused as too large now, but would fit with `counts_returned`. */
-  needsCountsReturned(txn: TxnRequest): boolean {
-    try {
-      checkTxn(txn, this.config);
-      const { ops } = planTxn(this.store, txn);
-      return !this.#responseFits(ops, { countsReturned: false }) && this.#responseFits(ops, { countsReturned: true });
-    } catch (cause) {
-      if (cause instanceof GrpError) return false;
-      throw cause;
-    }
-  }
-
-  /** @deprecated Use `putAll`. */
-  put(key: string, value: Uint8Array): readonly Version[] | undefined {
-    return this.putAll([{ key, value }]);
   }
 
   /** Adds a version from a snapshot, and moves its key to that version's lease. */

@@ -213,8 +213,8 @@ export class Store {
    * (docs/adr/0022-revisions-from-the-clock.md).
    *
    * The gap is recorded in the history by a marker: the tombstone of a key that never existed. Its `createdRevision` is
-   * the first skipped revision, and its `revision` is the last. Every release keeps such a tombstone in its snapshots
-   * and drops it at the same compaction, so replicas of different releases stay identical.
+   * the first skipped revision, and its `revision` is the last. Like any tombstone, it is part of snapshots, and
+   * every replica drops it at the same compaction.
    */
   skipTo(revision: number): void {
     const marker = { key: `\0lost/${revision}`, content: '', lease: 0n, version: 0 };
@@ -224,7 +224,7 @@ export class Store {
 
   /**
    * Refuses a read of a revision that `skipTo` has skipped. Do not call this while applying a command of the log:
-   * release 0.1.0 serves such a read, so the replicas would diverge.
+   * stored logs may contain such reads, and replaying them must give the same result as before.
    * @throws GrpError KV_COMPACTED
    */
   checkNotLost(revision: number): void {
@@ -348,11 +348,6 @@ export class Store {
       this.#changes = this.#changes.slice(this.#start);
       this.#start = 0;
     }
-  }
-
-  /** @deprecated Use `compactionTo`. */
-  oldestWithin(historyBytes: number): number {
-    return this.compactionTo({ heapBytes: Infinity, memoryBytes: historyBytes }).revision;
   }
 
   /**

@@ -23,8 +23,8 @@ export function typeCheck(call: string, types: readonly string[]): (message: { r
 const wrappingChecks = {
   keyring: secret(is.objectWith('seal', 'open')),
   label: textCheck,
-  compress: is.flag,
-  crc: is.flag,
+  compress: is.boolean,
+  crc: is.boolean,
 };
 
 /**

@@ -385,7 +385,7 @@ class MessengerNode implements Messenger<unknown> {
 
   ignore(nick: string, isIgnored: boolean): void {
     checkValue('messenger.ignore', 'the nick', nick, is.string);
-    if (checkValue('messenger.ignore', 'isIgnored', isIgnored, is.flag)) this.#ignored.add(foldName(nick));
+    if (checkValue('messenger.ignore', 'isIgnored', isIgnored, is.boolean)) this.#ignored.add(foldName(nick));
     else this.#ignored.delete(foldName(nick));
   }
 

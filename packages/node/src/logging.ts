@@ -47,7 +47,7 @@ const loggerChecks: OptionChecks<LoggerOptions> = {
   level: isLevel,
   stream: is.objectWith('write'),
   file: is.such('a path', (value) => typeof value === 'string' || value instanceof URL),
-  color: is.flag,
+  color: is.boolean,
   fields: is.recordOf(is.anything),
 };
 

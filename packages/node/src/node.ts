@@ -110,7 +110,7 @@ export async function openKv(options: OpenKvOptions): Promise<Kv> {
 function serverChecks(): OptionChecks<ServerOptions> {
   const ofRole = checksOf(kv.definition) as OptionChecks<KvRoleOptions & Pick<NodeOptions, 'kvClockRevisions'>>;
   const { config: _, ...withoutConfig } = ofRole;
-  return { ...withoutConfig, share: is.flag, timeoutMs: isWaitMs, thread: is.anything, onFault: is.function };
+  return { ...withoutConfig, share: is.boolean, timeoutMs: isWaitMs, thread: is.anything, onFault: is.function };
 }
 
 /** Returns copies of those options for which `checks` has an entry. */

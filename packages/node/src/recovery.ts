@@ -79,5 +79,5 @@ export async function setAside(options: {
   /** Leaves the stored files in place, to rejoin a recovered group that still lists them (default false). */
   readonly keepFiles?: boolean | undefined;
 }): Promise<{ readonly groups: readonly string[]; readonly folder: string }> {
-  return setGroupsAside(checkOptions('setAside', options, { ...groupChecks, keepFiles: is.flag }), allRoles);
+  return setGroupsAside(checkOptions('setAside', options, { ...groupChecks, keepFiles: is.boolean }), allRoles);
 }

@@ -62,7 +62,7 @@ export const stepsCheck: Check = is.listOf(
 );
 
 export const clientProposeChecks = { ...waitChecks, session: is.either(is.oneOf('none'), sessionCheck) } as const;
-export const clientReadChecks = { ...waitChecks, isStale: is.flag } as const;
+export const clientReadChecks = { ...waitChecks, isStale: is.boolean } as const;
 
 /** Options for a leadership transfer. */
 export interface TransferOptions extends WaitOptions {
@@ -74,7 +74,7 @@ export interface TransferOptions extends WaitOptions {
   readonly isLasting?: boolean | undefined;
 }
 
-export const transferChecks = { ...waitChecks, isLasting: is.flag } as const;
+export const transferChecks = { ...waitChecks, isLasting: is.boolean } as const;
 
 /** @throws GrpError RAFT_COMMAND_NOT_BYTES */
 export function commandBytes(value: unknown): Uint8Array {

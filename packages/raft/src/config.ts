@@ -79,7 +79,7 @@ const settings = defineConfig(
     memoryBudgetBytes: setting(0, 'bytes', [0, 1_099_511_627_776]),
     /**
      * The highest format level (the version of the log's data format) to which the group may rise. Set it to keep a
-     * downgrade possible. 0 means no limit.
+     * downgrade possible. 0 means no limit. Every group has at least level 6.
      */
     formatLevelMax: setting(0, 'count', [0, 255]),
     /**

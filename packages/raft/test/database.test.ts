@@ -150,8 +150,7 @@ async function started(
   isLogDamaged = false,
   tail: readonly Entry[] = [],
 ) {
-  const levels = () => ({ obtain: async () => undefined });
-  const values = valueMachine(machine, { codec: jsonCodec, report() {}, levels });
+  const values = valueMachine(machine, { codec: jsonCodec, report() {} });
   const sessioned = new SessionedStateMachine(values.stateMachine, sessionRules, values.onDisk);
   const restored = { log: { last, tail }, damage: { log: isLogDamaged } } as Restored;
   await values.onDisk?.resume(sessioned, { restored, snapshot: undefined }, true);
@@ -279,9 +278,8 @@ describe('corruption', () => {
       isCorruption: (error: unknown) => error === badPage,
       ...changes,
     };
-    const levels = () => ({ obtain: async () => undefined });
     const onCorrupt = (error: GrpError): void => void found.push(error);
-    const values = valueMachine(machine, { codec: jsonCodec, report() {}, onCorrupt, levels });
+    const values = valueMachine(machine, { codec: jsonCodec, report() {}, onCorrupt });
     values.onDisk?.useMark({ read: async () => false, write: async (isSet) => void marks.push(isSet) });
 
     const { stateMachine, checked, onDisk, query } = values;
@@ -389,11 +387,9 @@ describe('the members for a database', () => {
   const refusing = { apply: (): never => JSON.parse('{') as never, snapshot: () => 0, restore() {} };
   function valuesOf(machine: Parameters<typeof valueMachine>[0]) {
     const messages: string[] = [];
-    const levels = () => ({ obtain: async () => undefined });
     const values = valueMachine(machine, {
       codec: jsonCodec,
       report: ({ message }) => void messages.push(message),
-      levels,
     });
     const propose = () => decodeValue(values.stateMachine.apply(jsonCodec.encode(1), 1), jsonCodec, 'command');
     return { values, messages, propose };

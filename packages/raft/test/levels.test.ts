@@ -2,21 +2,16 @@ import { describe, expect, test } from 'vitest';
 import type { Message, Raft, RaftNetwork } from '../src/index.ts';
 import { GroupLevel } from '../src/managed/level/group-level.ts';
 import { heldMax } from '../src/managed/level/gate.ts';
-import { levelEntry, levelInEntry, levelReadBy, markFor, refusalToRise } from '../src/managed/level/rules.ts';
+import { levelEntry, levelInEntry, refusalToRise } from '../src/managed/level/rules.ts';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 
-/** What the servers of each release report. */
-const releases = { b3ef1ef1: {}, '508310f0': { commandVersion: 1 }, today: { commandVersion: 1, formatLevel: 3 } };
+/** What the servers of each release report. The tests play a future release, so that the level can rise. */
+const releases = { today: { formatLevel: 6 }, next: { formatLevel: 7 }, newest: { formatLevel: 8 }, ancient: {} };
 type Release = keyof typeof releases;
 type Joining = Parameters<RaftNetwork['join']>[0];
 
 describe('the rules', () => {
-  test('tell the releases apart by their responses', () => {
-    expect(Object.values(releases).map((facts) => levelReadBy(facts))).toEqual([1, 2, 3]);
-    expect(levelReadBy({ commandVersion: 2, formatLevel: 5 })).toBe(5);
-  });
-
   test('let a level rise only if every server has said that it reads it', () => {
     const [reads, old, silent] = [
       { id: 'b', reads: 3 },
@@ -34,32 +29,28 @@ describe('the rules', () => {
       isFinal: true,
     });
   });
-
-  test('replace the mark by a snapshot only for the level that commit 508310f0 reads', () => {
-    expect([markFor(1, 1), markFor(2, 1), markFor(2, 2), markFor(3, 2), markFor(3, 3)]).toEqual([1, 2, 1, 3, 3]);
-  });
 });
 
 /** The server `a` with the peers `b` and `c`. `steps` is what it does, in order. */
-function serverWith(peers: Record<string, Release | undefined>, { marked = 1, role = 'leader', ports = {} } = {}) {
+function serverWith(peers: Record<string, Release | undefined>, { marked = 6, role = 'leader', ports = {} } = {}) {
   const clock = new ManualClock();
   const steps: string[] = [];
-  const world = { marked, stateLevel: 1, index: 0, snapshotIndex: 0, isDiskFull: false };
+  const world = { marked, stateLevel: 1, index: 0, isDiskFull: false };
   const raft = {
     status: () => {
       const configuration = { voters: ['a', 'b'], outgoing: [], learners: ['c'] };
-      return { id: 'a', role, configuration, snapshotIndex: world.snapshotIndex };
+      return { id: 'a', role, configuration };
     },
     async propose(command: Uint8Array) {
       if (role !== 'leader') throw new Error('not the leader');
       steps.push(`propose ${levelInEntry(command)}`);
       return machine.apply(command, ++world.index);
     },
-    snapshot: () => void steps.push('snapshot'),
   } as unknown as Raft;
   const logger = recordingLogger();
   const level = new GroupLevel({
     group: () => ({ name: 'chat', wireName: 'chat', raft }),
+    newestLevel: 8,
     state: { level: () => world.stateLevel, raise: (to) => void (world.stateLevel = to) },
     mark: {
       read: () => world.marked,
@@ -67,7 +58,6 @@ function serverWith(peers: Record<string, Release | undefined>, { marked = 1, ro
         if (world.isDiskFull) throw new Error('no space');
         steps.push(`mark ${(world.marked = to)}`);
       },
-      remove: () => void steps.push(`mark ${(world.marked = 1)}`),
     },
     async ask(id, request) {
       if (request.level !== undefined) steps.push(`tell ${id} ${request.level}`);
@@ -107,107 +97,116 @@ function serverWith(peers: Record<string, Release | undefined>, { marked = 1, ro
   };
 }
 
+describe('level 6', () => {
+  test.each([1, 3])('is marked at startup without an entry, in a directory of level %i', async (marked) => {
+    const { level, after } = serverWith({}, { marked });
+    expect([await after(), level.required, level.current]).toEqual([['mark 6'], 6, 1]);
+  });
+
+  test('cannot be prevented by formatLevelMax', async () => {
+    const { level, logger, after } = serverWith({}, { marked: 3, ports: { levelMax: 3 } });
+    expect([await after(), level.facts]).toEqual([['mark 6'], { formatLevel: 6, isLevelHeld: true }]);
+    expect(JSON.stringify(logger.lines)).toMatch(/warn.*formatLevelMax cannot lower/);
+  });
+
+  test('is told to each peer, and keeps out one that cannot read it', async () => {
+    const { network, send, logger, after } = serverWith({ b: 'today', c: 'ancient' });
+    for (const peer of ['b', 'c']) {
+      network.connected(peer);
+      send(peer);
+    }
+    expect(await after(2_000)).toEqual(['tell b 6', 'tell c 6', 'send b', 'tell c 6']);
+    expect(logger.lines.filter(({ event }) => event === 'raft.kept-out')).toHaveLength(1);
+  });
+
+  test('does not hide the entries of lower levels from the state', () => {
+    const { level, machine, world } = serverWith({});
+    machine.apply(levelEntry(4), 1);
+    machine.apply(levelEntry(2), 2);
+    expect([world.stateLevel, level.current]).toEqual([4, 4]);
+  });
+
+  test('does not keep a leader from writing the entry that a peer wants, even if its snapshot has the level', async () => {
+    const { level, machine, world, after } = serverWith({});
+    world.stateLevel = 4;
+    machine.restore(new Uint8Array(0), { isFirst: true, isLast: true });
+    for (const request of [{}, { wantedLevel: 4 }, { wantedLevel: 4 }, { wantedLevel: 99 }]) level.hear(request);
+    expect(await after()).toEqual(['propose 4']);
+  });
+});
+
 describe('a leader', () => {
   test('marks its directory before it proposes the level, once for all requests', async () => {
-    const { level, after } = serverWith({ b: 'today', c: '508310f0' });
-    expect(await Promise.all([level.raise(2), level.raise(2)])).toEqual([undefined, undefined]);
-    expect(await after()).toEqual(['mark 2', 'propose 2']);
-    expect(level.current).toBe(2);
+    const { level, after } = serverWith({ b: 'newest', c: 'next' });
+    expect(await Promise.all([level.raise(7), level.raise(7)])).toEqual([undefined, undefined]);
+    expect(await after()).toEqual(['mark 7', 'propose 7']);
+    expect(level.current).toBe(7);
   });
 
   test.each([
-    ['b3ef1ef1', /c has an older release/],
+    ['today', /c has an older release/],
     [undefined, /c does not respond/],
   ] as const)('changes nothing while a learner has the release %s', async (release, words) => {
-    const { level, after } = serverWith({ b: 'today', c: release });
-    expect((await level.raise(2))?.problem).toMatch(words);
+    const { level, after } = serverWith({ b: 'newest', c: release });
+    expect((await level.raise(7))?.problem).toMatch(words);
     expect([await after(5_000), level.current]).toEqual([[], 1]);
   });
 
   test('rises up to the level that it holds, and names the setting beyond it', async () => {
-    const { level, after } = serverWith({ b: 'today', c: 'today' }, { ports: { levelMax: 2 } });
-    expect(await level.raise(3)).toEqual({
-      problem: expect.stringMatching(/a holds level 2.*formatLevelMax/),
+    const { level, after } = serverWith({ b: 'newest', c: 'newest' }, { ports: { levelMax: 7 } });
+    expect(await level.raise(8)).toEqual({
+      problem: expect.stringMatching(/a holds level 7.*formatLevelMax/),
       isFinal: true,
     });
-    expect([await level.raise(2), await after()]).toEqual([undefined, ['mark 2', 'propose 2']]);
-  });
-
-  test.each([
-    ['a database', true, undefined],
-    ['another state', false, expect.stringContaining('c does not respond')],
-  ])('of %s uses its first level while a later server is down: %s', async (_, isDatabase, problem) => {
-    const ports = { isEmbedded: true, isDatabase, founders: () => ['a', 'b'] };
-    const { level } = serverWith({}, { marked: 5, ports });
-    expect((await level.raise(4))?.problem).toEqual(problem);
+    expect([await level.raise(7), await after()]).toEqual([undefined, ['mark 7', 'propose 7']]);
   });
 
   test('proposes nothing while its directory cannot be marked', async () => {
-    const { level, world, after } = serverWith({ b: 'today', c: 'today' });
+    const { level, world, after } = serverWith({ b: 'newest', c: 'newest' });
     world.isDiskFull = true;
-    expect((await level.raise(2))?.problem).toMatch(/a cannot write/);
+    expect((await level.raise(7))?.problem).toMatch(/a cannot write/);
     expect(await after(1_000)).toEqual([]);
   });
 });
 
 describe('a server', () => {
   test('that does not lead raises nothing', async () => {
-    const { level, after } = serverWith({ b: 'today', c: 'today' }, { role: 'follower' });
-    await expect(level.raise(2)).rejects.toThrow('not the leader');
+    const { level, after } = serverWith({ b: 'newest', c: 'newest' }, { role: 'follower' });
+    await expect(level.raise(7)).rejects.toThrow('not the leader');
     expect(await after()).toEqual([]);
   });
 
   test('that does not lead still names an older server, which may be its leader', async () => {
-    const { level } = serverWith({ b: '508310f0', c: 'today' }, { role: 'follower' });
-    expect((await level.raise(3))?.problem).toMatch(/b has an older release/);
+    const { level } = serverWith({ b: 'next', c: 'newest' }, { role: 'follower' });
+    expect((await level.raise(8))?.problem).toMatch(/b has an older release/);
   });
 
   test('that holds a lower level than its group has stays in it, warns, and stops further rises', () => {
-    const { level, logger } = serverWith({}, { marked: 5, ports: { levelMax: 4 } });
-    expect(level.facts).toEqual({ formatLevel: 5, isLevelHeld: true });
+    const { level, logger } = serverWith({}, { marked: 7, ports: { levelMax: 6 } });
+    expect(level.facts).toEqual({ formatLevel: 7, isLevelHeld: true });
     expect(JSON.stringify(logger.lines)).toMatch(/warn.*formatLevelMax cannot lower/);
   });
 
-  test('reports a blocked snapshot, also during a retry, until one succeeds or the level has risen', async () => {
-    const { level, machine, world } = serverWith({ b: 'today', c: 'today' });
-    level.blockSnapshot(3, 'c holds level 2');
-    machine.snapshot();
-    expect(level.snapshotProblem).toBe('c holds level 2');
-    world.snapshotIndex++;
-    expect(level.snapshotProblem).toBeUndefined();
-
-    level.blockSnapshot(3, 'c holds level 2');
-    expect(level.snapshotProblem).toBe('c holds level 2');
-    await level.raise(3);
-    expect(level.snapshotProblem).toBeUndefined();
-  });
-
-  test('at level 1 asks nobody', async () => {
-    const { network, send, after } = serverWith({ b: 'b3ef1ef1' });
-    network.connected('b');
-    send('b');
-    expect(await after()).toEqual(['send b']);
-  });
-
   test('reports its level on open connections before it sends anything more', async () => {
-    const { level, network, send, after } = serverWith({ b: 'today' });
+    const { level, network, send, after } = serverWith({ b: 'newest' });
     network.connected('b');
-    expect(level.follow(2)).toBe(true);
+    await after();
+    expect(level.follow(7)).toBe(true);
     for (let count = 0; count < heldMax + 5; count++) send('b');
-    expect(await after()).toEqual(['mark 2', 'tell b 2', ...Array<string>(heldMax).fill('send b')]);
+    expect(await after()).toEqual(['mark 7', 'tell b 7', ...Array<string>(heldMax).fill('send b')]);
   });
 
   test('does not respond to a peer of a higher level before its directory is marked', () => {
     const { level, world } = serverWith({});
     world.isDiskFull = true;
-    expect(level.follow(2)).toBe(false);
+    expect(level.follow(7)).toBe(false);
     world.isDiskFull = false;
-    expect([level.follow(2), world.marked]).toEqual([true, 2]);
+    expect([level.follow(7), world.marked]).toEqual([true, 7]);
   });
 
   test('asks again on each connection, and keeps out a peer that has returned with an older release', async () => {
-    const peers: Record<string, Release | undefined> = { b: '508310f0' };
-    const { network, link, clock, send, receive, after } = serverWith(peers, { marked: 2 });
+    const peers: Record<string, Release | undefined> = { b: 'next' };
+    const { network, link, clock, send, receive, after } = serverWith(peers, { marked: 7 });
     const talk = async (): Promise<readonly string[]> => {
       send('b');
       const before = await after();
@@ -215,41 +214,36 @@ describe('a server', () => {
       return [...before, ...(await after())];
     };
     network.connected('b');
-    expect(await talk()).toEqual(['tell b 2', 'send b', 'receive b']);
+    expect(await talk()).toEqual(['tell b 7', 'send b', 'receive b']);
     network.disconnected('b');
-    peers['b'] = 'b3ef1ef1';
+    peers['b'] = 'today';
     network.connected('b');
-    expect(await talk()).toEqual(['tell b 2']);
+    expect(await talk()).toEqual(['tell b 7']);
     expect(await talk()).toEqual([]);
     network.disconnected('b');
     peers['b'] = undefined;
     network.connected('b');
-    expect(await talk()).toEqual(['tell b 2', 'receive b']);
-    peers['b'] = 'today';
-    expect(await after(100)).toEqual(['tell b 2']);
+    expect(await talk()).toEqual(['tell b 7', 'receive b']);
+    peers['b'] = 'newest';
+    expect(await after(100)).toEqual(['tell b 7']);
     expect(await talk()).toEqual(['send b', 'receive b']);
     link.close();
     expect(clock.pendingCount).toBe(0);
   });
 
-  test('takes the level of features that commit 508310f0 has used, and keeps its mark until a snapshot has them', async () => {
-    const { level, machine, world, after } = serverWith({});
+  test('takes the level that a command has given its state', () => {
+    const { level, machine, world } = serverWith({});
     world.stateLevel = 2;
     machine.apply(Uint8Array.of(1), 7);
     expect(level.current).toBe(2);
-    world.snapshotIndex = 6;
-    expect(await after(5_000)).toEqual(['mark 2', 'snapshot']);
-    world.snapshotIndex = 7;
-    expect(await after(5_000)).toEqual(['mark 1']);
   });
 
-  test('marks its directory again if a snapshot of level 1 arrives', async () => {
-    const { machine, world, after } = serverWith({});
-    for (const stateLevel of [2, 1]) {
-      world.stateLevel = stateLevel;
-      machine.restore(new Uint8Array(0), { isFirst: true, isLast: true });
-      expect(await after(5_000)).toEqual(stateLevel === 2 ? [] : ['mark 2']);
-    }
+  test('tries again to mark its directory', async () => {
+    const { level, world, after } = serverWith({});
+    world.isDiskFull = true;
+    level.follow(7);
+    world.isDiskFull = false;
+    expect(await after(1_000)).toEqual(['mark 7']);
   });
 
   test('ignores a level that this release does not read', async () => {

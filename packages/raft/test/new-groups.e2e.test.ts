@@ -31,71 +31,27 @@ async function group(ids: string) {
   return { folder, optionsOf, open, levels };
 }
 
-test('a group begins at format level 6 when its last founder has run, and so does a restored one', async () => {
+test('a group has format level 6 before its last founder has run, and so has a restored one', async () => {
   const { folder, optionsOf, open, levels } = await group('abc');
   const [a, b] = await Promise.all([open('a'), open('b')]);
   await a.propose(1);
-  expect(levels('ab')).toEqual([1, 1]);
-
-  const c = await open('c');
-  await expect.poll(() => levels('abc'), longWait).toEqual([6, 6, 6]);
+  expect(levels('ab')).toEqual([6, 6]);
 
   const file = join(folder, 'backup');
   await a.backup(file);
-  await Promise.all([a, b, c].map((server) => server.close()));
-  for (const formatLevelMax of [0, 4]) {
-    rmSync(join(folder, 'a'), { recursive: true });
-    await restoreRaft(optionsOf('a'), { file });
-    const restored = await open('a', 'abc', { config: { formatLevelMax } });
-    await expect.poll(() => levels('a'), longWait).toEqual([formatLevelMax || 6]);
-    await restored.close();
-  }
+  await Promise.all([a.close(), b.close()]);
+  rmSync(join(folder, 'a'), { recursive: true });
+  await restoreRaft(optionsOf('a'), { file });
+  await open('a');
+  expect(levels('a')).toEqual([6]);
 });
 
-test('one server holds the level of its group, and without the hold it rises only for a feature, with a warning', async () => {
-  const { open, levels } = await group('ab');
-  const [logger, errors] = [recordingLogger(), [] as string[]];
-  const stateMachine = { apply: () => 0, snapshot: () => Uint8Array.of(1), restore() {} };
-  const common = { stateMachine, logger, onError: ({ message }: Error) => errors.push(message) };
-  const warnings = () => logger.lines.filter(({ level, event }) => level === 'warn' && event === 'raft.format-level');
-  const [a, held] = await Promise.all([
-    open('a', 'ab', common),
-    open('b', 'ab', { ...common, config: { formatLevelMax: 5 } }),
-  ]);
-  await a.propose(1);
-  await expect.poll(() => levels('ab'), longWait).toEqual([5, 5]);
-
-  for (const server of [a, held]) server.raft.snapshot();
-  await expect
-    .poll(() => errors.filter((text) => /b holds level 5.*formatLevelMax/.test(text)), longWait)
-    .toHaveLength(2);
-  await Promise.all([a.close(), held.close()]);
-
-  const [again] = await Promise.all([open('a', 'ab', common), open('b', 'ab', common)]);
-  await again.propose(1);
-  expect([levels('ab'), warnings()]).toEqual([[5, 5], []]);
-  again.raft.snapshot();
-  await expect.poll(() => levels('ab'), longWait).toEqual([6, 6]);
-  expect(warnings()).toHaveLength(2);
-});
-
-test('a rise gets its warning after the founder that has held the level was removed', async () => {
-  const { open, levels } = await group('ab');
+test('formatLevelMax cannot hold a group below level 6, and says so', async () => {
+  const { open, levels } = await group('a');
   const logger = recordingLogger();
-  const stateMachine = { apply: () => 0, snapshot: () => Uint8Array.of(1), restore() {} };
-  const common = { stateMachine, autopilot: false };
-  const [a, held] = await Promise.all([
-    open('a', 'ab', { ...common, logger }),
-    open('b', 'ab', { ...common, config: { formatLevelMax: 5 } }),
-  ]);
-  await expect.poll(() => levels('ab'), longWait).toEqual([5, 5]);
-  await a.change([{ type: 'remove', id: 'b' }]);
-  await a.propose(1);
-  await held.close();
-
-  a.raft.snapshot();
-  await expect.poll(() => levels('a'), longWait).toEqual([6]);
-  expect(logger.lines.findLast(({ event }) => event === 'raft.format-level')?.level).toBe('warn');
+  await open('a', 'a', { logger, config: { formatLevelMax: 3 } });
+  expect(levels('a')).toEqual([6]);
+  expect(JSON.stringify(logger.lines)).toMatch(/warn.*formatLevelMax cannot lower/);
 });
 
 test('five servers without lasting disks become three, but not by a restart alone', async () => {

@@ -11,7 +11,10 @@ async function openServer(host: Host, address: string) {
   const { name, clock, random, logger, disk } = host;
   const group = () => ({ name: 'raft', wireName: 'raft', raft });
   const mark = { read: () => 1, write() {}, remove() {} };
-  const overseer: Overseer = new Overseer({ group, mark, ask: async () => undefined, clock, logger }, {});
+  const overseer: Overseer = new Overseer(
+    { group, mark, newestLevel: 6, ask: async () => undefined, clock, logger },
+    {},
+  );
   const joins = vi.spyOn(overseer.level, 'join');
   const network = new JoiningNetwork({ streams: host.streams(7_950), clock, logger }, (...args) =>
     overseer.join(...args),

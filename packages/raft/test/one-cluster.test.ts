@@ -94,13 +94,13 @@ test.each(['host', 'process'] as const)(
 test('a server of another store with the same id and address takes no part in levels and checks', async () => {
   const site = await production();
   const { platform } = site;
-  platform.start('other', { cluster: 'other', name: 'a', formatLevelMax: 3 });
+  platform.start('other', { cluster: 'other', name: 'a', formatLevelMax: 6 });
   await platform.world.run(1_000);
   const other = platform.host('other').server;
-  const request = { level: 4, finalId: site.app('b').keeper.finalId };
-  expect([other.factsFor(request).id, other.consistency.level.required]).toEqual([null, 3]);
+  const request = { level: 7, finalId: site.app('b').keeper.finalId };
+  expect([other.factsFor(request).id, other.consistency.level.required]).toEqual([null, 6]);
 
-  // A stranger of 0.7.0 ignores the id in the request. It has no hold, so it would agree to a rise.
+  // A stranger that ignores the id in the request is recognized by its response. It has no hold, so it would agree to a rise.
   await site.stop('a');
   platform.start(site.hostOf('a'), { cluster: 'stranger', name: 'a' }, { disk: 'empty' });
   const stranger = site.app('a').server;
@@ -108,7 +108,7 @@ test('a server of another store with the same id and address takes no part in le
   stranger.factsFor = ({ finalId: _ignored, ...rest }) => factsFor(rest);
   site.hosts.delete('a');
   await platform.world.run(2_000);
-  const raising = site.leaders[0]?.server.consistency.level.raise(4);
+  const raising = site.leaders[0]?.server.consistency.level.raise(7);
   await platform.world.run(2_000);
   expect(await raising).toMatchObject({ problem: expect.stringContaining('a does not respond') });
 });

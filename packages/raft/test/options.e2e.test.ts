@@ -128,7 +128,7 @@ test('a runtime without TLS with pre-shared keys refuses a key', () => {
   expect(() => connectRaft({ servers: ['127.0.0.1:1'], keys: [Buffer.alloc(16)] })).toThrow(refusal);
 });
 
-test('a Map waits for a founder that has never run, and then survives a snapshot of a follower', async () => {
+test('a Map survives a snapshot of a follower, even if a founder has never run', async () => {
   const { folder, open } = await group('a', 'b', 'c');
   const errors: GrpError[] = [];
   const [a, b] = await Promise.all([
@@ -139,12 +139,8 @@ test('a Map waits for a founder that has never run, and then survives a snapshot
   await expect.poll(() => a.raft.status().role, longWait).toBe('leader');
   await expect.poll(() => b.read('size', { isStale: true }), longWait).toBe(1);
   b.raft.snapshot();
-  await expect.poll(() => errors[0]?.message, longWait).toMatch(/has a Map.*c does not respond.*raft\.change/);
-  expect([b.raft.status().snapshotIndex, levelMark(join(folder, 'b')).read()]).toEqual([0, 1]);
-  await (await open('c')).ready({ timeoutMs: 60_000 });
-  b.raft.snapshot();
   await expect.poll(() => b.raft.status().snapshotIndex, longWait).toBeGreaterThan(0);
-  await expect.poll(() => ['a', 'b'].map((id) => levelMark(join(folder, id)).read()), longWait).toEqual([6, 6]);
+  expect([errors, levelMark(join(folder, 'b')).read()]).toEqual([[], 6]);
   await b.close();
   const again = await open('b');
   ((await again.read('state', { isStale: true })) as Map<unknown, bigint>).clear();

@@ -24,7 +24,6 @@ test.each(['parts', 'one value'])('a stale read of a client gets a whole state w
   };
   const group = new Deployment(1, code);
   const { world } = group;
-  // Parts need a format level, which rises at the first snapshot if all servers respond.
   for (let count = 0; count < 20; count++) await group.propose(1);
   await world.run(5_000);
   world.network.partition(['a'], ['b', 'c', 'client']);

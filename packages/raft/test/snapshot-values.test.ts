@@ -108,8 +108,8 @@ const samples = fc.letrec<{ any: Sample }>((tie) => {
   };
 }).any;
 
-/** Writes a snapshot in a group whose servers read levels up to `readable`, and restores it on another server. */
-async function roundTrip(form: string, value: unknown, readable: number, logLevel = 1) {
+/** Writes a snapshot and restores it on another server. */
+async function roundTrip(form: string, value: unknown, logLevel = 1) {
   let back: unknown;
   const machine = {
     version: 2,
@@ -117,8 +117,7 @@ async function roundTrip(form: string, value: unknown, readable: number, logLeve
     snapshot: () => (form === 'in parts' ? ['first', value].values() : ['first', value]),
     restore: (saved: unknown) => void (back = (saved as unknown[])[1]),
   };
-  const obtain = async (level: number) => (level > readable ? { problem: 'c is older', isFinal: true } : undefined);
-  const open = () => valueMachine(machine, { codec: jsonCodec, report() {}, levels: () => ({ obtain }) });
+  const open = () => valueMachine(machine, { codec: jsonCodec, report() {} });
   const [writer, reader] = [open(), open()];
   writer.leveled.raise(logLevel);
   if (form === 'with a version') writer.stateMachine.apply(versionEntry(2), 1);
@@ -145,12 +144,10 @@ describe.each([
 ])('a snapshot %s', (form, least) => {
   test('returns each value as the guide says, at the lowest level, or fails', async () => {
     const outcomes = new Set<string>();
-    const property = fc.asyncProperty(samples, fc.constantFrom(5, 6), async ({ given, back, level }, readable) => {
-      const result = await roundTrip(form, given, readable).catch((cause: Error) => cause);
-      const failure =
-        result instanceof Error ? /as JSON|typed array, and c is older|$/.exec(result.message)?.[0] : 'none';
-      const expected = level === refused ? 'as JSON' : 'typed array, and c is older';
-      expect(failure).toBe(level <= readable ? 'none' : expected);
+    const property = fc.asyncProperty(samples, async ({ given, back, level }) => {
+      const result = await roundTrip(form, given).catch((cause: Error) => cause);
+      const failure = result instanceof Error ? /as JSON|$/.exec(result.message)?.[0] : 'none';
+      expect(failure).toBe(level === refused ? 'as JSON' : 'none');
       outcomes.add(`${level} ${failure}`);
       if (result instanceof Error) return;
 
@@ -158,22 +155,22 @@ describe.each([
       expect(digestOf(result.back, true)).toBe(digestOf(given, true));
     });
     await fc.assert(property, { seed: 6, numRuns: 500 });
-    expect(outcomes.size).toBe(5);
+    expect(outcomes.size).toBe(4);
   });
 
   test('keeps the level of its log after the last typed array has gone', async () => {
-    expect(await roundTrip(form, 1, 6, 6)).toEqual({ back: 1, level: 6 });
+    expect(await roundTrip(form, 1, 6)).toEqual({ back: 1, level: 6 });
   });
 });
 
 test('warnings name the data that a snapshot cannot keep', async () => {
   class Wallet extends Instance {}
-  await roundTrip('of one value', [new Wallet(), Object.assign(new Map(), { limit: 1 })], 6);
+  await roundTrip('of one value', [new Wallet(), Object.assign(new Map(), { limit: 1 })]);
   expect(warnings).toContainEqual(expect.stringMatching(/Wallet has no fields.*WeakMap.*will be lost/));
   expect(warnings).toContainEqual(expect.stringContaining('a Map with the field limit'));
 });
 
-test('without format levels, a snapshot has the bytes of 0.3.0, but fails if it would lose private fields', () => {
+test('without format levels, a snapshot is plain JSON, but fails if it would lose private fields', () => {
   const snapshotOf = (value: unknown) =>
     typedStateMachine({ apply() {}, snapshot: () => ({ value }), restore() {} }, jsonCodec).snapshot();
   expect(snapshotOf([Uint32Array.of(7), Object.create({ seats: 5 })])).toEqual(

@@ -24,8 +24,8 @@ test('a version rises at the first command that needs it, when all servers have 
   expect(group.each(({ overseer }) => overseer.versions.current)).toEqual([1, 1, 1]);
   expect(await group.propose({ reset: 'milk' })).toBe(true);
   await world.run(1_000);
-  expect(group.each(({ machine, overseer }) => [machine.snapshot(2), overseer.level.current])).toEqual(
-    names.map(() => [{ tea: 100 }, 4]),
+  expect(group.each(({ machine, overseer }) => [machine.snapshot(2), overseer.versions.current])).toEqual(
+    names.map(() => [{ tea: 100 }, 2]),
   );
 });
 

@@ -422,7 +422,7 @@ export class Access {
   /** Whether the bucket has no objects. With `history`, it must not have old versions or delete markers either. */
   async isEmpty(name: string, history: boolean): Promise<boolean> {
     checkValue('isEmpty', 'name', name, is.string);
-    checkValue('isEmpty', 'history', history ?? false, is.flag);
+    checkValue('isEmpty', 'history', history ?? false, is.boolean);
     const { versions } = await this.#store.browse({ prefix: `${name}/`, limit: 1, history });
     return versions.length === 0;
   }

@@ -105,7 +105,7 @@ export function chaos(world: World<unknown>, options: ChaosOptions = {}): Chaos 
 
 const chaosChecks: OptionChecks<ChaosOptions> = {
   kinds: is.listOf(is.oneOf(...faultKinds, 'bandwidth')),
-  swarm: is.flag,
+  swarm: is.boolean,
   durationMs: is.duration,
   everyMs: is.duration,
   lastsMs: is.duration,

@@ -192,7 +192,7 @@ const worldChecks: OptionChecks<WorldOptions<unknown>> = {
   streams: is.options(streamChecks),
   disk: is.options(diskChecks),
   trace: is.options({ recordMax: is.whole({ max: Infinity }) }),
-  buggify: is.flag,
+  buggify: is.boolean,
   promises: is.oneOf('each-event', 'settled'),
 };
 const restartChecks: OptionChecks<RestartOptions> = {

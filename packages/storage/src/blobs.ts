@@ -59,7 +59,7 @@ const suffix = '.blob';
  * @throws GrpError DISK_LOCKED, DISK_IO
  */
 export async function openBlobs(options: OpenBlobsOptions): Promise<Blobs> {
-  const checks = { disk: diskCheck, folder: folderCheck, exclusive: is.flag };
+  const checks = { disk: diskCheck, folder: folderCheck, exclusive: is.boolean };
   const { disk, folder = 'blobs', exclusive = true } = checkOptions('openBlobs', options, checks);
   const unlock = exclusive ? await disk.lock() : async (): Promise<void> => {};
   let draftCount = 0;

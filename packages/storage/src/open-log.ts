@@ -45,7 +45,7 @@ const optionChecks: OptionChecks<OpenLogOptions> = {
   clock: required(is.objectWith('now', 'wakeAt')),
   folder: folderCheck,
   config: is.recordOf(is.anything),
-  exclusive: is.flag,
+  exclusive: is.boolean,
   onDamage: is.function,
 };
 

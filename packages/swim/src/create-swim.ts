@@ -272,7 +272,7 @@ export class SwimNode implements OpenedSwim {
     checkValue('swim.sendEvent', 'the name', given, textCheck);
     const name = String(given);
     checkValue('swim.sendEvent', 'the payload', payload, is.bytes);
-    const { coalesce = false } = checkOptions('swim.sendEvent', options, { coalesce: is.flag });
+    const { coalesce = false } = checkOptions('swim.sendEvent', options, { coalesce: is.boolean });
     checkSize('SWIM_EVENT_TOO_LONG', userEventBytes(name, payload), eventBytesMax);
     this.#submit({ type: 'send-event', name, payload: new Uint8Array(payload), coalesce });
   }

@@ -58,7 +58,7 @@ export function checkOpenOptions<Options extends NetworkOptions>(
 ): Options {
   const table = { ...networkChecks, ...own };
   checkValue(call, 'options', options, is.recordOf(is.anything));
-  const rules = { unknown: 'refuse-misspelt', meant: { allowed: 'allow', allowList: 'allow' } } as const;
+  const rules = { meant: { allowed: 'allow', allowList: 'allow' } } as const;
   try {
     const checked = checkOptions(call, options, table as OptionChecks<Options>, rules);
     return Object.fromEntries(Object.entries(checked).filter(([name]) => Object.hasOwn(table, name))) as Options;
@@ -175,11 +175,4 @@ export function acceptedBy(report: Report, accept: () => StreamHandlers | undefi
     handlers = given;
   })();
   return handlers;
-}
-
-/** Checks the option `oldHandshake`. @throws GrpError NETWORK_HANDSHAKE_INVALID */
-export function checkHandshake(value: unknown = 'accept'): void {
-  if (value !== 'accept' && value !== 'refuse') {
-    throw networkError('NETWORK_HANDSHAKE_INVALID', { context: { value: String(value) } });
-  }
 }

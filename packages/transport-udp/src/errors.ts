@@ -42,11 +42,6 @@ export const networkError = defineErrors({
     message: 'These address ranges are invalid: $ranges.',
     hint: 'Write 10.0.0.0/8, fd00::/8 or a single IP address.',
   },
-  NETWORK_HANDSHAKE_INVALID: {
-    kind: 'usage',
-    message: 'The option oldHandshake cannot be "$value".',
-    hint: 'Use "accept" or "refuse".',
-  },
   NETWORK_TLS_UNSUPPORTED: {
     kind: 'usage',
     message: 'Encrypted streams do not work on $runtime, because they need TLS with a pre-shared key.',

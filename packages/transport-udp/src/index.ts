@@ -19,8 +19,7 @@ export {
 } from './network.ts';
 export { openUdp, type OpenedUdp, type OpenUdpOptions, type UdpEvent } from './open-udp.ts';
 export { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';
-export { HandshakeMeter, type HandshakeReport } from './sealed/meter.ts';
-export { sealStreams, type SealedStreams, type SealStreamsOptions } from './sealed/port.ts';
+export { sealStreams, type SealStreamsOptions } from './sealed/port.ts';
 export { resolveSeeds } from './seeds.ts';
 export type { ResolveSeedsOptions, SeedFailure, SeedResolver, SeedsResult, SrvRecord } from './seeds.ts';
 export { dialStreams } from './streams.ts';

@@ -12,16 +12,7 @@ export {
 export { lookUp } from './lookup.ts';
 export { openDatagrams } from './network.ts';
 export { pathBytes } from './options.ts';
-export { helloOf } from './sealed/old-handshake.ts';
-export {
-  acceptedBy,
-  checkDial,
-  checkHandshake,
-  checkOpenOptions,
-  guardedHandlers,
-  keyringOf,
-  keysCheck,
-} from './edge.ts';
+export { acceptedBy, checkDial, checkOpenOptions, guardedHandlers, keyringOf, keysCheck } from './edge.ts';
 export { networkError } from './errors.ts';
 export type { SessionEvents } from './sealed/session.ts';
 export { SealedStream, type SealingPort } from './sealed/stream.ts';

@@ -12,7 +12,6 @@ import {
   systemClock,
   type Address,
   type BandwidthMeter,
-  type Cancel,
   type Closable,
   type Codec,
   type Listenable,
@@ -74,8 +73,6 @@ export interface OpenedUdp<Message = unknown> extends Listenable<UdpEvent<Messag
    * and the errors of the codec
    */
   send(to: string, message: Message, options?: WaitOptions): Promise<void>;
-  /** @deprecated Use `on('message', listener)`. */
-  onMessage(listener: (message: Message, from: Address) => unknown): Cancel;
   /** Changes loss and delay, or blocks peers. */
   readonly faults: Faults;
   /** Counts sent, received and dropped datagrams. */
@@ -216,10 +213,6 @@ function createUdp<Message>(network: Network & { readonly faults: Faults }, part
     },
     on: events.on.bind(events),
     events: (options) => events.iterate(options),
-    onMessage(listener) {
-      checkValue('udp.onMessage', 'the listener', listener, is.function);
-      return events.on(({ message, from }) => listener(message, from));
-    },
     close,
     closed: ending.closed,
     [Symbol.asyncDispose]: close,

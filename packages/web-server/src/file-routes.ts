@@ -113,12 +113,10 @@ export function fileScope(app: FastifyInstance, parts: FileScopeParts): void {
       return confirmUploadWith(request, async () => {
         // During the upload, the user may have lost access, which makes `checkAccess` throw. The room may also have
         // been deleted or replaced. That changes its `incarnation`, which tells apart all rooms that ever have the same
-        // name. Servers up to 0.4.0 cannot tell us that, and we recognize them because they send no `createdAt`.
+        // name.
         const before = visit.room.incarnation;
-        const now = (await checkAccess()).room;
-        if (before !== undefined && now.createdAt !== undefined && now.incarnation !== before) {
-          throw chatError('CHAT_ROOM_DENIED');
-        }
+        const now = (await checkAccess()).room.incarnation;
+        if (before !== undefined && now !== before) throw chatError('CHAT_ROOM_DENIED');
       });
     });
     scope.addHook('preSerialization', async (request, _reply, payload) => {

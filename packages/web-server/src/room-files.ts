@@ -40,12 +40,10 @@ const clockSkewMaxMs = 1_000;
 
 /**
  * Whether a version with the time `at` was stored during the life of the room. If the room does not exist (`createdAt`
- * is 0), no version was. If it exists but its creation time is unknown or far in the future, every version passes.
+ * is 0), no version was. If it exists but its creation time is far in the future, every version passes.
  */
 export function isSinceRoom({ room, nowMs }: RoomVisit, at: number): boolean {
-  const { createdAt, invitedOnly, members } = room;
-  // Servers up to 0.4.0 do not send `createdAt`, so we can only check that the room appears to exist.
-  if (createdAt === undefined) return invitedOnly || members.length > 0;
+  const { createdAt = 0 } = room;
   return createdAt > 0 && (at >= createdAt || createdAt > nowMs + clockErrorMaxMs);
 }
 
@@ -80,13 +78,13 @@ export async function isOpen(visit: RoomVisit, file: FileVersion): Promise<boole
  * Whether the account with the author's name already existed when the file was stored. A restore can lose accounts too,
  * and anybody can then register the same name.
  */
-async function hasSameAuthor({ room, wasRegistered }: RoomVisit, { author = '', at }: FileVersion): Promise<boolean> {
-  return room.createdAt === undefined || wasRegistered(author, Math.ceil(at) + clockSkewMaxMs);
+function hasSameAuthor({ wasRegistered }: RoomVisit, { author = '', at }: FileVersion): Promise<boolean> {
+  return wasRegistered(author, Math.ceil(at) + clockSkewMaxMs);
 }
 
 /**
  * Whether a message has this version as an attachment. The page writes an attachment as a line `NAME (version 8, …)`.
- * Before 0.1.0, it wrote `NAME` or `NAME 80x60`, and such lines match any version.
+ * Stored messages also have lines of the form `NAME` or `NAME 80x60`, which match any version.
  */
 function isAttached(text: string, { name, version }: FileVersion): boolean {
   if (!text.includes(name)) return false;

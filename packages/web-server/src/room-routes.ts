@@ -81,7 +81,7 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
   const id = { type: 'string', pattern: '^[0-9a-f]{32}$' } as const;
   const text = { type: 'string', minLength: 1, maxLength: 65_536 } as const;
   // The header `grp-incarnation` identifies the exact room that the page has open, so that the message cannot end up in
-  // a new room of the same name. It is a header because nodes of older releases refuse unknown fields in the body.
+  // a new room of the same name.
   app.post('/api/messages', { room, text, id }, async (client, body, request) => {
     const options = { requestId: Buffer.from(body.id, 'hex'), incarnation: headerOf(request, 'grp-incarnation') };
     return pageMessage(await client.send(body.room, body.text, options));

@@ -21,14 +21,12 @@ test.each([
   ['is closed if somebody else names it', { messages: said('cleo', ' (version 8)') }, false],
   ['is open if the room lies in the future', { createdAt: 1e9 }, true],
   ['is open if it is newer than a message', { messages: [{ from: 'bob', text: 'hello', at: 50 }] }, true],
-  ['of a missing room is closed at an older server', { createdAt: undefined }, false],
-  ['of a room with members is open at an older server', { createdAt: undefined, members: ['ann'] }, true],
 ])('a file %s', async (_, given, expected) => {
-  const { user, createdAt, members, messages } = { user: 'cleo', createdAt: 200, members: [], messages: [], ...given };
+  const { user, createdAt, messages } = { user: 'cleo', createdAt: 200, messages: [], ...given };
   const room = {
     id: 'hr',
     invitedOnly: false,
-    members,
+    members: [],
     invitations: [],
     createdAt,
     isOriginalChat: 'isOriginalChat' in given,

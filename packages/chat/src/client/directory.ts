@@ -80,7 +80,7 @@ export class Directory {
     if (signal.aborted) return true;
     this.#refreshedAt = clock.now();
     const response = await this.#list(server, signal);
-    // Servers of older releases refuse this request. That is still a response, so do not ask the others.
+    // A refusal is still a response, so do not ask the others.
     if (isSetback(response)) return response.outcome === 'refused';
     if (response !== undefined) this.servers.learn(response.servers);
     return true;

@@ -43,7 +43,7 @@ export async function historyPages(call: Call, { room, start, limit, local }: Hi
   }
 }
 
-/** Reads all pages of rooms. Servers before 0.1.0 may respond to the first request with all rooms. */
+/** Reads all pages of rooms. */
 export async function roomPages(
   call: Call,
   method: 'listRooms' | 'unread',

@@ -1,6 +1,6 @@
 // Closes accounts and resets passwords, on behalf of `ChatOperations`.
 //
-// Both tasks are built from commands that servers of all releases can apply. (The log's `deleteAccount` command is not
+// Both tasks are built from the commands that users' requests also lead to. (The log's `deleteAccount` command is not
 // used, because it would let somebody else register the name.)
 // - To act for an operator, the server logs in as the account. The `login` command contains no password, since
 //   passwords are checked before it is proposed.
@@ -90,10 +90,7 @@ function linksOf(view: ChatView, { index }: Account): readonly Invitation[] {
   });
 }
 
-/**
- * Whether a closed account still has links, abandoned rooms or sessions. This happens if the closing was interrupted,
- * or was done by a server of an older release.
- */
+/** Whether a closed account still has links, abandoned rooms or sessions, because its closing was interrupted. */
 function hasRemains(view: ChatView, account: Account): boolean {
   const rooms = (view.endings?.accounts.get(account.index)?.rooms ?? []).flatMap((name) => view.room(name) ?? []);
   return (

@@ -116,8 +116,8 @@ export class Gate {
   #isClear(log: ReplicatedLog, proposal: Proposal): boolean {
     const { intent } = proposal;
     if (this.#isBehind(log, intent) || this.#refusalOf(proposal) !== undefined) return false;
-    // For a private or unknown room, a follower needs a read barrier first. It cannot rely on the leader's check,
-    // because the leader may run an older release that has none.
+    // For a private or unknown room, a follower needs a read barrier first, so that it does not rely on the leader's
+    // check alone. A log that does not call `admit` has no such check.
     return !dependsOnRoom(intent) || this.#isPublic(intent) || log.leadingTerm?.() !== undefined;
   }
 

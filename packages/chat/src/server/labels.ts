@@ -20,8 +20,8 @@ export function labelOf(view: ChatView, account: Account, room: Room): string | 
 }
 
 /**
- * Whether the room is a conversation whose other account is missing from the state. Only servers before 0.1.0 removed
- * accounts; later ones keep a tombstone. Commands cannot refer to such a conversation any more.
+ * Whether the room is a conversation whose other account was removed from the state (see deleted-accounts.ts). Commands
+ * cannot refer to such a conversation any more.
  */
 export function isFormer(view: ChatView, account: Account, room: Room): boolean {
   const other = otherSide(room, account);

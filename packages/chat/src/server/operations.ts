@@ -565,7 +565,7 @@ export class ChatOperations {
       if (room !== undefined && !isGranted('read', grantsIn(room, account))) throw chatError('CHAT_ROOM_DENIED');
       return resolved.name;
     }
-    // The name may belong to an account that a server before 0.1.0 removed. Its conversations can still be read.
+    // The name may belong to a removed account. Its conversations can still be read.
     const former = wanted.startsWith('@') ? formerConversation(view, account, wanted) : undefined;
     if (former === undefined) throw chatError(outcomeCodes[resolved.error]);
     return former;
@@ -624,7 +624,7 @@ export class ChatOperations {
 
   /**
    * Returns the caller's session, unless its account is closed. The state can hold such a session while the closing is
-   * in progress, or if a server of an older release left it behind.
+   * in progress, or if it was interrupted.
    */
   #findSession(caller: Caller): Session | undefined {
     const session = this.#options.view().session(this.#tokenHash(caller), this.#options.nowMs());
@@ -644,8 +644,8 @@ export class ChatOperations {
     const { members, messages, invitedOnly } = room;
     const read = members.get(account.index);
     const { length: lastSequence, forgotten } = messages;
-    // `isFormer` detects a conversation with an account that a server before 0.1.0 removed from the state. It cannot be
-    // marked as read, so it would stay unread for ever.
+    // `isFormer` detects a conversation with a removed account. It cannot be marked as read, so it would stay unread
+    // for ever.
     const unread = read === undefined || isFormer(view, account, room) ? 0 : countUnread(messages, read);
     // Closed accounts are not counted as members.
     const count = members.size - view.deletedAmong(members);
@@ -731,8 +731,8 @@ export function normalised(password: string): string {
 }
 
 /**
- * Whether the password matches the hash. Servers before 0.1.0 did not always normalise passwords, so this tries the
- * password in NFC, as given, and in NFD. It does the same work for an unknown account, whose `hash` is undefined.
+ * Whether the password matches the hash. A stored hash may be that of a password that was not normalised, so this tries
+ * the password in NFC, as given, and in NFD. It does the same work for an unknown account, whose `hash` is undefined.
  */
 export async function isRightPassword(
   hasher: PasswordHasher,

@@ -343,9 +343,8 @@ function operatorCalls(
     },
     async setRetention(retention, signal) {
       checkOptions('ChatServer.setRetention', { signal }, { signal: is.signal });
-      // Refuse unknown keys. If the key `room` were misspelt, all rooms would lose their old messages.
       const checks = { room: is.string, ageMs: required(is.whole()) };
-      const { room, ageMs } = checkOptions('ChatServer.setRetention', retention, checks, { unknown: 'refuse' });
+      const { room, ageMs } = checkOptions('ChatServer.setRetention', retention, checks);
       await operations.setRetention(room, ageMs, signal);
     },
   };

@@ -3,13 +3,19 @@
 //
 //   npm run soak -- released-data --from CHECKOUT --name NAME [--objects] [--base-port N]
 //
-// CHECKOUT is a clone at the released commit in which `npm run grp -- --version` has run. The result is
-// packages/cli/test/released/NAME.tar.br, and NAME.json.br with what that release reports about it. With --objects,
-// it is NAME-objects, with the data of S3 clients: a local cluster with a tracker has no port for them.
+// CHECKOUT is a clone at the released commit in which `npm run grp -- --version` has run. The results are in
+// packages/cli/test/released:
+//
+//   NAME.tar.br           the data directories
+//   NAME.json.br          what that release reports about them
+//   backups/NAME.tar.br   what its `grp backup` makes of them
+//
+// With --objects, the name is NAME-objects, and the data is that of S3 clients: a local cluster with a tracker has no port
+// for them. A result that exists already is left alone.
 import { spawn, type ChildProcess, type ChildProcessByStdio } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { globSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, globSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
@@ -20,7 +26,7 @@ import { httpOffset } from '@grp/node';
 import { killClusterNow } from '../../src/commands/cluster/control.ts';
 import { portStep } from '../../src/commands/cluster/up.ts';
 import { waitFor } from '../../src/frame/wait.ts';
-import { packFolder, packJson } from '../released/archive.ts';
+import { packFolder, packJson, unpackFolder } from '../released/archive.ts';
 import { readFields } from '../released/fields.ts';
 import { writeObjects } from '../released/objects.ts';
 import { logIn, ask, fetchS3Url, type Document, type ReadRequest, type Recorded } from '../released/requests.ts';
@@ -82,12 +88,10 @@ const keyChanges: readonly (readonly string[])[] = [
   ['put', 'gone', 'soon'],
   ['put', 'ключ 🔑', '値'],
   ['put', 'host/a', '10.0.0.1', '--lease', 'LEASE'],
-  ['lock', 'weekly', '--once', lasting.duration, '--', 'echo', '{}'],
   ['put', 'colour', 'green'],
   ['put', 'host/b', '10.0.0.2', '--lease', 'LEASE'],
   ['del', 'gone'],
   ['put', 'empty', ''],
-  ['lock', 'report', '--once', lasting.duration, '--', 'echo', '{}'],
   ['txn', JSON.stringify(transaction)],
 ];
 
@@ -142,7 +146,12 @@ if (values.from === undefined || values.name === undefined) {
   process.exit(2);
 }
 const checkout = resolve(values.from);
-const target = `packages/cli/test/released/${values.name}${values.objects ? '-objects' : ''}`;
+const recording = `${values.name}${values.objects ? '-objects' : ''}`;
+const targets = {
+  data: `packages/cli/test/released/${recording}.tar.br`,
+  responses: `packages/cli/test/released/${recording}.json.br`,
+  backup: `packages/cli/test/released/backups/${recording}.tar.br`,
+};
 const basePort = Number(values['base-port']);
 /** All roles that store something, and those that they need. */
 const roles: readonly string[] = values.objects
@@ -157,6 +166,16 @@ const cluster = { http, scratch: join(work, 'scratch'), grp };
 const others: ChildProcess[] = [];
 
 try {
+  if (!existsSync(targets.responses)) await recordData();
+  if (!existsSync(targets.backup)) await recordBackup();
+  process.stdout.write(`${JSON.stringify(targets)}\n`);
+} finally {
+  for (const child of others) child.kill('SIGKILL');
+  await grp(['cluster', 'down']).catch(() => {}); // it is down, or was never up
+  rmSync(work, { recursive: true, force: true });
+}
+
+async function recordData(): Promise<void> {
   await start();
   const snapshot = () => takeSnapshots('dfs-meta');
   const aboutObjects =
@@ -168,19 +187,24 @@ try {
   for (const name of globSync(['logs', 'chat-login*.json', 'nodes/*/data/lock*'], { cwd: folder })) {
     rmSync(join(folder, name), { recursive: true });
   }
-  await packFolder(folder, `${target}.tar.br`);
+  await packFolder(folder, targets.data);
   await start();
   const recorded: Recorded[] = [];
   for (const request of aboutObjects ? [...aboutObjects, { argv: ['dfs', 'keys'] }] : await readRequests()) {
     recorded.push({ ...request, answer: await ask(cluster, request, accounts) });
   }
   const fields = await readFields(http);
-  packJson({ roles, accounts, recorded, fields }, `${target}.json.br`);
-  process.stdout.write(`${JSON.stringify({ archive: `${target}.tar.br`, answers: recorded.length })}\n`);
-} finally {
-  for (const child of others) child.kill('SIGKILL');
-  await grp(['cluster', 'down']).catch(() => {}); // it is down, or was never up
-  rmSync(work, { recursive: true, force: true });
+  packJson({ roles, accounts, recorded, fields }, targets.responses);
+  await grp(['cluster', 'down']);
+  rmSync(folder, { recursive: true });
+}
+
+/** Starts from the archive, because the recorded requests have changed the data: they mark messages as read. */
+async function recordBackup(): Promise<void> {
+  await unpackFolder(targets.data, folder);
+  await start();
+  await grp(['backup', 'backups']);
+  await packFolder(join(work, 'backups'), targets.backup);
 }
 
 async function start(): Promise<void> {

@@ -1,14 +1,12 @@
 // Access control for the ports on which a node serves clients.
 //
 // Clients authenticate with tokens. A token is a shared secret with a "right", which says how much its holder may do.
-// This file has three parts:
+// This file has two parts:
 // - `parseTokens` reads and validates the token file of a node.
-// - `TokenFile` reads the same format for a client, which needs only one token.
 // - `ClientListener` and the other interfaces describe how a protocol server, such as the HTTP API, gets its
 //   connections and checks tokens. `@grp/host` implements the listener.
 import type { HostPort } from '../address.ts';
 import type { Cancel } from '../ports.ts';
-import { decodeText } from '../text.ts';
 
 /** The rights that a token can have, from weakest to strongest. Each includes the rights before it. */
 export const tokenRights = ['metrics', 'read', 'all'] as const;
@@ -89,7 +87,7 @@ interface TokenLine {
 }
 
 /** Splits the lines of a token file into words, skipping empty lines and comment lines. */
-function tokenLines(text: string): readonly TokenLine[] {
+export function tokenLines(text: string): readonly TokenLine[] {
   // If the whole file is a single word, that word is the token, even if it starts with `#`.
   const hasComments = /\s/.test(text.trim());
   return text.split('\n').flatMap((line, index) => {
@@ -116,46 +114,6 @@ function parseFields(
 
 function isRight(text: string): text is TokenRight {
   return (tokenRights as readonly string[]).includes(text);
-}
-
-// `node:fs` is loaded on demand instead of imported, so that a browser can load this file.
-const fs = () => globalThis.process.getBuiltinModule('node:fs');
-
-/** Holds the token that a client sends, which is the first one in its file. Validating it is left to the node. */
-export class TokenFile {
-  readonly #file: string;
-  token: string;
-
-  /**
-   * @param text the content of the file, if the caller has already read it
-   * @throws Error if the file cannot be read
-   */
-  constructor(file: string, text = readText(file)) {
-    this.#file = file;
-    this.token = firstToken(text);
-  }
-
-  /**
-   * Reads the file again after a node has refused the token `refused`, in case the token was rotated. Returns true if
-   * `token` now differs from the refused one, so that the request is worth retrying.
-   */
-  renew(refused: string | undefined): boolean {
-    try {
-      // Only a regular file is read again. A pipe delivers its content once, and a second read would block.
-      if (fs().statSync(this.#file).isFile()) this.token = firstToken(readText(this.#file)) || this.token;
-    } catch {
-      // Keep the old token. If that is the refused one, the caller reports the refusal.
-    }
-    return this.token !== refused;
-  }
-}
-
-function readText(file: string): string {
-  return decodeText(fs().readFileSync(file), file);
-}
-
-function firstToken(text: string): string {
-  return tokenLines(text)[0]?.secret ?? '';
 }
 
 /** Why a token check failed. `right` means that the token is valid, but its right is too weak for the request. */

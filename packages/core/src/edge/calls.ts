@@ -52,8 +52,7 @@ export async function namingCaller<Result>(
     const turn = turnToAwait(failures, call, callCount);
     if (turn !== undefined) await turn;
 
-    // Older signatures take a bare signal in place of the options.
-    const { signal = options } = Object(options) as { readonly signal?: unknown };
+    const { signal } = Object(options) as { readonly signal?: unknown };
     const isAbortReason = cause === (signal as Partial<AbortSignal> | null | undefined)?.reason;
     throw cause instanceof GrpError && !isAbortReason ? withCallers(cause, call) : cause;
   }

@@ -5,16 +5,13 @@
 //
 //     const options = checkOptions('example.open', given, { name: required(is.name), timeoutMs: is.timeout });
 //
-// A mistake is an error if the call cannot work, or could lose data, make replicas diverge or run unprotected. Other
-// mistakes cause a one-time warning. For example:
-// - `timeoutMs: '500'` is converted to a number, with a warning.
-// - An unknown option is ignored, with a warning that suggests the nearest known name.
-// - An unknown option is an error if it seems to be meant as a key, token or TLS option and the real one is not set,
-//   because ignoring it would leave the application unprotected.
+// An unknown option is an error, because it may be a condition, a time limit or a key, and the call must not go ahead
+// without those. So is an invalid value. The only exceptions are the exact conversions of an option, such as `'500'` to
+// 500 and `'true'` to true, which cause a one-time warning.
 //
 // Throughout this file, `call` is the name of the public function and `name` is the path of the value, such as
 // `tls.cert`. Both appear in error messages. `given` is what the application passed. A "secret" option is one that is
-// marked with `secret` because it protects the application. Messages never show its value.
+// marked with `secret`. Messages never show its value.
 import { shareSignal } from '../compat.ts';
 import type { GrpError } from '../errors.ts';
 import { edgeError } from './errors.ts';
@@ -30,7 +27,7 @@ export interface Check {
   readonly parts?: (call: string, name: string, value: never, isSecret: boolean) => void;
   /** Normalizes a value that has passed `holds`. By default, the value is used as it is. */
   readonly read?: (value: never, call: string, name: string) => unknown;
-  /** Guesses what an invalid option was meant to be, such as 5 for `'5'`. A valid guess is used, with a warning. */
+  /** Converts an option of another type, such as `'5'` to 5. A valid result is used, with a warning. */
   readonly convert?: (value: unknown) => unknown;
   /** Set by `required`. */
   readonly isRequired?: boolean;
@@ -41,14 +38,8 @@ export interface Check {
 /** A table with one check per option. The compiler reports an option that has no check. */
 export type OptionChecks<Options> = { readonly [Name in keyof Options]-?: Check };
 
-/** Adjusts how `checkOptions` treats unknown names and values of the wrong type. */
+/** Adjusts the suggestions and conversions of `checkOptions`. */
 export interface OptionRules {
-  /**
-   * What to do with an unknown option. The default, `warn`, emits a process warning, and `refuse` throws.
-   * `refuse-misspelt` throws only if the name looks like a misspelling of an option that is not set. Every mode throws
-   * if ignoring the option would leave the application without the key, token or TLS that it asked for.
-   */
-  readonly unknown?: 'warn' | 'refuse-misspelt' | 'refuse';
   /** Maps names that people often try to the real option, where the spelling is too different to guess. */
   readonly meant?: Readonly<Record<string, string>>;
   /**
@@ -87,11 +78,6 @@ export const is: {
   /** For a value that is checked elsewhere. */
   readonly anything: Check;
   readonly boolean: Check;
-  /**
-   * A boolean option to which existing applications also pass numbers and strings. These are converted to a boolean,
-   * with a warning unless the value is 0 or 1.
-   */
-  readonly flag: Check;
   readonly function: Check;
   readonly string: Check;
   /** A string that is not empty. */
@@ -126,11 +112,6 @@ export const is: {
     wanted: 'true or false',
     holds: (value) => typeof value === 'boolean',
     convert: (value) => booleans.get(value),
-  },
-  flag: {
-    wanted: 'true or false',
-    holds: (value) => ['boolean', 'number', 'string'].includes(typeof value) && !Number.isNaN(value),
-    read: parseFlag,
   },
   function: such('a function', (value) => typeof value === 'function'),
   string: such('a string', (value) => typeof value === 'string'),
@@ -195,23 +176,12 @@ export const is: {
   }),
 };
 
-/** Converts an `is.flag` option. 0, `false`, `n`, `no`, `off` and '' mean false. Any other value means true. */
-function parseFlag(value: boolean | number | string, call: string, name: string): boolean {
-  if (typeof value === 'boolean' || value === 0 || value === 1) return Boolean(value);
-  const isSet = !/^(?:0|false|no?|off|)$/i.test(String(value).trim());
-  warnOnce(invalid(call, name, is.flag.wanted, shown(value)), `It counts as ${isSet}.`);
-  return isSet;
-}
-
 /** Marks an option as required. */
 export function required(check: Check): Check {
   return { ...check, isRequired: true };
 }
 
-/**
- * Marks an option that protects the application, such as a key, a token or TLS settings. Errors do not show its value.
- * If it is missing and an unknown option seems to be meant for it, the call is refused.
- */
+/** Marks an option such as a key, a token or TLS settings, whose value errors must not show. */
 export function secret(check: Check): Check {
   return { ...check, isSecret: true };
 }
@@ -243,34 +213,14 @@ export function checkOptions<Options extends object>(
   // An `AbortController` or a `Request` has a `signal`, so TypeScript accepts it as the options. Use only its signal.
   const { signal } = options;
   if (is.signal.holds(signal)) return checkTable(call, '', { signal }, table, rules) as Options;
-
-  // The value is not an options object at all. Ignore it if that is safe. An integer is probably the index that `map`
-  // or `forEach` passes to its callback.
-  const isIndex = Number.isSafeInteger(options);
-  const isSilent = meansNoOptions(options);
-  if (!isIndex && !isSilent && !isHarmless(options, table)) throw invalid(call, 'options', 'an object', shown(options));
-  const none = checkTable(call, '', {}, table, rules) as Options;
-  if (!isSilent) warnOnce(invalid(call, 'options', 'an object', typeText(options)), 'It is ignored.');
-  return none;
+  if (meansNoOptions(options)) return checkTable(call, '', {}, table, rules) as Options;
+  // A string in place of the options may be meant as a key or token, so don't show it.
+  throw invalid(call, 'options', 'an object', typeText(options));
 }
 
 /**
- * Whether it is safe to ignore this value, which was passed in place of the options. Examples are the string in
- * `put(key, text, 'utf8')` and the error in `.catch(swim.leave)`.
- *
- * A promise or a `Map` is not safe to ignore, because it may hold real options, such as the condition of a write. Nor
- * is a string if the call has required or secret options, as calls that open something do, because the string may be
- * meant as the directory or the key.
- */
-function isHarmless(value: unknown, table: Table): boolean {
-  if (tagOf(value) === 'Error' || value instanceof Error) return true;
-  const hasVitalOptions = Object.values(table).some((check) => check.isSecret === true || check.isRequired === true);
-  return !hasVitalOptions && (typeof value === 'string' || value === true);
-}
-
-/**
- * Whether the value comes from a common idiom that passes no options, and so deserves no warning. Examples are `false`
- * in `isLocal && { local: true }`, and the signal name in `process.on('SIGTERM', node.stop)`.
+ * Whether the value comes from a common idiom that passes no options. Examples are `false` in
+ * `isLocal && { local: true }`, and the signal name in `process.on('SIGTERM', node.stop)`.
  */
 function meansNoOptions(value: unknown): boolean {
   return value === false || (typeof value === 'string' ? /^(?:SIG[A-Z\d]+)?$/.test(value) : tagOf(value) === 'Event');
@@ -299,23 +249,12 @@ function checkTable(
   rules: OptionRules,
   isSecret = false,
 ): object {
-  const isInstance = Object.getPrototypeOf(given) !== Object.prototype;
-  let options = isInstance ? fieldsOf(given, table) : given;
-
   // Check the names first, because a misspelt name explains why a required option is missing.
   for (const name in given) {
-    if (Object.hasOwn(table, name)) continue;
-    // An unknown getter may throw, so avoid calling it. Continue with a copy that lacks it, because a later spread of
-    // the options would call it too.
-    const hasGetter = isGetter(given, name);
-    if (hasGetter && options === given) options = fieldsOf(given, table);
-    if (hasGetter || given[name] !== undefined) {
-      const isOff = !hasGetter && !given[name];
-      reportUnknown({ call, prefix, name, isOff }, given, table, rules);
-    }
+    if (!Object.hasOwn(table, name) && given[name] !== undefined) throw unknownOption(call, prefix, name, table, rules);
   }
 
-  // Then check the values.
+  let options = Object.getPrototypeOf(given) === Object.prototype ? given : fieldsOf(given, table);
   for (const name in table) {
     const check = table[name] as Check;
     const value = options[name];
@@ -330,11 +269,10 @@ function checkTable(
 
 /**
  * Copies options into a plain object. A spread would lose inherited properties, including the getters and methods of a
- * class. Inherited methods are bound to the original object, and getters that are not options are left out.
+ * class. Inherited methods are bound to the original object.
  */
 function fieldsOf(given: Record<string, unknown>, table: Table): Record<string, unknown> {
-  const others = Object.keys(given).filter((name) => !Object.hasOwn(table, name) && !isGetter(given, name));
-  const fields = Object.fromEntries(others.map((name) => [name, given[name]]));
+  const fields: Record<string, unknown> = {};
   for (const name in table) {
     const value = given[name];
     const isMethod = typeof value === 'function' && table[name]?.wanted === is.function.wanted;
@@ -343,96 +281,31 @@ function fieldsOf(given: Record<string, unknown>, table: Table): Record<string, 
   return fields;
 }
 
-function isGetter(object: object | null, name: string): boolean {
-  if (object === null) return false;
-  const property = Object.getOwnPropertyDescriptor(object, name);
-  return property === undefined ? isGetter(Object.getPrototypeOf(object) as object | null, name) : 'get' in property;
-}
-
 /** Converts an invalid value, with a warning, if that makes it valid. Otherwise returns the value unchanged. */
 function convertOrKeep(call: string, name: string, value: unknown, check: Check): unknown {
   if (check.convert === undefined || check.holds(value)) return value;
-  const guess = check.convert(value);
-  if (!check.holds(guess)) return value;
-  warnOnce(invalid(call, name, check.wanted, typeText(value)), `It counts as a ${typeof guess}.`);
-  return guess;
+  const converted = check.convert(value);
+  if (!check.holds(converted)) return value;
+  warnOnce(invalid(call, name, check.wanted, typeText(value)), `It counts as a ${typeof converted}.`);
+  return converted;
 }
 
-/** Matches the names that other libraries use for key, token and TLS options, after `normalizeName`. */
-const secretNames =
-  /^(?:encrypt|encryption|secret|shared|cluster|gossip|auth|use)?(?:keys?|tokens?|tls|ssl)(?:ring|file|path|cert|key|ca|options)*$/;
-
-/** Returns the kind of protection that an option name suggests: `tls`, `token`, `key`, or undefined for none. */
-function kindOf(name: string): string | undefined {
-  return /^(?:use)?(?:tls|ssl)/i.test(name) ? 'tls' : /token|key/.exec(normalizeName(name))?.[0];
-}
-
-/**
- * Returns the secret options that the unknown option `name` was probably meant to be. Setting any one of them gives the
- * protection that the user wanted. The result is empty if `name` does not seem to ask for protection.
- * @param near the known option that is most similar to `name`, if any
- */
-function secretsMeant(name: string, near: string | undefined, isMisspelt: boolean, table: Table): readonly string[] {
-  const secrets = Object.keys(table).filter((one) => table[one]?.isSecret === true);
-  const ofKind = (kind: string | undefined): string[] => secrets.filter((one) => kindOf(one) === kind);
-  const isSecretName = secretNames.test(normalizeName(name));
-  // The name resembles one particular secret option. Options that start with `key`, such as `key` and `keyFile`, are
-  // alternatives to each other.
-  if (near !== undefined && secrets.includes(near) && (isMisspelt || isSecretName)) {
-    return near.startsWith('key') ? secrets.filter((one) => one.startsWith('key')) : [near];
-  }
-
-  // Otherwise, go by the kind of protection. For example, `ssl` stands for all of the call's TLS options.
-  if (!isSecretName) return [];
-  const kind = kindOf(name);
-  if (kind === 'token' || ofKind(kind).length > 0) return ofKind(kind);
-  // The call has no option of this kind. Keys and TLS both encrypt, so a user who asks for one needs the other.
-  return ofKind(kind === 'tls' ? 'key' : 'tls');
-}
-
-/** A property of the options object that is not in the call's table. */
-interface UnknownOption {
-  readonly call: string;
-  readonly prefix: string;
-  readonly name: string;
-  /** Whether its value is falsy, as in `ssl: false`. Such an option usually asks for nothing. */
-  readonly isOff: boolean;
-}
-
-/**
- * Warns about an unknown option, or throws OPTION_UNKNOWN if ignoring it would leave the application unprotected or
- * `rules` forbid it. The message suggests the option that was probably meant.
- */
-function reportUnknown(
-  { call, prefix, name, isOff }: UnknownOption,
-  given: Record<string, unknown>,
+/** Returns the error for an option that is not in the table. Its hint suggests the option that was probably meant. */
+function unknownOption(
+  call: string,
+  prefix: string,
+  name: string,
   table: Table,
-  rules: OptionRules,
-): void {
-  // Find the option that was probably meant.
+  { meant = {} }: OptionRules,
+): GrpError {
   const known = Object.keys(table);
-  const listedMeaning = rules.meant !== undefined && Object.hasOwn(rules.meant, name) ? rules.meant[name] : undefined;
-  const near = listedMeaning ?? nearestName(name, known);
-  const isMisspelt = listedMeaning !== undefined || (near !== undefined && isMisspelling(name, near));
-
-  // Find out whether the user has asked for protection and would get none.
-  const secrets = secretsMeant(name, near, isMisspelt, table);
-  // A falsy value does ask for protection if the secret option is a boolean, as in `createsBuckets: false`.
-  const asksForNothing = isOff && secrets.every((one) => table[one]?.wanted !== is.boolean.wanted);
-  const isUnprotected = secrets.length > 0 && !asksForNothing && secrets.every((one) => !given[one]);
-
-  const fallback = isUnprotected ? choiceText(secrets.map((one) => prefix + one)) : undefined;
-  const suggestion = near === undefined ? fallback : prefix + near;
-  let advice = known.length === 0 ? 'Leave it out.' : `Its options are ${known.join(', ')}.`;
-  if (suggestion !== undefined) advice = `Did you mean ${suggestion}?`;
-  const error = edgeError('OPTION_UNKNOWN', {
+  const near = Object.hasOwn(meant, name) ? meant[name] : nearestName(name, known);
+  const suggestion = near === undefined ? undefined : prefix + near;
+  const others = known.length === 0 ? 'Leave it out.' : `Its options are ${known.join(', ')}.`;
+  const advice = suggestion === undefined ? others : `Did you mean ${suggestion}?`;
+  return edgeError('OPTION_UNKNOWN', {
     context: { call, name: prefix + name, advice, ...(suggestion && { suggestion }) },
   });
-
-  const isRefused =
-    rules.unknown === 'refuse' || (rules.unknown === 'refuse-misspelt' && isMisspelt && !given[near ?? '']);
-  if (isUnprotected || isRefused) throw error;
-  warnOnce(error, `It is ignored. ${advice}`);
 }
 
 /**

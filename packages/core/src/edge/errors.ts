@@ -34,8 +34,8 @@ const texts = {
   },
   KEY_AMBIGUOUS: {
     kind: 'usage',
-    message: 'A key string of $length characters counts as its own bytes, and not as base64.',
-    hint: "To say which you mean, pass Buffer.from(key) or Buffer.from(key, 'base64').",
+    message: 'A key string of $length characters can be read in two ways: as its own bytes, or as an encoded key.',
+    hint: "Pass bytes. Buffer.from(text) keeps the key of a cluster that already runs with this string, and Buffer.from(text, 'base64') decodes it.",
   },
   CALLBACK_FAILED: {
     kind: 'failure',

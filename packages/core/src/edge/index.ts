@@ -4,7 +4,8 @@
  *
  * @module
  */
-export { includesRight, parseTokens, TokenFile, tokenRights } from './access.ts';
+export { includesRight, parseTokens, tokenRights } from './access.ts';
+export { TokenFile } from './token-file.ts';
 export type { ClientListener, ClientPort, ClientService, RefusalReason } from './access.ts';
 export type { Token, TokenCheck, TokenRefusal, TokenRight } from './access.ts';
 export { namingCaller, RunningCalls, traced } from './calls.ts';

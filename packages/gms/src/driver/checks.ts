@@ -51,7 +51,7 @@ export const memberChecks: OptionChecks<Omit<TypedGroupOptions, 'onError'>> = {
   delivery: is.oneOf('agreed', 'safe'),
   quorum: is.oneOf('majority', 'none'),
   state: is.either(is.objectWith('capture', 'restore'), is.objectWith('capture', 'restoreChunk')),
-  hasUniqueNames: is.flag,
+  hasUniqueNames: is.boolean,
   config: is.recordOf(is.anything),
   codec: codecCheck,
 };
@@ -79,7 +79,7 @@ export const joinChecks: OptionChecks<JoinOptions> = {
   ...waitChecks,
   expect: countCheck,
   nodes: countCheck,
-  joinOnly: is.flag,
+  joinOnly: is.boolean,
   foundWith: addressesCheck,
 };
 

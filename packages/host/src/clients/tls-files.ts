@@ -14,11 +14,10 @@ import { nodeError } from '../errors.ts';
 import type { Impaired } from '../health/codes.ts';
 import { parseCertificates, chainFor, parsePrivateKey, splitPem } from './pem.ts';
 
-/** The options that name TLS files. `tlsCa` is the default for both `tlsClientCa` and `tlsTrust`. */
+/** The options that name TLS files. */
 interface TlsOptions {
   readonly tlsCert?: string | undefined;
   readonly tlsKey?: string | undefined;
-  readonly tlsCa?: string | undefined;
   readonly tlsClientCa?: string | undefined;
   readonly tlsTrust?: string | undefined;
 }
@@ -37,12 +36,11 @@ export interface TlsFiles {
  * @throws GrpError NODE_OPTION_INVALID, NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS, NODE_TLS_INVALID
  */
 export async function readTls(options: TlsOptions): Promise<TlsFiles | undefined> {
-  const { tlsCert, tlsKey, tlsCa, tlsClientCa = tlsCa } = options;
+  const { tlsCert, tlsKey, tlsClientCa } = options;
   if (tlsCert === undefined && tlsKey === undefined) {
     if (tlsClientCa === undefined) return undefined;
-    const option = tlsCa === undefined ? 'tlsClientCa' : 'tlsCa';
     throw missing(
-      option,
+      'tlsClientCa',
       'it says whose clients are let in, so the node must serve TLS: tlsCert and tlsKey are missing',
     );
   }
@@ -66,7 +64,7 @@ export async function readTls(options: TlsOptions): Promise<TlsFiles | undefined
  * Reads the CA that signed the certificates of the other nodes, if one is configured.
  * @throws GrpError NODE_FILE_UNREADABLE, NODE_TLS_INVALID
  */
-export async function readTrust({ tlsCa, tlsTrust = tlsCa }: TlsOptions): Promise<Buffer | undefined> {
+export async function readTrust({ tlsTrust }: TlsOptions): Promise<Buffer | undefined> {
   return tlsTrust === undefined ? undefined : readCertificates(tlsTrust);
 }
 

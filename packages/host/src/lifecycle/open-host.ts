@@ -214,7 +214,6 @@ export class OpenHost {
       clientsRefused: () => this.#clients.refusals(),
       timerDelayMs: () => this.#readiness.process.delayMs,
       disk: () => disk?.status(),
-      handshakes: () => options.keyring && options.handshakes.meter.report(),
       eventClients: () => this.#events.clientCount,
       eventsDropped: () => this.#events.droppedCount,
       logLinesDropped: () => (options.given.logger as { droppedLines?(): number } | undefined)?.droppedLines?.(),
@@ -592,7 +591,6 @@ export class OpenHost {
   #status(): HostStatus {
     const { name, options, parts, networks, disk, history } = this.#resources;
     const [key] = options.keyring?.keys() ?? [];
-    const { oldHandshake, meter } = options.handshakes;
     const notReady = this.#readiness.missing();
     const summaries = [...this.#roles].flatMap(([role, running]) =>
       running.summary === undefined ? [] : [[role, running.summary()] as const],
@@ -621,7 +619,6 @@ export class OpenHost {
       faults: networks.faults.get(),
       process: this.#readiness.process.status(),
       key: key === undefined ? null : keyFingerprint(Buffer.from(key).toString('base64')),
-      ...(key !== undefined && { handshakes: { oldHandshake, ...meter.report() } }),
       startCommand: this.#startCommand,
       newestEventAt: history.newestEventAt,
     };

@@ -7,8 +7,8 @@ import type { HostContext } from '../options/options.ts';
  * returns them unchanged.
  */
 export function encrypted(
-  { options: { keyring, handshakes }, clock, logger }: Pick<HostContext, 'options' | 'clock' | 'logger'>,
+  { options: { keyring }, clock, logger }: Pick<HostContext, 'options' | 'clock' | 'logger'>,
   streams: Streams,
 ): Streams {
-  return keyring === undefined ? streams : sealStreams({ streams, keyring, clock, logger, ...handshakes });
+  return keyring === undefined ? streams : sealStreams({ streams, keyring, clock, logger });
 }

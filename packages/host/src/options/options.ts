@@ -5,14 +5,14 @@
 //   node's Raft groups.
 //
 // A role is a service that a node runs, such as `swim`, `kv` or the HTTP API. "Host" in a name such as `HostContext`
-// means the node itself, which hosts the roles. A preview release is one before 0.1.0.
+// means the node itself, which hosts the roles.
 import type { Socket } from 'node:net';
 import type { Clock, ConfigOf, HostPort, Keyring, Logger, NodeId, OpenOptions, Random } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import type { ClientListener, Report, Token } from '@grp/core/edge';
 import type { RaftConfig } from '@grp/raft';
 import type { LogConfig } from '@grp/storage';
-import type { FaultSettings, HandshakeMeter, Network, NetworkSettings } from '@grp/transport-udp';
+import type { FaultSettings, Network, NetworkSettings } from '@grp/transport-udp';
 import type { TlsFiles } from '../clients/tls-files.ts';
 import type { Tokens } from '../clients/tokens.ts';
 import type { HostConfig, hostConfig } from '../config.ts';
@@ -21,12 +21,6 @@ import type { NodeEventBody } from '../http/events.ts';
 import type { Membership } from '../roles/membership.ts';
 import type { HostParts, RolePort } from '../network/ports.ts';
 import type { Recorder } from '../data/record.ts';
-
-/**
- * Whether a node with a cluster key accepts unencrypted Raft streams. With `auto`, it does so only for a group whose
- * log comes from a preview release, and only until each server has proved once that it has the key.
- */
-export type RaftPlaintext = 'auto' | 'accept' | 'refuse';
 
 /** What the parts of a host know about each of its roles. */
 export interface ListedRole {
@@ -79,12 +73,8 @@ export interface CommonOptions extends OpenOptions {
   readonly keyFile?: string | undefined;
   /** Instead of `keys`: a keyring, whose keys the program can change while the node runs. */
   readonly keyring?: Keyring | undefined;
-  /**
-   * Whether a node with a cluster key still uses the old handshake with nodes and clients of releases that do not
-   * support TLS (default `accept`). Such streams have no forward secrecy. `handshakes` in the node's status shows
-   * whether there are any.
-   */
-  readonly oldHandshake?: 'accept' | 'refuse' | undefined;
+  /** Has no effect, because encrypted streams always use TLS. It is refused on a node without a cluster key. */
+  readonly oldHandshake?: 'refuse' | undefined;
   /** The name of the cluster. Members with different labels ignore each other. */
   readonly label?: string | undefined;
   /** The set of timings for the membership protocol and for Raft elections (default `lan`). */
@@ -95,10 +85,8 @@ export interface CommonOptions extends OpenOptions {
   readonly tlsKey?: string | undefined;
   /** A file with a CA certificate. Clients must present a certificate that this CA has signed. */
   readonly tlsClientCa?: string | undefined;
-  /** A file with the CA that signed the other nodes' certificates. This node uses it when it calls their HTTP API. */
+  /** A file with the CA that signed the other nodes' certificates. This node uses it when it connects to them as a client. */
   readonly tlsTrust?: string | undefined;
-  /** The default of `tlsClientCa` and `tlsTrust`. */
-  readonly tlsCa?: string | undefined;
   /**
    * The command that starts a node of this cluster, with `{name}` in place of the node's name. It is shown to operators
    * when a node is down. If systemd or Kubernetes runs this node, the default is their command.
@@ -136,12 +124,6 @@ export interface CommonOptions extends OpenOptions {
    * joins an existing group.
    */
   readonly bootstrap?: boolean | undefined;
-  /**
-   * Whether this node accepts unencrypted Raft streams from other servers although it has a cluster key. The default,
-   * `auto`, accepts them only for a group whose log comes from a preview release, and only until each server has proved
-   * once that it has the key.
-   */
-  readonly raftPlaintext?: RaftPlaintext | undefined;
   /** Of the servers that are up to date, the one with the highest priority leads (default 0). */
   readonly priority?: number | undefined;
   /**
@@ -186,8 +168,6 @@ export interface ResolvedOptions<Role extends ListedRole = ListedRole> {
   readonly advertiseReason?: string | undefined;
   /** The cluster keys. Undefined if the node does not encrypt its traffic with other nodes. */
   readonly keyring: Keyring | undefined;
-  /** How all ports of the node handle the handshakes of encrypted streams. `meter` counts them for the status. */
-  readonly handshakes: { readonly oldHandshake: 'accept' | 'refuse'; readonly meter: HandshakeMeter };
   /** The DNS names in the options `advertise`, `bind` and `http`. */
   readonly names: readonly string[];
   /** The tokens that the token file had at the start. A reload does not update this list. */

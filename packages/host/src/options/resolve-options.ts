@@ -8,7 +8,6 @@ import { Keyring, tryParseAddress, type HostPort } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import { guardedLogger, keyBytes } from '@grp/core/edge';
 import { asPassed } from '@grp/core/internal';
-import { HandshakeMeter } from '@grp/transport-udp';
 import { allowList } from '@grp/transport-udp/internal';
 import { ownAddresses, readCluster, roleAddresses } from '../network/addresses.ts';
 import { readTls, readTrust } from '../clients/tls-files.ts';
@@ -57,6 +56,9 @@ export async function resolveOptions(
   checkPorts('bind', base.port, Math.max(offsetMax, httpOffset));
   checkPorts('advertise', tryParseAddress(given.advertise ?? '')?.port ?? 0, offsetMax);
   checkExpect(given, roles, cluster);
+  if (given.oldHandshake !== undefined && (given.keys ?? given.keyFile ?? given.keyring) === undefined) {
+    throw invalidOption('oldHandshake', 'this node has no cluster key, so it encrypts nothing: give it a key file');
+  }
   allowList(given.allowClients); // throws for an invalid range
   const tokens = given.tokenFile === undefined ? [] : await readTokens(given.tokenFile);
   const tls = await readTls(given);
@@ -81,7 +83,6 @@ export async function resolveOptions(
     token: new Tokens(tokens).own(),
     tls,
     keyring: await loadKeyring(given, parts),
-    handshakes: resolveHandshakes(given),
     trust: await readTrust(given),
     config: hostConfig.resolve(given.config),
     logger,
@@ -136,20 +137,6 @@ function checkPorts(option: string, base: number, last: number): void {
   if (base !== 0 && base + last > 65_535) {
     throw invalidOption(option, `the base port ${base} leaves no room for the ports of the roles, up to ${last} above`);
   }
-}
-
-function resolveHandshakes(given: HostOptions): ResolvedOptions['handshakes'] {
-  const { oldHandshake = 'accept' } = given;
-  if (oldHandshake !== 'accept' && oldHandshake !== 'refuse') {
-    throw invalidOption('oldHandshake', `${JSON.stringify(oldHandshake)} is neither accept nor refuse`);
-  }
-  if (oldHandshake === 'refuse' && (given.keys ?? given.keyFile ?? given.keyring) === undefined) {
-    throw invalidOption('oldHandshake', 'this node has no cluster key, so it encrypts nothing: give it a key file');
-  }
-  if (oldHandshake === 'refuse' && given.raftPlaintext === 'accept') {
-    throw invalidOption('oldHandshake', 'refuse requires TLS, so raft cannot accept unencrypted messages');
-  }
-  return { oldHandshake, meter: new HandshakeMeter() };
 }
 
 async function loadKeyring(

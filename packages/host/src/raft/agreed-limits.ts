@@ -2,13 +2,12 @@
 //
 // A limit decides whether a command succeeds, so replicas with different limits would diverge. The limits are therefore
 // stored in the log (see limited-state.ts), and a server's options only say which limits it wants:
-// 1. A leader whose wanted limits differ from those in the log raises the log's format level, because older releases
-//    cannot read an entry with limits. It then proposes such an entry.
+// 1. A leader whose wanted limits differ from those in the log proposes an entry with its limits.
 // 2. A server that wants particular limits is not ready until it has "settled": either the state has these limits, or
 //    the group has had a leader for `agreementTimeoutMs`.
 // 3. If the limits still differ then, the server works with those in the log, and reports a warning.
 //
-// first-limits.ts handles the logs of release 0.1.0, which contain no limits.
+// first-limits.ts handles stored logs whose entries were applied with limits that the log does not record.
 import { causeText, defined, type Cancel, type Millis } from '@grp/core';
 import type { Impaired, Unready } from '../health/codes.ts';
 import { FirstLimits } from './first-limits.ts';
@@ -23,9 +22,9 @@ import {
 import type { OpenOptions } from './group-options.ts';
 import { differenceWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
-import type { RoleContext } from '../roles/role.ts';
+import type { InternalRoleContext } from '../roles/role.ts';
 
-type Context = Pick<RoleContext, 'raft' | 'clock' | 'logger' | 'dataDir' | 'fail' | 'noteReady'>;
+type Context = Pick<InternalRoleContext, 'raft' | 'clock' | 'logger' | 'dataDir' | 'fail' | 'noteReady'>;
 
 interface AgreedOptions extends LimitedParts {
   /** The name of the raft group. */
@@ -33,8 +32,8 @@ interface AgreedOptions extends LimitedParts {
   /** The limits in this server's options. If there are none, the server accepts whatever limits the log has. */
   readonly given: object | undefined;
   /**
-   * Set this if release 0.1.0 took the role's limits from each server's options. Entries from that release must be
-   * applied with those limits, which `FirstLimits` keeps.
+   * Set this if stored logs of the role may have been applied with the limits in each server's options. Their entries
+   * must be replayed with those limits, which `FirstLimits` keeps.
    */
   readonly wasGivenBefore?: boolean;
 }
@@ -152,16 +151,15 @@ export class AgreedLimits {
   }
 
   async #propose(): Promise<void> {
-    const { raft: groups, logger } = this.#context;
+    const { logger } = this.#context;
     this.#isProposing = true;
     try {
       const { raft, name: group } = this.group;
       // A new leader may not have applied the newest limits yet. The read waits until it has caught up.
       await raft.read(() => undefined);
-      if (this.#missing() === undefined) return;
-      this.#problem = (await groups().levelOf(group).raise(limitsLevel))?.problem;
+      this.#problem = undefined;
       const limits = this.#missing();
-      if (this.#problem !== undefined || limits === undefined) return;
+      if (limits === undefined) return;
       const changed = differing(limits, this.#state.limits).map((name) => `${name}=${limits[name]}`);
       await raft.propose(this.#state.entryFor(limits));
       logger.log('info', 'raft.limits', { group, changed: changed.join(' ') });

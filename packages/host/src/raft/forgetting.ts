@@ -107,10 +107,7 @@ async function forgetElsewhere(parts: ForgettingParts, group: JudgedGroup, node:
     try {
       return await askNode(requests, address, { ask: 'forget', group: name, node }, responseTimeoutMs);
     } catch (cause) {
-      // A server that accepts the connection and closes it without a response is assumed not to know this request.
-      obstacle = wasConnected(cause)
-        ? `${server} has an older release; run there: grp raft remove ${node} --group ${name}`
-        : `${server} was asked in vain: ${causeText(cause)}`;
+      obstacle = `${server} was asked in vain: ${causeText(cause)}`;
     }
   }
   // No server has responded. That matters only if the node is a server of the group, or may hold some of its files.

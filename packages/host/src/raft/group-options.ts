@@ -2,7 +2,7 @@
 import { defined } from '@grp/core';
 import type { MemorySize, SizedState } from '@grp/core/edge';
 import type { ManagedServer } from '@grp/raft/internal';
-import { votersMax, votersMin, type ConsistentState, type RunningServer } from '@grp/raft/protocol';
+import { votersMax, votersMin, type ConsistentState } from '@grp/raft/protocol';
 import type { DataDir } from '../data/data-dir.ts';
 import type { RaftContext } from '../options/options.ts';
 import type { Contacts } from './contacts.ts';
@@ -29,8 +29,6 @@ export interface OpenOptions extends ConsistentState {
    * way (default false).
    */
   readonly isBesideApi?: boolean | undefined;
-  /** The version of the commands, as reported to releases before 0.1.0, which have no format levels (default 1). */
-  readonly commandVersion?: number | undefined;
   /** Whether the server accepts commands from Raft clients on the Raft port, as `Forwarding` needs (default false). */
   readonly servesClients?: boolean | undefined;
   /**
@@ -52,8 +50,6 @@ export interface OpenOptions extends ConsistentState {
    * learners in a directory without a group id are taken to be an operator's choice, and stay learners.
    */
   readonly wasAlwaysAutomatic?: boolean | undefined;
-  /** Returns the servers of older releases that have asked to be added through the role's own protocol. */
-  readonly announced?: (() => readonly RunningServer[]) | undefined;
 }
 
 /** What a group gets from its host and its role. */
@@ -82,7 +78,7 @@ export function serverOptions(
   parts: GroupParts,
   { group, address, stateMachine }: Pick<ServerOptions, 'group' | 'address' | 'stateMachine'>,
 ): ServerOptions {
-  const { name, options, voterCount, announced, cacheBytesMax } = parts;
+  const { name, options, voterCount, cacheBytesMax } = parts;
   const { given } = options;
   const dataDir = parts.dataDir.folder;
   return {
@@ -93,7 +89,7 @@ export function serverOptions(
     hasSeeds: options.seeds.length > 0,
     voters: { min: fewestVoters(parts), max: voterCount ?? votersMax },
     neverVotes: given.neverVote,
-    wasAlwaysAutomatic: parts.wasAlwaysAutomatic ?? announced !== undefined,
+    wasAlwaysAutomatic: parts.wasAlwaysAutomatic === true,
     stateMachine,
     state: parts,
     sized: parts.sized,

@@ -99,16 +99,6 @@ export function slownessWarning(
 }
 
 /**
- * Warns that this server takes no snapshots, because its snapshot needs a higher format level than the group has. The
- * format level says which features the group's log and snapshots may use.
- */
-export function snapshotWarning({ level: { snapshotProblem } }: ReplicaConsistency): Impaired | undefined {
-  return snapshotProblem === undefined
-    ? undefined
-    : { code: 'snapshot-blocked', reason: `it takes no snapshot, so its log grows: ${snapshotProblem}` };
-}
-
-/**
  * The reason for a server that has found no other server of its group. It was started with seeds but without
  * `--expect`, so it can only join an existing group.
  */

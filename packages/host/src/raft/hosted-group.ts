@@ -45,10 +45,9 @@ import {
   type Readiness,
 } from './group-readiness.ts';
 import { foreignServerWarning, slownessWarning } from './group-reports.ts';
-import { logFolder, nodeFormat } from './identity.ts';
+import { logFolder, markSealed, nodeFormat } from './identity.ts';
 import { restoreDrafts } from './new-groups.ts';
 import { askNode, type NodeRequest, type ServerFacts } from './rpc.ts';
-import { sealUnlessPreview } from './sealing.ts';
 import { ownAddresses, ServerDirectory, type ServerAddresses } from './server-directory.ts';
 import { ServerShortcuts } from './server-shortcuts.ts';
 
@@ -72,11 +71,6 @@ export class HostedGroup extends ServerShortcuts {
   /** What group-readiness.ts needs to decide whether the server is ready, including the founder and the refusal. */
   readonly #readiness: Readiness;
   readonly #running = withResolvers<void>();
-  /**
-   * Whether the log comes from a preview (a release before 0.1.0), and the group had not yet switched to encrypted
-   * streams at startup. See sealing.ts.
-   */
-  #isUnsealedPreview = false;
   readonly #listeners: ((event: RaftEvent) => void)[] = [];
   /** The addresses of the other servers, according to the configuration that was on disk at startup. */
   remembered: readonly string[] = [];
@@ -196,14 +190,6 @@ export class HostedGroup extends ServerShortcuts {
     return this.#running.promise;
   }
 
-  /**
-   * Whether another server of the group might still run preview 1, which cannot encrypt Raft's streams. That release
-   * cannot take part in a group above format level 1.
-   */
-  get mayHavePreview(): boolean {
-    return this.#isUnsealedPreview && this.consistency.level.required === 1;
-  }
-
   /** Returns why the server cannot serve now, or undefined if it can. */
   notReady(): Unready | undefined {
     return notReady(this.#readiness);
@@ -217,11 +203,11 @@ export class HostedGroup extends ServerShortcuts {
     const { clock } = this.#parts;
     const { id, configuration } = this.raft.status();
     const others = configuration.voters.filter((voter) => voter !== id).map((voter) => this.manager.peer(voter));
-    // Estimate each voter's present time as the time that it reported plus the age of that report. A voter of release
-    // 0.1.0 reports no time, and is assumed to agree.
+    // Estimate each voter's present time as the time that it reported plus the age of that report.
     const aheadMs = others.map((peer) => {
       const reported = (peer?.facts as ServerFacts | undefined)?.wallMs;
-      return peer && (reported === undefined ? 0 : reported + clock.now() - peer.heardAt - clock.wallMs());
+      if (peer === undefined || reported === undefined) return undefined;
+      return reported + clock.now() - peer.heardAt - clock.wallMs();
     });
     return clockDoubt(aheadMs);
   }
@@ -257,15 +243,11 @@ export class HostedGroup extends ServerShortcuts {
    * @throws GrpError on a disk error
    */
   async start(): Promise<void> {
-    const { dataDir, options, logger, noteReady } = this.#parts;
+    const { options, noteReady } = this.#parts;
     const { server } = this;
     await makeFolder(this.#folder.path);
     await finishSwap(this.#folder); // Completes or discards an interrupted recovery.
-    this.#isUnsealedPreview = await sealUnlessPreview(this.#folder, {
-      keyring: options.keyring,
-      folder: dataDir.folder,
-      logger,
-    });
+    if (options.keyring !== undefined) await markSealed(this.#folder.path);
 
     const result = await this.#readiness.founder.start();
     if (result === 'founding') noteReady();
@@ -344,7 +326,7 @@ export class HostedGroup extends ServerShortcuts {
 
   #newServer(stateMachine: StateMachine): ManagedServer {
     const parts = this.#parts;
-    const { options, clock, random, logger, contacts, announced, noteReady } = parts;
+    const { options, clock, random, logger, contacts, noteReady } = parts;
     return new ManagedServer(
       {
         clock,
@@ -359,12 +341,10 @@ export class HostedGroup extends ServerShortcuts {
           return response;
         },
         // Where to look for other servers. `contacts` come from the seeds, the membership and the cluster file.
-        // `announced` are servers of older releases that have asked to be added through the role's own protocol.
         surroundings: () => ({
           contacts: contacts.addresses(),
           isLookingUp: contacts.isLookingUp(),
           members: this.#directory.addresses(),
-          announced: announced?.() ?? [],
           isDiskFull: parts.isDiskFull?.(),
         }),
         learn: (id, address) => this.#directory.heard(id, address),
@@ -404,11 +384,9 @@ export class HostedGroup extends ServerShortcuts {
 
   /** The part of this server's facts that comes from the node. `ManagedServer` supplies the rest. */
   #facts(): Partial<ServerFacts> {
-    const { commandVersion = 1, membership } = this.#parts;
     return {
       ...ownAddresses(this.#parts, this.#address),
-      commandVersion,
-      hasSwim: membership !== undefined,
+      hasSwim: this.#parts.membership !== undefined,
       wallMs: this.#parts.clock.wallMs(),
       firstLimits: this.firstLimits?.own(),
     };

@@ -22,6 +22,7 @@ import type { Router } from '../http/router.ts';
 import { inQuery, serve } from '../http/serve.ts';
 import { defaultPort } from '../roles/membership.ts';
 import type { RaftContext } from '../options/options.ts';
+import { encrypted } from '../network/encryption.ts';
 import { raftPort, type RoleStop } from '../network/ports.ts';
 import { tapStateMachine, type RecordedMessage, type Recorder } from '../data/record.ts';
 import { raftApi } from './api.ts';
@@ -32,7 +33,6 @@ import { HostedGroup } from './hosted-group.ts';
 import { decodeRequest, type NodeRequest, type ServerFacts } from './rpc.ts';
 import { RaftRequests, raftStatus } from './raft-requests.ts';
 import { replicate, type ReplicatedMachine } from './replicate.ts';
-import { raftStreams } from './sealing.ts';
 
 type Join = RaftNetwork['join'];
 
@@ -52,19 +52,7 @@ export class RaftHost {
     this.#budget = budgetOf(memoryLimits, options.given.raft?.memoryBudgetBytes);
     const resolve = async (address: string): Promise<readonly Address[]> =>
       (await parts.resolveSeeds([address], { defaultPort: defaultPort + raftPort.offset })).addresses;
-    const { keyring, handshakes } = options;
-    // "Sealing" encrypts the streams with the cluster key. A group that may still have a server of a preview release
-    // (before 0.1.0) can accept plaintext as well. See sealing.ts.
-    const sealing = {
-      keyring,
-      handshakes,
-      folder: context.dataDir?.folder,
-      plaintext: options.given.raftPlaintext,
-      mayHavePreview: (group: string) => this.#groups.get(group)?.mayHavePreview === true,
-      clock,
-      logger,
-    };
-    const ports = { ...raftStreams({ ...sealing, streams: network.streams }), clock, logger, resolve };
+    const ports = { streams: encrypted(context, network.streams), clock, logger, resolve };
     this.#network = recorder === undefined ? new RaftNetwork(ports) : new RecordedNetwork(ports, recorder);
     this.#network.requests.answer = (request) => this.#respond(request);
     this.#contacts = followContacts(context);

@@ -1,7 +1,4 @@
 // The base class of `HostedGroup`. It holds the members that merely delegate to the group's `ManagedServer`.
-//
-// Third-party roles reach these members through `host.groups()`, so they cannot be removed. Do not add more; new code
-// should use `group.server` directly.
 import { defined, type Millis } from '@grp/core';
 import type { Histogram } from '@grp/core/metrics';
 import type { MembershipStep, Raft } from '@grp/raft';
@@ -21,16 +18,6 @@ export abstract class ServerShortcuts {
   /** Tracks the group's format level and the version of its state machine, and compares its replicas. */
   get consistency(): ReplicaConsistency {
     return this.server.consistency;
-  }
-
-  /** @deprecated Use `manager`. */
-  get keeper(): GroupManager {
-    return this.manager;
-  }
-
-  /** @deprecated Use `consistency`. */
-  get overseer(): ReplicaConsistency {
-    return this.consistency;
   }
 
   /** The memory budget of the group's state. Undefined if the role does not report the size of its state. */

@@ -10,8 +10,8 @@ import { eventTypes, keyOf, utf8 } from '../bytes.ts';
 import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';
 import { PutRequest, RangeRequest } from '../messages.ts';
-import { defaultTtl, KvLease, withdraw, type Client } from './lease.ts';
-import { lateError, timed, resolveTtl, type BarrierOptions } from './options.ts';
+import { defaultTtlMs, KvLease, withdraw, type Client } from './lease.ts';
+import { lateError, timed, type BarrierOptions } from './options.ts';
 import { readAll } from './pages.ts';
 import { isQueued } from './queues.ts';
 import { rangeOfKeys } from './transactions.ts';
@@ -43,7 +43,7 @@ function rememberRound(client: Client, { name, waiting }: Barrier): void {
 
 /** Resolves when `count` processes, including this one, are waiting at the barrier at the same time. */
 export async function waitForAll(client: Client, name: string, count: number, options: BarrierOptions): Promise<void> {
-  const ttl = resolveTtl(options);
+  const { ttlMs = defaultTtlMs } = options;
   const waiting = new Set<string>();
   const barrier = { name, count, waiting, passed: lastRounds.get(client)?.get(name) };
   // If this process has not even seen its own key, the timeout is the fault of the store, not of missing processes.
@@ -52,7 +52,7 @@ export async function waitForAll(client: Client, name: string, count: number, op
       ? lateError(options.timeoutMs)
       : kvError('KV_BARRIER_TIMEOUT', { context: { name, count, waiting: waiting.size } });
   return timed(client.clock, options, timedOut, async (signal) => {
-    const lease = await KvLease.open(client, ttl === undefined ? defaultTtl : ttl, { signal }, name);
+    const lease = await KvLease.open(client, ttlMs, { signal }, name);
     const over = signal === undefined ? lease.signal : anySignal([signal, lease.signal]);
     const cancelWithdrawal = client.calls.onClose(() => void KvLease.end(lease));
     try {

@@ -42,12 +42,9 @@ export interface LeaderContext {
 export class KvElection {
   readonly name: string;
   readonly #client: Client;
-  /** Registers a term with the `Kv` as held by this process. `lasts` is true for the terms of `lead`. */
-  readonly #trackTerm: (term: Promise<KvLock>, lasts?: boolean) => Promise<KvLock>;
 
-  constructor(client: Client, name: string, note: (term: Promise<KvLock>, lasts?: boolean) => Promise<KvLock>) {
+  constructor(client: Client, name: string) {
     this.#client = client;
-    this.#trackTerm = note;
     this.name = name;
   }
 
@@ -59,7 +56,7 @@ export class KvElection {
   campaign(value: string | Uint8Array, options: Omit<LockOptions, 'value'> = {}): Promise<KvLock> {
     return this.#client.calls.run('kv.election.campaign', options, () => {
       const checked = checkOptions('election.campaign', options, campaignChecks);
-      return this.#trackTerm(acquire(this.#client, { name: this.name, permits: 1 }, { ...checked, value }));
+      return acquire(this.#client, { name: this.name, permits: 1 }, { ...checked, value });
     });
   }
 
@@ -75,15 +72,11 @@ export class KvElection {
   async lead(
     value: string | Uint8Array,
     work: (context: LeaderContext) => Promise<unknown>,
-    options: Omit<LockOptions, 'value' | 'wait' | 'waitMs' | 'timeoutMs'> = {},
+    options: Pick<LockOptions, 'ttlMs' | 'signal'> = {},
   ): Promise<void> {
     checkValue('election.lead', 'work', work, is.function);
-    const { signal, ttl, ttlMs, wait } = checkOptions<Pick<LockOptions, keyof typeof leadChecks>>(
-      'election.lead',
-      options,
-      leadChecks,
-    );
-    const own = { signal, ttl, ttlMs, wait, value: value === undefined ? '' : valueBytes(value) };
+    const { signal, ttlMs } = checkOptions('election.lead', options, leadChecks);
+    const own = { signal, ttlMs, value: value === undefined ? '' : valueBytes(value) };
     const { calls, clock } = this.#client;
     const isOver = (): boolean => signal?.aborted === true;
     let immediateReturns = 0;
@@ -91,9 +84,8 @@ export class KvElection {
     while (!isOver()) {
       let term: KvLock;
       try {
-        const isLongLived = true;
         term = await calls.run('kv.election.lead', own, () =>
-          this.#trackTerm(acquire(this.#client, { name: this.name, permits: 1 }, own), isLongLived),
+          acquire(this.#client, { name: this.name, permits: 1 }, own),
         );
       } catch (cause) {
         const code = codeOf(cause);

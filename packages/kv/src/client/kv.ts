@@ -14,7 +14,6 @@
 // A `Kv` ends when `close` is called or its backend stops. It then gives the calls in flight a short time to finish,
 // closes the backend, and calls `onClose`.
 import {
-  GrpError,
   systemClock,
   systemRandom,
   type Clock,
@@ -37,13 +36,11 @@ import {
   openChecks,
   reporterOf,
   waitChecks,
-  warnOnce,
   type OptionChecks,
 } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { AtRevision, KvBackend, KvMember, ReadOptions, WatchedEvents, WatchOptions } from '../backend.ts';
 import { pooledUtf8, valueBytes } from '../bytes.ts';
-import { kvConfig } from '../config.ts';
 import { kvError } from '../errors.ts';
 import { newKeyLeaseId } from '../leases.ts';
 import {
@@ -63,18 +60,15 @@ import { codeOf, observed, untilReturn, type OrReturn } from './following.ts';
 import { withToJson } from './json.ts';
 import { grantLease, KvLease, newEvents, type Client, type KvEvent } from './lease.ts';
 import { acquire, type KvLock } from './lock.ts';
-import { runOnce, type OnceOptions } from './once.ts';
 import {
   barrierChecks,
   checkName,
   clockCheck,
-  isSet,
-  leaseArguments,
+  leaseChecks,
   lockChecks,
   putChecks,
   readChecks,
   signalChecks,
-  resolveTtl,
   watchChecks,
   type BarrierOptions,
   type KvLeaseOptions,
@@ -123,9 +117,6 @@ const kvChecks: OptionChecks<KvOptions> = {
   ended: is.such('a promise', (value) => typeof (value as Partial<Promise<void>>).then === 'function'),
 };
 
-/** `once` warns of a possible deadlock after it has waited this long for a lock that its own process holds. */
-const ownLockWarningMs: Millis = 10_000;
-
 /**
  * How long the holder of a lock waits before it watches its key for deletion. Most locks are released sooner, and then
  * need no watch. If the server runs in this thread, watches are cheap and there is no delay.
@@ -159,12 +150,6 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   /** Runs the shutdown only once, and settles `closed`. `detached` keeps it from holding the caller's async context. */
   readonly #ending = detached(() => new Ending());
   readonly #onClose: () => Promise<void>;
-  /**
-   * The locks and election terms that this `Kv` holds, so that `once` can detect a deadlock. A "term" is the lock that
-   * the leader of an election holds. The value is true for a term of `KvElection.lead`, which is meant to last as long
-   * as the process.
-   */
-  readonly #held = new Map<KvLock, boolean>();
   #random: Random | undefined;
 
   constructor(backend: KvBackend, options: KvOptions = {}) {
@@ -260,14 +245,14 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   #read(keys: KvKeys, options: KvListOptions): Promise<AtRevision<readonly KeyValue[]>> {
-    const { local, revision = 0, limit = 0, keysOnly } = options;
+    const { local = false, revision = 0, limit = 0, keysOnly = false } = options;
     const numbers = { revision: whole('revision', revision), limit: whole('limit', limit) };
     const request = create(RangeRequest, {
       ...rangeOfKeys(keys),
       ...numbers,
       // This is etcd's name for a read from the server's own replica, which may be stale.
-      serializable: isSet(local),
-      keysOnly: isSet(keysOnly),
+      serializable: local,
+      keysOnly,
     });
     return readAll(this.#client, request, options);
   }
@@ -290,18 +275,16 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       ...flags,
     };
 
-    // `ttl` is in seconds, and comes from the option `ttlMs` or the deprecated `ttl`. 0 means no time to live.
-    const ttl = resolveTtl(checked) ?? 0;
-    if (ttl === 0) return (await this.#backend.execute({ case: 'put', value: request }, checked)).revision;
+    const { ttlMs } = checked;
+    if (ttlMs === undefined) return (await this.#backend.execute({ case: 'put', value: request }, checked)).revision;
     if (request.lease !== 0n) {
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'a key has a time to live or a lease, not both' } });
     }
-    if (checked.ttlMs === undefined) warnOfTtl();
-    return this.#putWithLease(request, ttl, checked);
+    return this.#putWithLease(request, ttlMs, checked);
   }
 
   /** Writes a key with a time to live, by granting it a lease of its own. `timeoutMs` covers all requests together. */
-  async #putWithLease(request: PutRequest, ttl: number, { signal, timeoutMs }: ReadOptions): Promise<number> {
+  async #putWithLease(request: PutRequest, ttlMs: Millis, { signal, timeoutMs }: ReadOptions): Promise<number> {
     const startedAt = this.#clock.now();
     const timeLeft = () => ({ signal, timeoutMs: timeoutMs && Math.max(0, startedAt + timeoutMs - this.#clock.now()) });
 
@@ -310,7 +293,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       // The id marks the lease as belonging to one key, so that the servers can remove it early once the key is gone.
       const lease = newKeyLeaseId(this.#random);
       try {
-        await grantLease(this.#backend, ttl, tries === 1 ? { signal, timeoutMs } : timeLeft(), lease);
+        await grantLease(this.#backend, ttlMs, tries === 1 ? { signal, timeoutMs } : timeLeft(), lease);
         return (await this.#backend.execute({ case: 'put', value: { ...request, lease } }, timeLeft())).revision;
       } catch (cause) {
         const code = codeOf(cause) ?? '';
@@ -360,9 +343,9 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
 
   /** `orReturn` extends a signal so that it also aborts when the consumer ends the iteration, even during a wait. */
   async *#watch(keys: KvKeys, options: KvWatchOptions, orReturn: OrReturn): AsyncGenerator<KvChanges, void, void> {
-    const { fromRevision, previous, signal } = checkOptions('kv.watch', options, watchChecks);
+    const { fromRevision, previous = false, signal } = checkOptions('kv.watch', options, watchChecks);
     const from = fromRevision === undefined ? undefined : Number(whole('fromRevision', fromRevision));
-    const range = { ...rangeOfKeys(keys), fromRevision: from, prevKv: isSet(previous) };
+    const range = { ...rangeOfKeys(keys), fromRevision: from, prevKv: previous };
     try {
       for await (const { revision, events } of this.#backend.watch(range, { signal: orReturn(signal) })) {
         if (events.length > 0) yield { revision, changes: events.map(changeOf) };
@@ -411,24 +394,20 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     }
   }
 
-  /**
-   * Creates a lease, which this process renews until the lease is closed.
-   * @param ttl an object with `ttlMs` and the options of the request, or the time to live in seconds
-   */
-  lease(ttl: KvLeaseOptions | number, options?: ReadOptions): Promise<KvLease> {
-    return this.#calls.run('kv.lease', leaseOptionsIn(ttl, options), () =>
-      KvLease.open(this.#client, ...leaseArguments('kv.lease', ttl, options)),
-    );
+  /** Creates a lease, which this process renews until the lease is closed. */
+  lease(options: KvLeaseOptions): Promise<KvLease> {
+    return this.#calls.run('kv.lease', options, () => {
+      const { ttlMs, ...wait } = checkOptions('kv.lease', options, leaseChecks);
+      return KvLease.open(this.#client, ttlMs, wait);
+    });
   }
 
   /** Like `lease`, but the lease is not renewed automatically. Returns its id and its time to live in seconds. */
-  grantLease(
-    ttl: KvLeaseOptions | number,
-    options?: ReadOptions,
-  ): Promise<{ readonly id: bigint; readonly ttl: number }> {
-    return this.#calls.run('kv.grantLease', leaseOptionsIn(ttl, options), () =>
-      grantLease(this.#backend, ...leaseArguments('kv.grantLease', ttl, options)),
-    );
+  grantLease(options: KvLeaseOptions): Promise<{ readonly id: bigint; readonly ttl: number }> {
+    return this.#calls.run('kv.grantLease', options, () => {
+      const { ttlMs, ...wait } = checkOptions('kv.grantLease', options, leaseChecks);
+      return grantLease(this.#backend, ttlMs, wait);
+    });
   }
 
   /**
@@ -467,7 +446,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
 
   /**
    * Acquires a lock, waiting until nobody else holds it. Use the result with `await using`, and stop the work when its
-   * `signal` aborts. Locks, elections and jobs with the same name wait for each other, even within one process. Do not
+   * `signal` aborts. Locks and elections with the same name wait for each other, even within one process. Do not
    * use that name for a barrier: the lock would wait for the processes at the barrier, and the barrier would count the
    * lock's holder and waiters as arrivals.
    * @throws GrpError KV_LOCK_TAKEN after `waitMs` or `timeoutMs`, or another code if the store refuses a request; the
@@ -476,7 +455,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   lock(name: string, options: LockOptions = {}): Promise<KvLock> {
     return this.#calls.run('kv.lock', options, () => {
       checkName('kv.lock', name);
-      return this.#trackHeld(acquire(this.#client, { name, permits: 1 }, checkOptions('kv.lock', options, lockChecks)));
+      return acquire(this.#client, { name, permits: 1 }, checkOptions('kv.lock', options, lockChecks));
     });
   }
 
@@ -486,46 +465,8 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       checkName('kv.semaphore', name);
       const semaphore = { name, permits: Number(whole('permits', permits, /* min */ 1)) };
       const checked = checkOptions('kv.semaphore', options, lockChecks);
-      return this.#trackHeld(
-        acquire(this.#client, semaphore, checked, semaphore.permits > 1 ? this.#queues : undefined),
-      );
+      return acquire(this.#client, semaphore, checked, semaphore.permits > 1 ? this.#queues : undefined);
     });
-  }
-
-  /**
-   * Runs a job in only one of several processes that call this at about the same time, such as a cron job in a cluster.
-   * If that process crashes, or if the job throws an error or returns false, another process runs the job. Returns true
-   * if this process has completed the job.
-   * @deprecated Use `openJobs` from `@grp/jobs`. Its `schedule` and `once` also make up for a missed run.
-   * @throws GrpError KV_NAME_HELD if this process leads an election of the same name with `lead` and the call has no
-   *   time limit; KV_LOCK_LOST, KV_UNAVAILABLE; the error of the job
-   */
-  once(name: string, given: OnceOptions, job: (lock: KvLock) => Promise<unknown>): Promise<boolean> {
-    return this.#calls.run('kv.once', given, () => this.#once(name, given, job));
-  }
-
-  async #once(name: string, given: OnceOptions, job: (lock: KvLock) => Promise<unknown>): Promise<boolean> {
-    checkName('kv.once', name);
-    const options = checkOptions('kv.once', given, { ...lockChecks, every: is.anything });
-    checkValue('kv.once', 'job', job, is.function);
-    // `every`, in seconds, becomes the time to live of a lease that is granted after the job. Check it before the job.
-    if (whole('every', typeof options.every === 'bigint' ? options.every : Math.ceil(options.every)) < 1n) {
-      throw kvError('KV_LEASE_TTL_INVALID', { context: { ttl: options.every, max: kvConfig.resolve().leaseTtlMax } });
-    }
-
-    const run = () => runOnce(this.#client, { ...options, name }, job);
-    const [ownLock, isLongLived] = [...this.#held].find(([lock]) => lock.name === name && lock.isHeld) ?? [];
-    const hasTimeLimit = [options.wait, options.waitMs, options.timeoutMs].some((ms) => ms !== undefined);
-    if (ownLock === undefined || hasTimeLimit) return run();
-
-    // This process holds the lock itself, and would wait for it without a limit. A term of `lead` is not expected to
-    // end, so that is a deadlock. Any other lock may still be released, so it only gets a warning after a while.
-    if (isLongLived === true) throw kvError('KV_NAME_HELD', { context: { name } });
-    const cancel = this.#clock.wakeAt(this.#clock.now() + ownLockWarningMs, () => {
-      const text = `The job ${name} waits for the lock ${name}, which this process itself holds. Give it another name.`;
-      if (ownLock.isHeld) process.emitWarning(text, { type: 'GrpWarning', code: 'KV_NAME_HELD' });
-    });
-    return run().finally(cancel);
   }
 
   /**
@@ -543,7 +484,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   /** Returns an election with this name. */
   election(name: string): KvElection {
     checkName('kv.election', name);
-    return new KvElection(this.#client, name, (term, isLongLived) => this.#trackHeld(term, isLongLived));
+    return new KvElection(this.#client, name);
   }
 
   /**
@@ -592,26 +533,6 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     };
     return this.#ending.end(() => detached(shutDown), error);
   }
-
-  /** Waits for a lock, and keeps it in `#held` until it is released or lost. */
-  async #trackHeld(acquiring: Promise<KvLock>, isLongLived = false): Promise<KvLock> {
-    const lock = await acquiring;
-    this.#held.set(lock, isLongLived);
-    lock.signal.addEventListener('abort', () => this.#held.delete(lock), { once: true });
-    return lock;
-  }
-}
-
-/** Warns about the option `ttl`. A program may reuse its lock's options for `put` without meaning the key to expire. */
-function warnOfTtl(): void {
-  const message = 'kv.put got the option ttl, so the key will be deleted after that many seconds.';
-  const error = new GrpError({ code: 'KV_OPTION_INVALID', kind: 'usage', message });
-  warnOnce(error, 'If the key should end, use ttlMs. Otherwise, leave ttl out.');
-}
-
-/** Picks the argument of `lease` or `grantLease` in which `Calls.run` looks for the signal. It is not validated yet. */
-function leaseOptionsIn(ttl: KvLeaseOptions | number, options: ReadOptions | undefined): unknown {
-  return typeof ttl === 'object' ? (options ?? ttl) : options;
 }
 
 /** Validates the options of a call that accepts only `signal` and `timeoutMs`. */
@@ -631,36 +552,4 @@ function hasSameEntries(
       return kv?.modRevision === modRevision && compareBytes(kv.key, key) === 0 && compareBytes(kv.value, value) === 0;
     })
   );
-}
-
-/**
- * The key that marks a run of a node-cron task stays for at least this many seconds. So hosts whose clocks differ by
- * less than this do not run the task twice.
- */
-const clockErrorMaxS = 3_600;
-
-/** The interface that node-cron uses before each run of a `distributed` task. */
-export interface RunCoordinator {
-  shouldRun(key: string, ttlMs: number): Promise<boolean>;
-}
-
-/**
- * Makes node-cron run each task in only one process of the cluster. Pass the result to `setRunCoordinator`, or as a
- * task's option `runCoordinator`. If that process crashes or the task fails, the run is not repeated.
- * @deprecated Use `openJobs` from `@grp/jobs`, which lets another process take over a run.
- * @example
- * cron.schedule('0 3 * * *', backup, { name: 'backup', distributed: true, runCoordinator: runCoordinator(kv) });
- */
-export function runCoordinator(kv: Kv): RunCoordinator {
-  checkValue('runCoordinator', 'kv', kv, is.objectWith('grantLease', 'txn'));
-  return {
-    // The key names the task and the time of the run. The first process that writes it runs the task.
-    async shouldRun(key, ttlMs) {
-      const run = `cron/${key}`;
-      const { id: lease } = await kv.grantLease(Math.max(clockErrorMaxS, Math.ceil(ttlMs / 1_000)));
-      const { succeeded } = await kv.txn({ if: [{ key: run, exists: false }], do: [{ put: run, value: '', lease }] });
-      if (!succeeded) await kv.revokeLease(lease);
-      return succeeded;
-    },
-  };
 }

@@ -83,8 +83,8 @@ export function newEvents(report: Report): Events<KvEvent> {
   return new Events((cause) => report(callbackError('A listener for "lost"', cause)), ['lost']);
 }
 
-/** The default TTL of a lock, election or barrier, in seconds. */
-export const defaultTtl = 10;
+/** The default TTL of a lock, election or barrier. */
+export const defaultTtlMs: Millis = 10_000;
 /** The holder gives up this fraction of the TTL early, because its clock may run more slowly than the servers'. */
 const marginPart = 0.1;
 const renewalsPerTtl = 3;
@@ -94,18 +94,17 @@ const latePart = 2 / 3;
 const withdrawalMs: Millis = 200;
 
 /**
- * Creates a lease that is not renewed automatically. `ttl` is in seconds. If `ID` is 0, a new id is chosen.
+ * Creates a lease that is not renewed automatically. The time to live is rounded up to whole seconds. If `ID` is 0, a
+ * new id is chosen.
  * @throws GrpError if the store refuses the request
  */
 export async function grantLease(
   backend: KvBackend,
-  ttl: number,
+  ttlMs: Millis,
   options?: ReadOptions,
   ID = 0n,
 ): Promise<{ readonly id: bigint; readonly ttl: number }> {
-  // JavaScript callers may pass other types. `Math.ceil` converts a string or null, but would throw for a bigint.
-  const isNumeric = typeof ttl === 'number' || typeof ttl === 'string' || ttl === null;
-  const request = create(LeaseGrantRequest, { ID, TTL: whole('the time to live', isNumeric ? Math.ceil(ttl) : ttl) });
+  const request = create(LeaseGrantRequest, { ID, TTL: whole('the time to live', Math.ceil(ttlMs / 1_000)) });
   const { value } = await backend.execute({ case: 'leaseGrant', value: request }, options);
   return withToJson({ id: value.ID, ttl: Number(value.TTL) });
 }
@@ -117,8 +116,6 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
   readonly id: bigint;
   /** The time to live that the store has granted. */
   readonly ttlMs: number;
-  /** @deprecated Use `ttlMs`. This property is in seconds. */
-  readonly ttl: number;
   readonly #client: Client;
   /** The name of the lock, election or barrier that uses this lease, if any. */
   readonly #name: string | undefined;
@@ -145,7 +142,6 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     this.#backend = backend;
     this.#clock = clock;
     this.id = granted.id;
-    this.ttl = granted.ttl;
     this.ttlMs = granted.ttl * 1_000;
     this.#validUntil = this.#deadlineFor(granted.askedAt);
     this.#watchTime();
@@ -161,14 +157,14 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
   }
 
   /**
-   * Creates a lease with a time to live of `ttl` seconds, and starts renewing it.
+   * Creates a lease, and starts renewing it.
    * @param name the lock, election or barrier that the lease is for
    * @throws GrpError if the store refuses the request
    */
-  static async open(client: Client, ttl: number, options: ReadOptions, name?: string): Promise<KvLease> {
+  static async open(client: Client, ttlMs: Millis, options: ReadOptions, name?: string): Promise<KvLease> {
     const { backend, clock } = client;
     let askedAt = clock.now();
-    const granted = await grantLease(backend, ttl, options);
+    const granted = await grantLease(backend, ttlMs, options);
 
     // The request may have been queued behind thousands of others. That delay uses up the TTL, so the lease could be
     // lost as soon as it is returned. Renew it first.

@@ -21,8 +21,8 @@ import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';
 import { PutRequest, RangeRequest, type Event, type KeyValue } from '../messages.ts';
 import { againMs, codeOf, nextChange } from './following.ts';
-import { defaultTtl, KvLease, withdraw, type Client, type KvLostEvent } from './lease.ts';
-import { lateError, timed, resolveTtl, resolveWaitMs, type LockOptions } from './options.ts';
+import { defaultTtlMs, KvLease, withdraw, type Client, type KvLostEvent } from './lease.ts';
+import { lateError, timed, type LockOptions } from './options.ts';
 import { readPages } from './pages.ts';
 import { isQueued, type Queues, type Semaphore } from './queues.ts';
 import { rangeOfKeys, buildTxnRequest, type KvCondition } from './transactions.ts';
@@ -150,10 +150,8 @@ export async function acquire(
   queues?: Queues,
 ): Promise<KvLock> {
   const { backend, calls, clock } = client;
-  const { value: givenValue = '' } = options;
+  const { value: givenValue = '', ttlMs = defaultTtlMs, waitMs = Infinity } = options;
   const value = valueBytes(givenValue);
-  const ttl = resolveTtl(options);
-  const waitMs = resolveWaitMs(options);
   const taken = (): Error => kvError('KV_LOCK_TAKEN', { context: { name } });
   // A timeout is reported as KV_LOCK_TAKEN if another holder has been seen, and as KV_UNAVAILABLE otherwise.
   let isTaken = false;
@@ -181,7 +179,7 @@ export async function acquire(
   };
 
   return timed(clock, options, timedOut, async (signal) => {
-    const lease = await KvLease.open(client, ttl === undefined ? defaultTtl : ttl, { signal }, name);
+    const lease = await KvLease.open(client, ttlMs, { signal }, name);
     // If the `Kv` closes during the wait, end the lease. That leaves the queue and interrupts the wait.
     const cancelWithdrawal = calls.onClose(() => void KvLease.end(lease));
     try {

@@ -4,7 +4,7 @@
 // does that.
 import type { Clock, Millis } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
-import { checkOptions, checkValue, is, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
+import { checkValue, is, required, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
 import type { ReadOptions, WatchOptions } from '../backend.ts';
 import { kvError } from '../errors.ts';
 
@@ -31,11 +31,6 @@ export interface KvPutOptions extends ReadOptions {
    * store may revoke early once the key has been replaced or deleted.
    */
   readonly ttlMs?: number | undefined;
-  /**
-   * @deprecated Use `ttlMs`. This option is in seconds, and emits a warning that the key will expire. With 0, the key
-   *   never expires.
-   */
-  readonly ttl?: number | undefined;
   /** The key is deleted when this lease ends. */
   readonly lease?: bigint | undefined;
 }
@@ -58,8 +53,6 @@ export interface KvLeaseOptions extends ReadOptions {
 export interface BarrierOptions {
   /** How long a crashed process keeps its place (default 10 s). It is rounded up to whole seconds. */
   readonly ttlMs?: number | undefined;
-  /** @deprecated Use `ttlMs`. This option is in seconds. */
-  readonly ttl?: number | undefined;
   /** Stops waiting and throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
   /** The time limit for the whole call (default: no limit). */
@@ -72,41 +65,36 @@ export interface LockOptions extends BarrierOptions {
   readonly value?: string | Uint8Array | undefined;
   /** How long to wait for other holders (default: no limit). With 0, the lock is taken only if it is free now. */
   readonly waitMs?: number | undefined;
-  /** @deprecated Use `waitMs`. This option is in seconds. */
-  readonly wait?: number | undefined;
 }
 
 export const clockCheck: Check = is.objectWith('now', 'wakeAt');
 export const randomCheck: Check = is.objectWith('nextU32');
 
-/** Whether a flag is on. JavaScript callers may pass 0 or 1 instead of a boolean. */
-export const isSet = (value: unknown): boolean => value === true || value === 1;
-const ttlMs = is.such('a number of milliseconds above 0', (value) => Number.isFinite(value) && Number(value) > 0);
-/** Checks the deprecated option `wait`. For compatibility, `null` and `false` are accepted, and mean 0. */
-const seconds = is.such(
-  'a number of seconds',
-  (value) => value === null || (['number', 'string', 'boolean'].includes(typeof value) && !Number.isNaN(Number(value))),
-);
+const ttlMs: Check = {
+  ...is.duration,
+  wanted: 'a number of milliseconds above 0',
+  holds: (value) => Number.isFinite(value) && Number(value) > 0,
+};
 
 export const readChecks: OptionChecks<KvListOptions> = {
   ...waitChecks,
-  local: is.flag,
+  local: is.boolean,
   revision: is.anything,
   limit: is.anything,
-  keysOnly: is.flag,
+  keysOnly: is.boolean,
 };
-export const putChecks: OptionChecks<KvPutOptions> = { ...waitChecks, lease: is.anything, ttlMs, ttl: is.anything };
+export const putChecks: OptionChecks<KvPutOptions> = { ...waitChecks, lease: is.anything, ttlMs };
+export const leaseChecks: OptionChecks<KvLeaseOptions> = { ...waitChecks, ttlMs: required(ttlMs) };
 export const signalChecks: OptionChecks<WatchOptions> = { signal: is.signal };
 export const watchChecks: OptionChecks<KvWatchOptions> = {
   ...signalChecks,
   fromRevision: is.anything,
-  previous: is.flag,
+  previous: is.boolean,
 };
-export const barrierChecks: OptionChecks<BarrierOptions> = { ...waitChecks, ttlMs, ttl: is.anything };
+export const barrierChecks: OptionChecks<BarrierOptions> = { ...waitChecks, ttlMs };
 export const campaignChecks: OptionChecks<Omit<LockOptions, 'value'>> = {
   ...barrierChecks,
   waitMs: is.timeout,
-  wait: seconds,
 };
 export const lockChecks: OptionChecks<LockOptions> = { ...campaignChecks, value: is.anything };
 
@@ -118,38 +106,6 @@ const nameCheck = is.such(
 /** Checks the name of a lock, election or barrier. A number is accepted too. @throws GrpError ARGUMENT_INVALID */
 export function checkName(call: string, name: string): void {
   checkValue(call, 'name', name, nameCheck);
-}
-
-/**
- * Normalizes the arguments of `kv.lease` and `kv.grantLease`, whose first argument is either a number of seconds or an
- * object with `ttlMs`. Returns the time to live in seconds, and the options of the request.
- * @throws GrpError ARGUMENT_INVALID, KV_REQUEST_INVALID
- */
-export function leaseArguments(
-  call: string,
-  first: number | KvLeaseOptions,
-  second: ReadOptions | undefined,
-): readonly [ttl: number, options: ReadOptions] {
-  const options = checkOptions(call, second, waitChecks);
-  if (typeof first !== 'object' || first === null) return [first, options];
-  const { ttlMs: given, ...own } = checkOptions(call, first, { ...waitChecks, ttlMs: is.anything });
-  if (given === undefined) throw invalid(`${call} needs the option ttlMs`);
-  checkValue(call, 'ttlMs', given, ttlMs);
-  return [given / 1_000, { ...options, ...own }];
-}
-
-/** Returns `ttlMs` or the deprecated `ttl`, in seconds. @throws GrpError KV_REQUEST_INVALID if both are set */
-export function resolveTtl(options: Pick<BarrierOptions, 'ttl' | 'ttlMs'>): number | undefined {
-  if (options.ttlMs === undefined) return options.ttl;
-  if (options.ttl !== undefined) throw invalid('it has both ttlMs and ttl');
-  return options.ttlMs / 1_000;
-}
-
-/** Returns `waitMs` or the deprecated `wait`, in milliseconds. @throws GrpError KV_REQUEST_INVALID if both are set */
-export function resolveWaitMs({ wait, waitMs }: LockOptions): Millis {
-  if (wait === undefined) return waitMs ?? Infinity;
-  if (waitMs !== undefined) throw invalid('it has both waitMs and wait');
-  return wait * 1_000;
 }
 
 /**
@@ -177,8 +133,4 @@ export async function timed<Result>(
 /** Creates the error for a call whose requests got no response in time. */
 export function lateError(timeoutMs: Millis | undefined): Error {
   return kvError('KV_UNAVAILABLE', { context: { problem: `no majority has responded within ${timeoutMs} ms` } });
-}
-
-function invalid(problem: string): Error {
-  return kvError('KV_REQUEST_INVALID', { context: { problem } });
 }

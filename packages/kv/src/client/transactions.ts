@@ -124,15 +124,7 @@ const meant = Object.fromEntries([
  */
 export function buildTxnRequest(given: KvTransaction): TxnRequest {
   checkValue('kv.txn', 'the transaction', given, anObject);
-  // An unknown property normally causes only a warning. An unknown array, however, probably holds conditions or steps
-  // under a wrong name, and running the transaction without them could write the wrong data.
-  const hasUnknownList = Object.entries(given).some(
-    ([name, list]) => !(name in transactionChecks) && Array.isArray(list),
-  );
-  const transaction = checkOptions('kv.txn', given, transactionChecks, {
-    meant,
-    unknown: hasUnknownList ? 'refuse' : 'warn',
-  });
+  const transaction = checkOptions('kv.txn', given, transactionChecks, { meant });
   return {
     compare: (transaction.if ?? []).flatMap(buildCompares),
     success: (transaction.do ?? []).map(buildRequestOp),

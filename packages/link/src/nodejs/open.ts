@@ -2,7 +2,6 @@ import type { Address } from '@grp/core';
 import { guardedLogger, is, nextTurn, reporterOf, secret, type Report } from '@grp/core/edge';
 import { openNetwork, sealStreams, type NetworkOptions } from '@grp/transport-udp';
 import {
-  checkHandshake,
   checkOpenOptions,
   Endpoints,
   keyringOf,
@@ -25,11 +24,8 @@ export interface OpenLinksOptions extends NetworkOptions {
   readonly config?: Partial<LinkSettings> | undefined;
   /** Whether to use TCP, on the same port number, for peers that get many messages. Default: false. */
   readonly streams?: boolean | undefined;
-  /**
-   * Whether to allow encrypted streams with peers that support only grp's older handshake instead of TLS. Such streams
-   * have no forward secrecy. Default: `accept`.
-   */
-  readonly oldHandshake?: 'accept' | 'refuse' | undefined;
+  /** Has no effect, because encrypted streams always use TLS. */
+  readonly oldHandshake?: 'refuse' | undefined;
 }
 
 /**
@@ -45,12 +41,11 @@ export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks>
   const checked = checkOpenOptions('openLinks', options, {
     keys: keysCheck,
     config: is.recordOf(is.anything),
-    streams: is.flag,
-    oldHandshake: secret(is.anything), // validated by `checkHandshake` below, which has its own error code
+    streams: is.boolean,
+    oldHandshake: is.oneOf('refuse'),
   });
-  const { keys, config, oldHandshake, streams: wantsStreams = false, ...given } = checked;
+  const { keys, config, oldHandshake: _, streams: wantsStreams = false, ...given } = checked;
   const { onError } = given;
-  checkHandshake(oldHandshake);
   const keyring = keyringOf(keys);
   // Streams are only an optimization, so a runtime that cannot encrypt them (Bun, Deno) falls back to datagrams.
   const usesStreams = wantsStreams && (keyring === undefined || runtimeWithoutTls() === undefined);
@@ -59,7 +54,7 @@ export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks>
     return new LinkDriver({
       transport: keyring === undefined ? transport : sealTransport({ transport, keyring }),
       ...(usesStreams && {
-        streams: keyring === undefined ? streams : sealStreams({ streams, keyring, oldHandshake, onError }),
+        streams: keyring === undefined ? streams : sealStreams({ streams, keyring, onError }),
       }),
       onError,
       ...(given.clock && { clock: given.clock }),

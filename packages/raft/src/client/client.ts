@@ -173,7 +173,7 @@ const portChecks: OptionChecks<RaftClientPorts> = {
   clock: required(clockCheck),
   random: randomCheck,
   resolve: is.function,
-  ownsStreams: is.flag,
+  ownsStreams: is.boolean,
   leader: is.function,
   ownStore: is.function,
 };

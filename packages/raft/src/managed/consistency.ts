@@ -36,7 +36,7 @@ export interface ConsistentState {
    * Can refuse a client's command before it is proposed. It is ignored if `versioned` is set, which has its own check.
    */
   readonly admit?: ReplicaGuard['admit'];
-  /** Needed if the state uses features above format level 1. */
+  /** Needed if the state depends on the entries that raise the format level. */
   readonly leveled?: LeveledState | undefined;
   readonly versioned?: VersionedState | undefined;
   /** How replicas are compared. By default, the bytes of responses are compared, and a difference is only a warning. */
@@ -89,7 +89,6 @@ export class ReplicaConsistency implements ReplicaGuard {
     this.level = new GroupLevel({ ...ports, state: leveled });
     this.versions = new GroupVersion({
       state: versioned ?? unversioned,
-      level: this.level,
       group: () => (isEmbedded === true ? undefined : group().name),
       raft,
       ask: (id, request) => this.#ask(id, request),
@@ -101,7 +100,6 @@ export class ReplicaConsistency implements ReplicaGuard {
       // States are compared only between servers with the same number here. The negative sign keeps digests that the
       // application calculates from being compared with the built-in ones.
       version: checked.hasOwnDigest === true ? -this.#known : this.#known,
-      level: this.level,
       group: () => group().name,
       raft,
       ask: async (id, check) => {

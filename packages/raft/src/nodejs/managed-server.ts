@@ -55,6 +55,8 @@ export interface ServerPorts {
   readonly ask: AskServer;
   /** Schedules a callback for the next turn of the event loop (default: the real event loop). */
   readonly defer?: (callback: () => void) => void;
+  /** The newest format level that this server reads. Only simulations set it, to try a rise beyond today's level. */
+  readonly newestLevel?: number;
   /**
    * Returns the addresses of other servers, and whatever else the owner knows without asking them. If `members` is left
    * out, it defaults to the addresses that the network has for the servers in the configuration.
@@ -444,16 +446,6 @@ export class ManagedServer {
     throw raftError('RAFT_STARTING', { context: { group: this.group, reason } });
   }
 
-  /** The first voters of the group. Empty unless this server was one of them. */
-  get #founders(): readonly ServerId[] {
-    return this.#identity?.bootstrap?.voters ?? [];
-  }
-
-  /** The highest format level that the operator allows. */
-  get #levelMax(): number {
-    return Number(this.#options.raft.config?.formatLevelMax) || Infinity;
-  }
-
   #newConsistency(): ReplicaConsistency {
     const { clock, logger, folder, onError, onFatal } = this.#ports;
     // Unlike the getter `raft`, this also works while the server is still checking its group.
@@ -469,11 +461,8 @@ export class ManagedServer {
       {
         group,
         isEmbedded: this.#isEmbedded,
-        founders: () => this.#founders,
-        // A level is not logged as a rise if the log is still empty, or if the first voters offered to begin at it.
-        isFirstLevel: (level) => !this.status()?.lastIndex || level <= this.manager.offeredLevel(this.#founders),
-        levelMax: this.#levelMax,
-        isDatabase: this.#options.state.onDisk !== undefined,
+        newestLevel: this.#ports.newestLevel ?? newestLevel,
+        levelMax: Number(this.#options.raft.config?.formatLevelMax) || Infinity,
         mark: folder.system.levelMark(folder.path),
         ask: (id, request, timeoutMs) => this.#askMember(id, request, timeoutMs),
         saveAlarm: (alarm) => folder.saveAlarm(alarm).catch(onFatal),
@@ -584,7 +573,7 @@ export class ManagedServer {
   async #openNow(identity: Identity, origin: Origin, signal?: AbortSignal): Promise<void> {
     const { clock, logger, folder, onOpen } = this.#ports;
     if (this.#isStopped) return;
-    await this.manager.identify(identity, origin, origin === 'stored' ? await folder.readMemory() : {}, this.#levelMax);
+    await this.manager.identify(identity, origin, origin === 'stored' ? await folder.readMemory() : {});
     this.consistency.check.resume(await folder.readAlarm());
     if (this.#isStopped) return;
 
@@ -679,13 +668,6 @@ export class ManagedServer {
     if (conflict !== undefined) this.#refusal = notReadyByConflict(conflict, group, dataDir);
     else {
       this.#refusal = isChecking ? { code: 'starting', reason: 'it asks the other nodes for their group' } : undefined;
-    }
-
-    // Each first voter of a new group offers a format level at which to begin. Once all offers are known, `firstLevel`
-    // returns the lowest. Until then it returns 1, for which `follow` does nothing.
-    const { level } = this.consistency;
-    if (this.#refusal === undefined && level.required < manager.offeredLevel(this.#founders)) {
-      level.follow(manager.firstLevel(this.#founders));
     }
 
     // An empty server takes the lineage of the group that has added it, even if it adopted a different one earlier.

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import type { Millis } from '@grp/core';
 import { inspectLog, newestLevel, type Log, type LogInspection } from '@grp/storage';
 import { raftError } from '../errors.ts';
-import { firstLevel, levelInEntry } from '../managed/level/rules.ts';
+import { levelInEntry, levelMin } from '../managed/level/rules.ts';
 import { groupKey } from '../managed/group/identity.ts';
 import { wireGroup } from '../managed/lineage.ts';
 import type { AskServer } from '../managed/rpc.ts';
@@ -51,10 +51,7 @@ export async function restoreInto(folder: ServerFolder, beginning: SnapshotBegin
   const { randomDigits, isVolume, makeFolder, removeFolder, renameFile, syncFolder } = folder.system;
   const lineage = randomDigits();
   const identity = { id: beginning.id, bootstrap: undefined, lineage };
-  // `firstLevel` is the format level (the set of log features) with which new groups begin. Only note it in `memory`,
-  // the server's file about its group, for the server to adopt once it runs. Enforcing it now would be too early,
-  // because the server may be started with a lower `formatLevelMax`.
-  const memory = { firstLevel };
+  const memory = { firstLevel: levelMin };
   const begin = (opened: Log): Promise<void> => beginFromSnapshot(opened, { ...randomOf(folder), ...beginning });
 
   try {

@@ -430,8 +430,7 @@ function openState<Command, Answer, Query, Result>(
     if (server().current !== undefined) fault(error); // during startup, `openRaft` rejects instead
   };
 
-  const levels = () => server().consistency.level;
-  const values = valueMachine(stateMachine, { codec, report: opening.report, onCorrupt, levels });
+  const values = valueMachine(stateMachine, { codec, report: opening.report, onCorrupt });
   return { values, fault };
 }
 

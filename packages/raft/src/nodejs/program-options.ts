@@ -94,7 +94,7 @@ const optionChecks: OptionChecks<AnyOptions<unknown, unknown, unknown, unknown>>
   dataDir: is.name,
   folder: is.string,
   stateMachine: is.anything,
-  autopilot: is.flag,
+  autopilot: is.boolean,
   memory: memoryCheck,
   codec: codecCheck,
   bind: is.string,

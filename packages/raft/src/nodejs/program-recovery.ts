@@ -206,7 +206,7 @@ async function captureState(stateMachine: StateMachine): Promise<() => void | Pr
 function offlineMachine(options: CheckedOptions<unknown, unknown, unknown, unknown>): ValueMachine {
   const { stateMachine, codec = jsonCodec, onError, logger } = options;
   const report = reporterOf({ onError, logger: guardedLogger(logger) }, 'raft.error');
-  return valueMachine(stateMachine, { codec, report, levels: () => ({ obtain: async () => undefined }) });
+  return valueMachine(stateMachine, { codec, report });
 }
 
 /**

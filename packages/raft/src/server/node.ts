@@ -143,7 +143,7 @@ const optionChecks: OptionChecks<RaftOptions> = {
     outgoing: is.listOf(nameCheck),
     learners: is.listOf(nameCheck),
   }),
-  clients: is.flag,
+  clients: is.boolean,
   overseer: is.objectWith('attach'),
   budget: is.objectWith('attach', 'propose'),
   onDisk: is.objectWith('resume'),

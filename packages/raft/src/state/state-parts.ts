@@ -67,20 +67,13 @@ export function onePart(state: unknown): Parts {
   return { next: () => values.next(), end() {} };
 }
 
-/**
- * Encodes a snapshot in the parts format, and yields it in pieces of about 64 KiB. Awaits `before` first, which lets
- * the caller delay the snapshot or make it fail.
- */
+/** Encodes a snapshot in the parts format, and yields it in pieces of about 64 KiB. */
 export async function* writeParts(
   { level = extendedLevel, version, isInParts, applied }: PartsHeader,
   parts: Parts,
-  {
-    encode,
-    before,
-  }: { readonly encode: (value: unknown) => Uint8Array | Promise<Uint8Array>; readonly before: () => Promise<void> },
+  encode: (value: unknown) => Uint8Array,
 ): AsyncGenerator<Uint8Array> {
   try {
-    await before();
     let writer = new ByteWriter(4_096).raw(magic);
     writer.raw(Uint8Array.of(level, version >> 8, version & 0xff, Number(isInParts)));
     if (applied !== undefined) {
@@ -88,9 +81,7 @@ export async function* writeParts(
       writer.u32(frame.length).raw(frame);
     }
     for (let next = await parts.next(); next.done !== true; next = await parts.next()) {
-      const encoded = encode(next.value);
-      // Avoid a needless `await`, during which the codec could be called again and reuse its buffer.
-      const bytes = ArrayBuffer.isView(encoded) ? encoded : await encoded;
+      const bytes = encode(next.value);
       writer
         .u32(bytes.length + 1)
         .varint(kinds.value)

@@ -36,13 +36,7 @@ import type { CheckedState } from '../managed/check/rules.ts';
 import { codecCheck, commandBytes } from '../checks.ts';
 import { answerLost, resultNotKept, raftError } from '../errors.ts';
 import type { VersionedState } from '../managed/level/group-version.ts';
-import {
-  levelInEntry,
-  versionInEntry,
-  versionMax,
-  type LeveledState,
-  type LevelRefusal,
-} from '../managed/level/rules.ts';
+import { levelInEntry, versionInEntry, versionMax, type LeveledState } from '../managed/level/rules.ts';
 import type {
   DatabaseMembers,
   PiecePlace,
@@ -74,13 +68,13 @@ interface ValueMachineOptions {
   /** The format of responses. The default is the format that `RaftClient` reads. */
   readonly answers?: AnswerFormat;
   /**
-   * Returns the object that raises the group's format level. Without it, the machine can have neither versions nor a
-   * state on disk, and a snapshot is a single plain value.
+   * For a server that knows no format levels, as one of `createRaft`. The machine can then have neither versions nor a
+   * state on disk, and a snapshot is a single plain value (default false).
    */
-  readonly levels?: () => { obtain(level: number): Promise<LevelRefusal | undefined> };
+  readonly isPlain?: boolean;
 }
 
-/** The first byte of a response in the default format. Clients of release 0.1.0 treat `lost` as a refusal, too. */
+/** The first byte of a response in the default format. */
 const marks = { done: 0, refused: 1, lost: 2 } as const;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -99,7 +93,7 @@ export function typedStateMachine<Command, Answer, Query = Command, Result = Ans
   checkValue('typedStateMachine', 'codec', codec, codecCheck);
   // Errors become process warnings until a server calls the hidden method `reportsTo` with its own reporter.
   let report: Report = warn;
-  const { stateMachine } = valueMachine(machine, { codec, report: (error) => report(error) });
+  const { stateMachine } = valueMachine(machine, { codec, report: (error) => report(error), isPlain: true });
   return Object.assign(stateMachine, { [reportsTo]: (serverReport: Report) => void (report = serverReport) });
 }
 
@@ -141,14 +135,14 @@ export function valueMachine<Command, Answer, Query, Result>(
   machine: VersionedStateMachine<Command, Answer, Query, Result>,
   options: ValueMachineOptions,
 ): ValueMachine<Result, Query> {
-  const { codec, report, answers = markedResults, levels } = options;
+  const { codec, report, answers = markedResults, isPlain = false } = options;
   const isJson = codec === jsonCodec;
   const encode = isJson ? lenientJson(report) : (value: unknown) => encoded(value, codec);
   // A machine without `snapshot` or `restore` can run, but each attempt to take a snapshot fails with this error.
   const incompleteError = lackOf(machine);
   if (incompleteError !== undefined) report(incompleteError);
 
-  const declared = levels === undefined ? undefined : declaredVersion(machine, report);
+  const declared = isPlain ? undefined : declaredVersion(machine, report);
   // The state's current format level and version, and the newest version that this code knows. Log entries and restores
   // update the first two.
   const numbers: Numbers = { level: 1, version: 1, known: declared ?? 1 };
@@ -168,7 +162,7 @@ export function valueMachine<Command, Answer, Query, Result>(
 
   const stateMachine: StateMachine = {
     apply(bytes, index) {
-      const version = levels === undefined ? undefined : versionInEntry(bytes);
+      const version = isPlain ? undefined : versionInEntry(bytes);
       // The entries that raise the version or the format level look like commands, but `apply` must not see them.
       if (version === undefined && levelInEntry(bytes) === undefined) {
         return onDisk?.skips(index) === true ? onDisk.lostAnswer : commands.apply(bytes, index);
@@ -188,7 +182,7 @@ export function valueMachine<Command, Answer, Query, Result>(
     // An application that was written for an earlier release may call this without a position.
     restore: (piece, position?: PiecePlace) =>
       snapshots.read(piece, position ?? { isFirst: true, isLast: true }) as void,
-    ...(levels && { inPieces: true }),
+    ...(!isPlain && { inPieces: true }),
   };
 
   return {
@@ -200,9 +194,6 @@ export function valueMachine<Command, Answer, Query, Result>(
       // difference is only reported.
       isStrict: declared !== undefined,
       outcome: commands.outcome,
-      // In an older release, a custom codec might decode the entry that starts a comparison as if it were a command.
-      // With such a codec, states are therefore compared only once the format level has excluded those releases.
-      needsLevel: !isJson,
       ...(incompleteError === undefined && { digests: () => computeDigests(captureState(), codec) }),
       ...(digest && { digests: ownDigests(digest, report), hasOwnDigest: true }),
       // The state already had the entries up to this index at startup, so this server has no digests for them.
@@ -231,8 +222,8 @@ function guardedCalls<Command, Answer, Query, Result>(
     readonly numbers: Numbers;
   },
 ) {
-  const { report, onCorrupt = report, levels, answers, versionArgument, numbers } = ports;
-  const { appliedIndex, isFatal, isCorruption, digest } = databaseMembers(machine, report, levels !== undefined);
+  const { report, onCorrupt = report, isPlain = false, answers, versionArgument, numbers } = ports;
+  const { appliedIndex, isFatal, isCorruption, digest } = databaseMembers(machine, report, !isPlain);
   const guard: CorruptionGuard = new CorruptionGuard(isCorruption, (error) => {
     onDisk?.markCorrupt();
     onCorrupt(error);

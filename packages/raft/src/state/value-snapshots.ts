@@ -3,16 +3,12 @@
 // The application's `snapshot` returns its whole state, or yields it as several values, called "parts". The encoded
 // bytes travel in "pieces", whose boundaries have no meaning. The state's "version" is the application's schema number.
 //
-// Servers of different releases can share a group, so a snapshot uses the oldest format that can hold the state. The
-// group's "format level" (ADR 20) says which formats all of its servers can read:
+// A snapshot uses the simplest format that can hold the state. Formats are numbered by "format level" (ADR 20):
 //
 // - Level 1: a single value in plain JSON, or in the encoding of the application's codec.
 // - Level 4 (`extendedLevel`): JSON that can also hold a `Map`, a `Set` or a `BigInt`. This level also allows the parts
 //   format (state-parts.ts), which is needed for a state in parts, a version above 1, or a state on disk.
 // - Level 6 (`typedArrayLevel`): JSON that can also hold typed arrays.
-//
-// A snapshot that needs a higher level than the group has is held back until the level has been raised. It fails if
-// that is not possible, for example because a server runs an older release.
 //
 // A state on disk survives a restart, and may already contain everything in the server's own snapshot. Its snapshots
 // therefore begin with an "applied index", the index of their last command. If `onDisk.keepsState` accepts that index,
@@ -20,18 +16,9 @@
 import { jsonCodec, type Codec } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { isThenable, tagOf } from '@grp/core/edge';
-import {
-  checkPlainState,
-  decodeState,
-  encodeState,
-  extendedLevel,
-  levelOfState,
-  stateLevelAt,
-  typedArrayLevel,
-} from '@grp/core/wire';
+import { checkPlainState, decodeState, encodeState, extendedLevel, levelOfState, stateLevelAt } from '@grp/core/wire';
 import { decoded, encoded, failureOf } from './callbacks.ts';
 import { raftError } from '../errors.ts';
-import type { GroupLevel } from '../managed/level/group-level.ts';
 import type { DiskState } from './disk-state.ts';
 import type { PiecePlace, SnapshotPieces } from './state-machine.ts';
 import { onePart, PartsFeed, partsOf, PartsReader, writeParts, type Parts, type PartsHeader } from './state-parts.ts';
@@ -56,12 +43,8 @@ export function checkKnown(version: number, { known }: Numbers): void {
 
 interface SnapshotPorts {
   readonly codec: Codec;
-  /**
-   * Returns the object that manages the group's format level. `required` is the level that this server enforces,
-   * `obtain` raises the level or returns why it cannot, and `blockSnapshot` records that a snapshot has failed for that
-   * reason. Without `levels`, a snapshot is always a single plain value.
-   */
-  readonly levels?: () => Pick<GroupLevel, 'obtain'> & Partial<Pick<GroupLevel, 'required' | 'blockSnapshot'>>;
+  /** A snapshot is always a single value of level 1 (default false). */
+  readonly isPlain?: boolean;
   /** Calls the application's `restore`. */
   readonly restore: (state: unknown) => unknown;
   readonly onDisk?: Pick<DiskState, 'appliedIndex' | 'keepsState'> | undefined;
@@ -108,9 +91,9 @@ export class ValueSnapshots {
    * @param state the result of the application's `snapshot`
    */
   write(state: unknown): Uint8Array | SnapshotPieces {
-    const { codec, levels, onDisk } = this.#ports;
+    const { codec, isPlain, onDisk } = this.#ports;
     const { level, version } = this.#numbers;
-    if (levels === undefined) {
+    if (isPlain) {
       if (codec === jsonCodec) checkPlainState(state);
       return encoded(state, codec);
     }
@@ -120,39 +103,25 @@ export class ValueSnapshots {
     if (codec !== jsonCodec) return encoded(state, codec);
 
     // Passing `level` prevents a return to an older format, even if the state would now fit into it.
-    const snapshot = encodeState(state, level, levels().required);
-    return snapshot.level === 1 ? snapshot.bytes : this.#yieldAtLevel(snapshot.bytes, snapshot.level);
+    return encodeState(state, level).bytes;
   }
 
   /** Writes a snapshot in the parts format. If `parts` is undefined, `state` becomes its only value. */
   #writeParts(state: unknown, parts: Parts | undefined): SnapshotPieces {
-    const { codec, levels, onDisk } = this.#ports;
-    let level = Math.max(extendedLevel, stateLevelAt(this.#numbers.level));
+    const { codec, onDisk } = this.#ports;
+    const level = Math.max(extendedLevel, stateLevelAt(this.#numbers.level));
     const { version } = this.#numbers;
     const header = { level, version, isInParts: parts !== undefined, applied: onDisk?.appliedIndex() };
-    // `writeParts` awaits `before` before it writes the header.
-    const why = onDisk === undefined ? 'has a version' : 'is on disk';
-    const before = (): Promise<void> => this.#awaitLevel(header.level, header.isInParts ? 'is in parts' : why);
-
-    // These two values affect only the warnings that `encodeState` gives about the state.
-    const groupLevel = Math.max(level, levels?.().required ?? typedArrayLevel);
     const isExport = onDisk !== undefined;
     const encode = (value: unknown): Uint8Array =>
       codec === jsonCodec
-        ? encodeState(value, /* lowest level */ 1, groupLevel, { isExport }).bytes
+        ? encodeState(value, /* lowest level */ 1, undefined, { isExport }).bytes
         : encoded(value, codec);
-    // The header is written before the parts are known. If a later part needs a higher level, because it contains a
-    // typed array, that part has to wait for the level to rise.
-    const whenAllowed = (bytes: Uint8Array): Uint8Array | Promise<Uint8Array> => {
-      if (this.#levelOf(bytes) <= level) return bytes;
-      level = this.#levelOf(bytes);
-      return this.#awaitLevel(level).then(() => bytes);
-    };
 
-    if (parts !== undefined) return writeParts(header, parts, { encode: (part) => whenAllowed(encode(part)), before });
+    if (parts !== undefined) return writeParts(header, parts, encode);
     // Encode a whole state now, because later commands will change it while the snapshot is waiting to be written.
     const encodedState = onePart(new Uint8Array(encode(state)));
-    return writeParts(header, encodedState, { encode: (bytes) => whenAllowed(bytes as Uint8Array), before });
+    return writeParts(header, encodedState, (bytes) => bytes as Uint8Array);
   }
 
   /** Returns the format level that an encoded value needs. The bytes of a custom codec need only level 1. */
@@ -246,29 +215,5 @@ export class ValueSnapshots {
   #finishRestore(): void {
     this.#restoring?.resolve();
     [this.#restoring, this.#feed] = [undefined, undefined];
-  }
-
-  /** Yields `bytes` once the group has reached the format level that they need. */
-  async *#yieldAtLevel(bytes: Uint8Array, level: number): AsyncGenerator<Uint8Array> {
-    await this.#awaitLevel(level);
-    yield bytes;
-  }
-
-  /**
-   * Waits until the group has reached a format level. From then on, an older release that cannot read the snapshot can
-   * neither receive it nor open this server's directory.
-   * @param why completes the sentence "the state ..." in the error
-   * @throws Error if the level cannot be raised
-   */
-  async #awaitLevel(
-    level: number,
-    why = level === typedArrayLevel ? 'has a typed array' : 'has a Map, a Set or a BigInt',
-  ): Promise<void> {
-    const refusal = await this.#ports.levels?.().obtain(level);
-    if (refusal === undefined) return;
-
-    const problem = `the state ${why}, and ${refusal.problem}`;
-    this.#ports.levels?.().blockSnapshot?.(level, problem);
-    throw new Error(problem);
   }
 }

@@ -10,8 +10,7 @@ const states = { whole: () => ({ a: 1 }), parts: () => [1, new Set([2])].values(
 function machineWith(snapshot: () => unknown) {
   const restored: unknown[] = [];
   const machine = { version: 2, apply() {}, snapshot, restore: (...args: unknown[]) => void restored.push(...args) };
-  const levels = () => ({ obtain: async () => undefined });
-  return { restored, ...valueMachine(machine, { codec: jsonCodec, report() {}, levels }).stateMachine };
+  return { restored, ...valueMachine(machine, { codec: jsonCodec, report() {} }).stateMachine };
 }
 
 test.each([

@@ -1,6 +1,6 @@
 import { decodeState, encodeState } from '@grp/core/wire';
 import { readFileSync } from 'node:fs';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 
 const head = Buffer.from('ff6772702d737461746504', 'hex');
 const golden = Buffer.concat([
@@ -27,7 +27,7 @@ test('a state of level 6 is written and read as in the golden file, and the leve
   expect([5, 6].map((level) => encodeState({}, level).level)).toEqual([4, 6]);
 });
 
-test('a plain state stays the JSON of 0.1.0 until the level has risen', () => {
+test('a plain state stays plain JSON until the level has risen', () => {
   const plain = { text: '$n1' };
   expect(encodeState(plain)).toEqual({ bytes: new TextEncoder().encode('{"text":"$n1"}'), level: 1 });
   expect(decodeState(encodeState(plain).bytes)).toEqual({ state: plain, level: 1 });
@@ -42,15 +42,6 @@ test('NaN and Infinity survive, and need level 4', () => {
   expect(Buffer.from(encodeState(numbers).bytes)).toEqual(Buffer.concat([head, Buffer.from(text)]));
   expect(decodeState(encodeState(numbers).bytes).state).toEqual(numbers);
   expect(encodeState([Number.NaN]).level).toBe(4);
-});
-
-test('a value that raises the level of a group is named in one warning', () => {
-  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => spy.mockRestore());
-  encodeState({ users: new Map() }, 1, 4);
-  encodeState({ plain: 1 }, 1, 1);
-  for (const name of ['a', 'b']) encodeState({ [name]: { lowestBid: Infinity } }, 1, 3);
-  expect(spy.mock.calls.map(([message]) => message)).toEqual([expect.stringContaining('a.lowestBid is Infinity')]);
 });
 
 test('a state is refused if a part would be lost, and so is a snapshot of a newer level', () => {

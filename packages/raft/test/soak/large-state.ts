@@ -62,7 +62,6 @@ async function run(megabytes: number, folder: string, children: ChildProcess[]):
   const [away, ...others] = await Promise.all([start(0), start(1), start(2)]);
   const client = connectRaft<number>({ servers: Object.values(servers), timeoutMs: 60_000 });
   await client.propose(0);
-  await ask(others[0], 'snapshot'); // raises the format level while all servers run
   await untilReported(others[0], ({ snapshotIndex }) => snapshotIndex > 0);
   away.kill('SIGKILL');
   for (let count = 0; count < megabytes; count++) await client.propose(1);

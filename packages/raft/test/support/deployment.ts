@@ -101,8 +101,7 @@ export class Deployment {
     const made = (this.#code.get(id) as Code | StoreCode)(host);
     const machine = made as Server['machine'];
     const report = (error: GrpError): void => void this.errors.push(error);
-    const levels = () => server.consistency.level;
-    const values = 'stateMachine' in made ? made : valueMachine(made, { codec: jsonCodec, report, levels });
+    const values = 'stateMachine' in made ? made : valueMachine(made, { codec: jsonCodec, report });
     const addresses = () => Object.fromEntries(names.map((name) => [name, this.world.address(name, port)]));
     const onFatal = (cause: unknown): void => void (app.fault ??= cause);
     const config = { snapshotEntries: 10 + 7 * names.indexOf(id), trailingEntries: 2, chunkBytes: 20_000 };
@@ -141,7 +140,6 @@ export class Deployment {
     const oldFacts = { node: id, id, peer: this.world.address(id, port), wantsIn: false, formatLevel: 3 };
     network.requests.answer = (bytes) => (this.old.has(id) ? jsonCodec.encode(oldFacts) : answer!(bytes));
 
-    // The directory is that of a release whose groups begin at format level 1, so that the level has to rise.
     const start = async (): Promise<void> => {
       if ((await folder.readIdentity()) === undefined) {
         const identity = { id, bootstrap: { voters: names, addresses: addresses() } };

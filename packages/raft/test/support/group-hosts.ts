@@ -7,6 +7,7 @@ import { openLog } from '@grp/storage';
 import { simulatedFolder, simulatedServer, type SimulatedServer } from '@grp/testkit/simulated-raft';
 import type { LevelMarks } from '@grp/testkit/simulated-system';
 import { createRaft, type Raft, type RaftStatus, type StateMachine } from '../../src/index.ts';
+import { levelMin } from '../../src/managed/level/rules.ts';
 import { statusOf } from '../../src/managed/status.ts';
 import { firstIdentity, type FounderOptions } from '../../src/nodejs/founder.ts';
 import type { ManagedServer } from '../../src/nodejs/managed-server.ts';
@@ -309,6 +310,7 @@ export class Platform {
         nodes,
         founder: this.#founderOptions(name, flags),
         ports: {
+          newestLevel: levelMin + 1,
           surroundings: () => ({
             contacts: nodes().map(([, address]) => address),
             isDiskFull: this.#fullDisks.has(name),

@@ -8,7 +8,7 @@ import { Platform, type Flags, type GroupHost } from './group-hosts.ts';
 
 const writeEveryMs = 500;
 /** The node `a` of each deployment holds this format level. */
-const heldLevel = 3;
+const heldLevel = 6;
 
 /** A check has failed, or the deployment has not done in time what it should. */
 class Violation extends Error {

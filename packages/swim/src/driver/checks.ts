@@ -14,7 +14,7 @@ export const tagsCheck: Check = is.recordOf(
   is.such('a string', (value) => value === undefined || value === null || textCheck.holds(value)),
 );
 export const seedsCheck: Check = is.listOf(is.string);
-export const joinChecks: OptionChecks<JoinOptions> = { ...waitChecks, keepTrying: is.flag };
+export const joinChecks: OptionChecks<JoinOptions> = { ...waitChecks, keepTrying: is.boolean };
 
 /** Accepts a number of any size, because the query code clamps it to the valid range. */
 const amount = is.numeric(is.number({ min: -Infinity, max: Infinity }));
@@ -54,7 +54,7 @@ export const queryChecks: OptionChecks<QueryOptions & WaitOptions> = {
   payload: is.bytes,
   names: is.listOf(is.string),
   tags: tagsCheck,
-  acknowledge: is.flag,
+  acknowledge: is.boolean,
   relayCount: amount,
 };
 

@@ -181,12 +181,12 @@ export const clientChecks: OptionChecks<TrackerClientOptions> = {
   signer: required(is.objectWith('sign')),
   crypto: required(cryptoCheck),
   nickToken: secret(shortString),
-  reserve: is.flag,
+  reserve: is.boolean,
   // The length is not checked here. A key of the wrong length fails the comparison with the tracker's key later.
   trackerKey: secret(is.bytes),
-  yields: is.flag,
-  recreate: is.flag,
-  enforcesModeration: is.flag,
+  yields: is.boolean,
+  recreate: is.boolean,
+  enforcesModeration: is.boolean,
   config: configCheck,
 };
 

@@ -1,18 +1,16 @@
-// The interface between an encrypted stream (stream.ts) and its encryption, which is either TLS (tls.ts) or the old
-// handshake (old-handshake.ts). The "dialer" is the side that connects, and the "acceptor" is the other side.
+// The interface between an encrypted stream (stream.ts) and its encryption (tls.ts). The "dialer" is the side that
+// connects, and the "acceptor" is the other side.
 
 /**
  * Why this side refuses a stream:
  * - `no-key`: the peer has none of our keys.
  * - `altered`: bytes of the stream were changed in transit.
- * - `old-handshake`: the peer has a key but does not support TLS, and this side requires it.
- * - `downgrade`: the peer supports TLS, but has fallen back to the old handshake because its first connection was cut.
+ * - `old-handshake`: the peer has begun version 1 of the handshake, which does not use TLS.
  */
-export type Refusal = 'no-key' | 'altered' | 'old-handshake' | 'downgrade';
+export type Refusal = 'no-key' | 'altered' | 'old-handshake';
 
 /** The encryption of one connection: a handshake, in which both sides prove that they have a key, and then records. */
 export interface Session {
-  readonly kind: 'tls' | 'old';
   /** Encrypted bytes have arrived on the connection. */
   onData(bytes: Uint8Array): void;
   /** The peer has ended its side of the connection. */

@@ -12,46 +12,28 @@
 //    owner has paused the stream.
 // 3. Closing (`#closeReason` is set). Nothing more is delivered. Once the inner connection has closed, `#finish` calls
 //    the owner's `onClose`.
-//
-// An old release of grp without TLS closes a TLS connection without sending a byte. When that happens, an outgoing
-// stream dials a second connection with that release's "old handshake", if this is allowed. The owner does not notice
-// the retry.
 import type { Address, ByteStream, Cancel, Clock, Millis, StreamEnd, StreamHandlers } from '@grp/core';
 import { writtenBytes } from '../edge.ts';
 import { noBytes, type Refusal, type Session, type SessionEvents } from './session.ts';
-import { tlsMark } from './tls.ts';
 
 /** What the streams of one port share. */
 export interface SealingPort {
   readonly clock: Clock;
-  /** Called when a handshake has succeeded. Returns a function that the stream calls when it closes. */
-  opened?(kind: Session['kind'], peer: Address): Cancel;
   /** Called when an incoming stream has passed the handshake, so that the port can hand it to the application. */
   proven(stream: SealedStream): void;
-  /** Called when a stream has closed, or has turned out to be unencrypted and was handed over to other handlers. */
+  /** Called when a stream has closed. */
   closed(stream: SealedStream): void;
   /** Called when this side rejects a stream, for example because the peer has none of our keys. */
   refused?(peer: Address, why: Refusal): void;
 }
 
-type StartSession = (connection: ByteStream, events: SessionEvents) => Session;
-
-/** How an outgoing stream gets its connections. */
+/** How an outgoing stream gets its connection. */
 export interface Dialling {
-  /** Opens an inner connection with these handlers. */
+  /** Opens the inner connection with these handlers. */
   readonly connect: (handlers: StreamHandlers) => ByteStream;
-  /**
-   * The time limit for each connection attempt. It includes the handshake, because a host may accept the connection and
-   * then send nothing.
-   */
+  /** The time limit for connecting. It includes the handshake, because a host may accept and then send nothing. */
   readonly timeoutMs: Millis;
-  /** Starts TLS on the first connection. */
-  readonly start: StartSession;
-  /**
-   * Starts the old handshake on a second connection, if the peer closes the first without responding. If it is
-   * undefined, there is no second attempt.
-   */
-  readonly startOld?: StartSession | undefined;
+  readonly start: (connection: ByteStream, events: SessionEvents) => Session;
 }
 
 /** How an incoming stream gets its session. */
@@ -60,8 +42,8 @@ export interface Accepting {
   readonly timeoutMs: Millis;
   /** The length of the mark. It is 0 for the tracker, which has only one kind of handshake. */
   readonly markBytes: number;
-  /** Starts the session that the mark asks for. Returns undefined if the mark is unknown. */
-  readonly start: (connection: ByteStream, events: SessionEvents, mark: Uint8Array) => Session | undefined;
+  /** Starts the session that the mark asks for. For any other mark, returns why the stream is refused. */
+  readonly start: (connection: ByteStream, events: SessionEvents, mark: Uint8Array) => Session | Refusal;
 }
 
 /** A write that is buffered until the handshake completes. */
@@ -101,21 +83,12 @@ export class SealedStream implements ByteStream {
   #inner: ByteStream | undefined;
   #handlers: StreamHandlers = {};
 
-  /** Set only for an outgoing stream. */
-  #dialling: Dialling | undefined;
   /** Set only for an incoming stream. */
   #accepting: Accepting | undefined;
   /** The part of an incoming stream's mark that has arrived so far. */
   #mark = noBytes;
   #session: Session | undefined;
-  /**
-   * True while a fallback is possible and the peer has not responded to TLS. If the peer closes the connection now, it
-   * may support only the old handshake.
-   */
-  #mayBeOld = false;
   #cancelTimeout: Cancel = nothing;
-  /** The function that `SealingPort.opened` has returned. */
-  #reportClosed: Cancel = nothing;
 
   #isOpen = false;
   #waiting: BufferedWrite[] = [];
@@ -150,41 +123,18 @@ export class SealedStream implements ByteStream {
   }
 
   /** Starts an outgoing stream. */
-  dial(dialling: Dialling): void {
-    this.#dialling = dialling;
-    this.#mayBeOld = dialling.startOld !== undefined;
-    this.#session = dialling.start(this.#connect(dialling), this.#sessionEvents);
+  dial({ connect, timeoutMs, start }: Dialling): void {
+    this.#failAfter(timeoutMs, 'timeout');
+    this.#inner = connect(this.#innerHandlers);
+    this.#session = start(this.#inner, this.#sessionEvents);
   }
 
-  /**
-   * Starts an incoming stream, and returns the handlers for the inner connection. If the first byte is not that of a
-   * mark, the connection is unencrypted. If `plain` then returns handlers, they take the connection over, and this
-   * stream is discarded.
-   */
-  accept(inner: ByteStream, accepting: Accepting, plain?: () => StreamHandlers | undefined): StreamHandlers {
+  /** Starts an incoming stream, and returns the handlers for the inner connection. */
+  accept(inner: ByteStream, accepting: Accepting): StreamHandlers {
     this.#inner = inner;
     this.#accepting = accepting;
     this.#failAfter(accepting.timeoutMs, 'aborted');
-
-    // The inner connection's events go to this stream, unless the plain handlers take over.
-    let target = this.#innerHandlers;
-    let isBeforeFirstByte = true;
-    return {
-      onData: (bytes) => {
-        const handlers = isBeforeFirstByte && bytes.length > 0 && bytes[0] !== tlsMark[0] ? plain?.() : undefined;
-        isBeforeFirstByte &&= bytes.length === 0;
-        if (handlers !== undefined) {
-          target = handlers;
-          this.#inner = undefined;
-          this.#cancelTimeout();
-          this.#port.closed(this);
-        }
-        return target.onData?.(bytes);
-      },
-      onEnd: () => target.onEnd?.(),
-      onDrain: () => target.onDrain?.(),
-      onClose: (reason) => target.onClose?.(reason),
-    };
+    return this.#innerHandlers;
   }
 
   write(bytes: Uint8Array): boolean {
@@ -227,12 +177,6 @@ export class SealedStream implements ByteStream {
     this.fail('aborted');
   }
 
-  #connect({ connect, timeoutMs }: Dialling): ByteStream {
-    this.#failAfter(timeoutMs, 'timeout');
-    this.#inner = connect(this.#innerHandlers);
-    return this.#inner;
-  }
-
   #failAfter(timeoutMs: Millis, reason: StreamEnd): void {
     const { clock } = this.#port;
     this.#cancelTimeout = clock.wakeAt(clock.now() + timeoutMs, () => this.fail(reason));
@@ -240,7 +184,6 @@ export class SealedStream implements ByteStream {
 
   #receive(chunk: Uint8Array): void {
     if (this.#closeReason !== undefined || chunk.length === 0) return;
-    this.#mayBeOld = false;
     if (this.#session === undefined) return this.#receiveMark(chunk);
 
     const { length } = chunk; // read it now, because the session may free the chunk
@@ -255,15 +198,15 @@ export class SealedStream implements ByteStream {
     const missingBytes = markBytes - this.#mark.length;
     this.#mark = Buffer.concat([this.#mark, chunk.subarray(0, missingBytes)]);
     if (this.#mark.length < markBytes) return;
-    this.#session = start(this.#inner as ByteStream, this.#sessionEvents, this.#mark);
-    if (this.#session === undefined) return this.#failSession('no-key');
+    const session = start(this.#inner as ByteStream, this.#sessionEvents, this.#mark);
+    if (typeof session === 'string') return this.#failSession(session);
+    this.#session = session;
     this.#receive(chunk.subarray(missingBytes));
   }
 
   #receiveEnd(): void {
     if (this.#closeReason !== undefined) return;
-    if (this.#mayBeOld) this.#inner?.abort(); // `#onInnerClosed` then dials again
-    else if (this.#session === undefined) this.fail('reset');
+    if (this.#session === undefined) this.fail('reset');
     else this.#session.onEnd();
   }
 
@@ -273,15 +216,14 @@ export class SealedStream implements ByteStream {
     if (this.#closeReason !== undefined || session === undefined) return;
     this.#cancelTimeout();
     this.#isOpen = true;
-    this.#reportClosed = this.#port.opened?.(session.kind, this.peer) ?? nothing;
     if (this.#isPaused) this.#inner?.pause();
 
     let hasRoom = true;
     for (const { bytes, onFree } of this.#waiting.splice(0)) hasRoom = session.give(bytes, onFree) && hasRoom;
     if (this.#isEnding) session.end();
 
-    if (this.#dialling === undefined) this.#port.proven(this);
-    else this.#handlers.onOpen?.();
+    if (this.#accepting === undefined) this.#handlers.onOpen?.();
+    else this.#port.proven(this);
     // If we signalled backpressure during the handshake, the owner is waiting for `onDrain`. If the flush has filled
     // the session's buffer, the session reports the drain later. Otherwise we have to report it now.
     if (hasRoom && this.#waitingBytes >= waitingBytesHigh) this.#sessionEvents.drained();
@@ -313,14 +255,11 @@ export class SealedStream implements ByteStream {
     else this.#inner.abort();
   }
 
-  /** Retries with the old handshake if the peer may be an old release. Otherwise closes the stream. */
   #onInnerClosed(end: StreamEnd): void {
     this.#inner = undefined;
-    const hasNoFailure = this.#closeReason === undefined;
-    if (hasNoFailure && this.#mayBeOld && (end === 'reset' || end === 'aborted')) return this.#dialAgain();
     // The connection has closed normally, but the owner has not yet seen the last bytes and the end, for example
     // because it has paused the stream. `#deliver` closes the stream after it has delivered them.
-    if (hasNoFailure && end === 'ended' && !this.#hasPeerEnded) return;
+    if (this.#closeReason === undefined && end === 'ended' && !this.#hasPeerEnded) return;
     this.#closeReason ??= end;
     this.#finish(this.#closeReason);
   }
@@ -328,23 +267,10 @@ export class SealedStream implements ByteStream {
   #finish(reason: StreamEnd): void {
     this.#cancelTimeout();
     this.#session?.close();
-    this.#reportClosed();
     this.#port.closed(this);
     this.#held = [];
     for (const { onFree } of this.#waiting.splice(0)) onFree();
     this.#handlers.onClose?.(reason);
     this.#handlers = {};
-  }
-
-  /**
-   * Retries with the old handshake on a new connection. We don't remember which peers are old. Every stream tries TLS
-   * first, so that a peer gets TLS as soon as it has been upgraded.
-   */
-  #dialAgain(): void {
-    this.#mayBeOld = false;
-    this.#cancelTimeout();
-    this.#session?.close();
-    const dialling = this.#dialling as Dialling;
-    this.#session = dialling.startOld?.(this.#connect(dialling), this.#sessionEvents);
   }
 }

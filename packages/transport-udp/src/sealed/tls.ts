@@ -120,7 +120,6 @@ function identityOf(key: Uint8Array): string {
  * The TLS socket is never paused. `SealedStream` applies backpressure by pausing the connection instead.
  */
 export class TlsSession implements Session {
-  readonly kind = 'tls';
   readonly #connection: ByteStream;
   readonly #events: SessionEvents;
   /** The connection as a Node.js stream, which is what `node:tls` needs. */

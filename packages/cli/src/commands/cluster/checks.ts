@@ -5,7 +5,7 @@ import { is, required } from '@grp/core/edge';
 const timeoutMs = is.numeric(is.duration);
 
 export const downChecks = { dir: required(is.string), timeoutMs };
-export const restartChecks = { empty: is.flag, timeoutMs };
+export const restartChecks = { empty: is.boolean, timeoutMs };
 export const upChecks = {
   ...downChecks,
   count: required(is.numeric(is.whole())),

@@ -198,7 +198,7 @@ export const clientChecks: OptionChecks<DfsClientOptions> = {
   near: is.string,
   store: isStore,
   incarnation: is.function,
-  anyNames: is.flag,
+  anyNames: is.boolean,
   replicas: is.anything, // the constructor checks it with `putChecks`
   config: isSettings,
   transfer: isSettings,
@@ -231,7 +231,7 @@ const changeChecks = {
 export const putChecks: OptionChecks<PutFileOptions> = {
   ...changeChecks,
   // This is stricter than other flags, because misreading a condition could overwrite a file.
-  ifAbsent: { ...is.flag, holds: (value) => [true, false, 0, 1].includes(value as boolean) },
+  ifAbsent: { ...is.boolean, holds: (value) => [true, false, 0, 1].includes(value as boolean) },
   author: textOf(0, authorMax),
   attributes: is.either(attributesCheck, is.function),
   parts: is.options({ prefix: required(is.name), bytes: required(is.whole()) }),
@@ -240,7 +240,7 @@ export const putChecks: OptionChecks<PutFileOptions> = {
   sha256: is.string,
   replicas: is.whole({ min: 1, max: replicasMax }),
   bytesHint: is.whole(),
-  freesPieces: is.flag,
+  freesPieces: is.boolean,
   onProgress: is.function,
 };
 
@@ -259,7 +259,7 @@ export const getChecks: OptionChecks<GetFileOptions> = {
     const { manifest, holders } = value as Partial<FoundReply>;
     return Array.isArray(holders) && Array.isArray(manifest?.holders) && Number.isSafeInteger(manifest.bytes);
   }),
-  isKept: is.flag,
+  isKept: is.boolean,
   range: rangeCheck,
 };
 

@@ -70,7 +70,7 @@ const storeChecks: OptionChecks<OpenBlobStoreOptions> = {
   dataDir: is.name,
   dir: is.string,
   config: isSettings,
-  exclusive: is.flag,
+  exclusive: is.boolean,
 };
 
 const isBlob = is.such('32 hex digits', (value) => typeof value === 'string' && /^[0-9a-f]{32}$/.test(value));

@@ -106,9 +106,9 @@ export class InlineWriter implements Closable {
       ask: resolving({ what: 'ask', gives: is.anything, otherwise: undefined, report }, options.ask),
     };
     const { isCorrupt = () => false, mayBeWrongDisk = () => false } = options;
-    this.#isCorrupt = guardSync({ what: 'isCorrupt', gives: is.flag, otherwise: false, report }, isCorrupt);
+    this.#isCorrupt = guardSync({ what: 'isCorrupt', gives: is.boolean, otherwise: false, report }, isCorrupt);
     this.#mayBeWrongDisk = guardSync(
-      { what: 'mayBeWrongDisk', gives: is.flag, otherwise: true, report },
+      { what: 'mayBeWrongDisk', gives: is.boolean, otherwise: true, report },
       mayBeWrongDisk,
     );
     this.#unsubscribe = options.meta.onApplied(() => this.#schedule());

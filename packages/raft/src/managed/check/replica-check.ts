@@ -18,10 +18,9 @@
 // A `Span` is a range of log entries that excludes `after` and includes `through`.
 import { causeText, defined, sleep, type Cancel, type Clock, type Millis } from '@grp/core';
 import { checkOptions, waitChecks } from '@grp/core/edge';
-import { digestOfBytes, extendedLevel } from '@grp/core/wire';
+import { digestOfBytes } from '@grp/core/wire';
 import { type WaitOptions } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
-import type { GroupLevel } from '../level/group-level.ts';
 import { levelEntry, levelInEntry } from '../level/rules.ts';
 import type { Raft } from '../../server/api.ts';
 import { allServers } from '../../protocol/configurations.ts';
@@ -48,8 +47,6 @@ interface CheckPorts {
   readonly state: CheckedState;
   /** The state machine's version, as in `CheckRequest.state`. Versions may represent the same state differently. */
   readonly version: number;
-  /** The group's "format level", a number that says which features its log may contain. */
-  readonly level: Pick<GroupLevel, 'required' | 'raise'>;
   readonly group: () => string;
   /** @throws GrpError while the server does not run */
   readonly raft: () => Raft;
@@ -306,7 +303,7 @@ export class ReplicaCheck {
    */
   #isComparisonDue(status: RaftStatus, mark: { readonly index: LogIndex; readonly at: Millis }): boolean {
     const { clock, state } = this.#ports;
-    if (this.#lacksLevel || this.#digest?.value === 'pending') return false;
+    if (this.#digest?.value === 'pending') return false;
     const isSuspect = this.#difference?.kind === 'state' && state.isStrict;
     const hasNews = status.role === 'leader' && this.#outcomes.span.through > mark.index;
     const pauseMs = isSuspect || mark.index === 0 ? pausesMs.short : pausesMs.long;
@@ -511,21 +508,12 @@ export class ReplicaCheck {
   }
 
   /**
-   * Whether the group's format level is still too low for a mark. This applies only to a state machine whose older
-   * releases might mistake the mark for a command (`needsLevel`).
-   */
-  get #lacksLevel(): boolean {
-    return this.#ports.state.needsLevel === true && this.#ports.level.required < extendedLevel;
-  }
-
-  /**
    * Begins a comparison of the states, by appending a mark or asking the leader to. Returns an index that precedes the
    * new mark, or Infinity if no comparison could be started.
    */
   async #begin({ role, leader, lastIndex }: RaftStatus): Promise<LogIndex> {
     if (leader === undefined) return Infinity;
     if (role !== 'leader') return (await this.#askIfSupported(leader, { begin: true }))?.applied ?? Infinity;
-    if (this.#lacksLevel && (await this.#ports.level.raise(extendedLevel)) !== undefined) return Infinity;
     await this.#ports.raft().propose(levelEntry(markLevel));
     return lastIndex;
   }

@@ -21,11 +21,6 @@ export interface CheckedState {
    * while later commands are being applied. Without this function, only outcomes are compared.
    */
   readonly digests?: () => Iterable<number> | AsyncIterable<number>;
-  /**
-   * Set this if older releases might mistake the log entry that begins a comparison of states for a command. States are
-   * then compared only from format level 4 on. `verify` raises the level, but periodic checks don't (default false).
-   */
-  readonly needsLevel?: boolean;
   /** The program supplies its own digests, which cannot be compared with digests of snapshots (default false). */
   readonly hasOwnDigest?: boolean;
   /**

@@ -63,8 +63,8 @@ export interface GroupMemory {
   /** This server's directory was created by a "preview", a release before 0.1.0, to which an operator may roll back. */
   readonly isFromPreview?: boolean | undefined;
   /**
-   * Set on a founder: the "format level" at which it offers to begin. The level says which features the log may
-   * contain, and a new group begins at the lowest offer.
+   * Set on a founder, and on a server that was restored from a backup: the format level at which its group began. Its
+   * presence shows that the group does not come from a preview.
    */
   readonly firstLevel?: number | undefined;
   /** Set if this server's group was replaced. The server then no longer serves, even after a restart. */

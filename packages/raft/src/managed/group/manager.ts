@@ -15,7 +15,6 @@
 //   stored it, and two lists that record an operator's decisions: the removed servers, and the "pinned" learners, which
 //   the leader must not promote by itself.
 // - A "lineage" is a tag that a group gets when it is restored, recovered or forked.
-// - The "format level" is a number that says which features the group's log may contain.
 // - A server is "isolated" from Raft if its group was replaced, or if its directory is or may be a copy.
 // - `options.voters` is undefined if the leader makes no automatic changes, as with `openRaft` without `autopilot`.
 import {
@@ -38,7 +37,7 @@ import { isFromMuteServer, wasConnected } from '../../network/peer-requests.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
-import { firstLevel, levelReadBy, type LevelFacts } from '../level/rules.ts';
+import { levelMin } from '../level/rules.ts';
 import { abilitiesOf } from '../older-releases.ts';
 import { statusOf } from '../status.ts';
 import { conflictOf, type GroupConflict } from './conflict.ts';
@@ -300,22 +299,14 @@ export class GroupManager {
   /**
    * Tells the manager who this server is. Call this before the log is opened.
    * @param stored what was last passed to `ManagerPorts.save`
-   * @param levelMax the format level at which an operator holds this server. A founder stores no higher `firstLevel`,
-   * so that ending the hold does not by itself raise the group's level.
    */
-  async identify(
-    identity: ServerIdentity,
-    origin: Origin,
-    stored: GroupMemory = {},
-    levelMax = Infinity,
-  ): Promise<void> {
-    const initial: GroupMemory = {
-      founded: { groupId: newGroupId(this.#state, 'founded'), firstLevel },
+  async identify(identity: ServerIdentity, origin: Origin, stored: GroupMemory = {}): Promise<void> {
+    const memory: GroupMemory = {
+      founded: { groupId: newGroupId(this.#state, 'founded'), firstLevel: levelMin },
       new: {},
       stored,
     }[origin];
-    const memory = (initial.firstLevel ?? 1) > levelMax ? { ...initial, firstLevel: levelMax } : initial;
-    if (origin !== 'stored' || memory !== initial) await this.#save(memory);
+    if (origin !== 'stored') await this.#save(memory);
 
     // Only a stored directory needs the startup checks. Without automatic changes, it is checked for rival groups only
     // if it has a lineage, and for copies only if it has a group id.
@@ -323,43 +314,6 @@ export class GroupManager {
       origin !== 'stored' || (identity.lineage === undefined && this.#state.options.voters === undefined);
     const mayBeCopy = origin === 'stored' && (this.#state.options.voters !== undefined || stored.groupId !== undefined);
     this.#push({ type: 'identified', identity, memory, hasChecked, mayBeCopy });
-  }
-
-  /**
-   * Returns the format level at which a newly founded group can begin. Each founder offers a level in its facts, and
-   * the lowest offer wins. For example, the result is 5 if one founder runs 0.4.0.
-   *
-   * Returns 1, the level of older releases, if a founder's offer is missing, because a founder that was never seen may
-   * run an older release. It also returns 1 without a leader, on a server that is not a founder, or if a server that
-   * was added in the meantime cannot read the level.
-   * @param founders the first voters. Empty if this server has restored the group alone, or is not a founder.
-   */
-  firstLevel(founders: readonly ServerId[]): number {
-    const { status, memory } = this.#state;
-    if (status?.leader === undefined || memory.firstLevel === undefined) return 1;
-    if (founders.length > 0 && !founders.includes(status.id)) return 1;
-
-    const offers = founders.filter((id) => id !== status.id).map((id) => this.peer(id)?.facts.view?.firstLevel ?? 1);
-    const level = Math.min(memory.firstLevel, ...offers);
-    const added = this.servers().filter((id) => id !== status.id && !founders.includes(id));
-    return added.every((id) => levelReadBy((this.peer(id)?.verdict ?? {}) as LevelFacts) >= level) ? level : 1;
-  }
-
-  /**
-   * The lowest format level that a founder is known to offer, or 1 if no offer is known. Unlike `firstLevel`, this
-   * ignores founders that have not been heard yet.
-   */
-  offeredLevel(founders: readonly ServerId[]): number {
-    const { memory, identity } = this.#state;
-    const servers = this.servers();
-    const offers = [...servers, ...founders].flatMap((id) => {
-      const facts = id === identity?.id ? { view: memory } : this.peer(id)?.facts;
-      // Assume level 1 for a founder that was heard but made no offer. Do the same for a removed founder, whose offer
-      // is no longer known and may have been the lowest.
-      const hasNoOffer = founders.includes(id) && (facts !== undefined || !servers.includes(id));
-      return facts?.view?.firstLevel ?? (hasNoOffer ? 1 : []);
-    });
-    return offers.length === 0 ? 1 : Math.min(...offers);
   }
 
   /** Resolves when a restored server has finished looking for other restored servers (restored.ts), or has stopped. */

@@ -2,8 +2,8 @@
 // features the log may contain (rules.ts). Such a peer would skip entries that it does not understand, and its state
 // would silently diverge. `GroupLevel` routes every outgoing Raft message through this gate.
 //
-// Above level 1, the gate tells each peer the level and asks for the newest level that the peer can read. It does so on
-// every new connection, because the peer may have restarted with a different release, and again when the level rises. A
+// The gate tells each peer the level and asks for the newest level that the peer can read. It does so on every new
+// connection, because the peer may have restarted with a different release, and again when the level rises. A
 // connection is in one of three states (`passage` in rules.ts):
 // - Hold: the peer has not responded for the current level. Messages are queued until the request ends.
 // - Send: the peer can read the level. Messages pass.
@@ -22,7 +22,7 @@ const timeoutMaxMs: Millis = 4_000;
 const retryMs: Millis = 100;
 /**
  * The pause before a refused peer is asked again. A refusal is not final, because a busy node that closes the request
- * looks just like a server of the oldest release.
+ * looks just like a server that knows no levels.
  */
 const refusedMs: Millis = 2_000;
 
@@ -74,7 +74,7 @@ export class LevelGate {
       held: [],
     };
     this.#connections.set(peer, connection);
-    if (this.#ports.level() > 1) void this.#ask(peer, connection, timeoutMinMs);
+    void this.#ask(peer, connection, timeoutMinMs);
   }
 
   /**
@@ -125,7 +125,7 @@ export class LevelGate {
       return;
     }
     // Report only the second refusal. A node that is starting closes its first connections, and so briefly looks like a
-    // server of the oldest release.
+    // server that knows no levels.
     if (reads !== undefined && ++connection.refusals === 2) onRefused(peer, reads);
     const again = (): void => void this.#ask(peer, connection, Math.min(2 * timeoutMs, timeoutMaxMs));
     connection.cancelRetry = clock.wakeAt(clock.now() + (reads === undefined ? retryMs : refusedMs), again);

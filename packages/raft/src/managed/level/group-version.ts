@@ -11,13 +11,11 @@
 // by itself when it reaches the entry, or a snapshot that was taken after it.
 import { causeText, sleep, type Clock, type GrpError, type Millis } from '@grp/core';
 import { checkOptions, checkValue, is, waitChecks, within } from '@grp/core/edge';
-import { extendedLevel } from '@grp/core/wire';
 import { responseTimeoutMs, type WaitOptions } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
 import type { Raft } from '../../server/api.ts';
 import { allServers } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
-import type { GroupLevel } from './group-level.ts';
 import { refusalToRise, versionEntry, versionInEntry, type LevelFacts, type LevelQuestion } from './rules.ts';
 
 /** The part of a state machine that knows the versions of the program. */
@@ -50,7 +48,6 @@ export interface Versions {
 
 interface VersionPorts {
   readonly state: VersionedState;
-  readonly level: Pick<GroupLevel, 'raise'>;
   /** The group's name, for `grp` commands that errors suggest. Undefined if a user's program runs the group. */
   readonly group: () => string | undefined;
   /** @throws GrpError while the server does not run */
@@ -184,9 +181,6 @@ export class GroupVersion implements Versions {
     const obstacle = await this.#findObstacle(version);
     if (this.current >= version) return undefined;
     if (obstacle !== undefined || raft.status().role !== 'leader') return obstacle;
-    // Version entries are themselves a feature of the log format, and need this format level.
-    const refusal = await this.#ports.level.raise(extendedLevel);
-    if (refusal !== undefined) return refusal.problem;
     // Propose one entry for each version, so that the applied index of a state on disk shows which migrations have run.
     for (let next = this.current + 1; next <= version; next++) await raft.propose(versionEntry(next));
     return undefined;

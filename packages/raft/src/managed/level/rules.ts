@@ -2,8 +2,7 @@
 //
 // A Raft group's "format level" is a number that says which features its log may contain. A release that cannot read
 // the level must stay out of the group, because it would skip entries and silently diverge. The rules here decide when
-// the level may rise (`refusalToRise`), which peers get messages (`passage`), and whether a data directory needs a
-// "mark", a file that makes older releases refuse to open it (`markFor`). group-level.ts and gate.ts apply them.
+// the level may rise (`refusalToRise`) and which peers get messages (`passage`). group-level.ts and gate.ts apply them.
 //
 // The "version" of a program's own state machine is a second number, which rises by the same rule (group-version.ts).
 //
@@ -11,14 +10,9 @@
 
 /** What a server says about levels when it responds to a request. */
 export interface LevelFacts {
-  /** Preview 3, the last release before 0.1.0, uses this in place of `formatLevel`. Older releases send neither. */
-  readonly commandVersion?: number;
-  /** The newest format level that the server accepts. */
+  /** The newest format level that the server accepts (default 1). */
   readonly formatLevel?: number;
-  /**
-   * True if the server "holds" the level: `formatLevel` is limited by its setting `formatLevelMax`, not by its release.
-   * Leaders of older releases ignore this flag, but still respect the limit.
-   */
+  /** The server "holds" the level: `formatLevel` is limited by its setting `formatLevelMax`, not by its release. */
   readonly isLevelHeld?: boolean;
   /** The newest version that the server's state machine knows (default 1). */
   readonly machineVersion?: number;
@@ -37,24 +31,13 @@ export interface LevelQuestion {
 /** Whether each level and version in a request or response from the network is either absent or valid. */
 export function hasValidLevels(fields: Record<string, unknown>): boolean {
   const isValid = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
-  return ['level', 'wantedLevel', 'wantedVersion', 'formatLevel', 'commandVersion', 'machineVersion'].every(
+  return ['level', 'wantedLevel', 'wantedVersion', 'formatLevel', 'machineVersion'].every(
     (name) => fields[name] === undefined || isValid(fields[name]),
   );
 }
 
-/** A new group begins at this level if all its founders run this release, and none of them holds a lower one. */
-export const firstLevel = 6;
-
-/**
- * The level that preview 3 can read. It needs special treatment, because preview 3 does not report it as `formatLevel`,
- * and refuses to open a directory that has any mark.
- */
-const unmarkedLevel = 2;
-
-/** Returns the newest level that a server can read, according to its response. */
-export function levelReadBy({ formatLevel, commandVersion }: LevelFacts): number {
-  return formatLevel ?? (commandVersion === undefined ? 1 : unmarkedLevel);
-}
+/** The format level that every server enforces from the start, whatever its log and its settings say. */
+export const levelMin = 6;
 
 /** The latest response of one server of the group. */
 export interface LevelResponse {
@@ -121,20 +104,8 @@ export function passage(
   level: number,
   peer: { readonly reads: number; readonly sentLevel: number } | undefined,
 ): 'send' | 'hold' | 'refuse' {
-  if (level === 1) return 'send';
   if (peer === undefined || peer.sentLevel < level) return 'hold';
   return peer.reads >= level ? 'send' : 'refuse';
-}
-
-/**
- * Returns the level that a server's directory must be marked with, where 1 means no mark.
- *
- * At level 2, the mark is needed only until the directory has a snapshot of that level. Exactly the releases that
- * cannot read level 2 refuse such a snapshot, whereas the mark would also lock out preview 3.
- * @param snapshotLevel The level of the snapshot in the directory, or 1 if there is none.
- */
-export function markFor(level: number, snapshotLevel: number): number {
-  return level === unmarkedLevel && snapshotLevel >= level ? 1 : level;
 }
 
 /**
@@ -158,7 +129,7 @@ export function levelInEntry(command: Uint8Array): number | undefined {
 export const versionMax = 65_535;
 const versionHead = Uint8Array.from('\u00ffgrp-version', (letter) => letter.charCodeAt(0));
 
-/** Encodes the command that raises the version of the state machine. The group must be at format level 4 or above. */
+/** Encodes the command that raises the version of the state machine. */
 export function versionEntry(version: number): Uint8Array {
   return Uint8Array.of(...versionHead, version >> 8, version & 0xff);
 }

@@ -142,15 +142,12 @@ export class Server {
   readonly #clock: ClockName;
 
   constructor(machine: TestedMachine<unknown>, codec: Codec, clock: ClockName) {
-    // `valueMachine` supports versions and a state on disk only if it has a way to ask the group for grp's newer
-    // data formats. There is no group here, so this stub grants every request.
-    const levels = () => ({ obtain: async () => undefined });
     this.#machine = asStateMachine(machine);
     // A real server only reports a failing callback such as `isFatal`, and carries on. A test should fail instead.
     const report = (error: GrpError): void => {
       if (error.code === 'CALLBACK_FAILED') throw error;
     };
-    this.values = valueMachine(this.#machine, { codec, report, levels });
+    this.values = valueMachine(this.#machine, { codec, report });
     this.#member = isMember(machine) ? machine : undefined;
     this.#codec = codec;
     this.#clock = clock;

@@ -1,6 +1,7 @@
-import { decodeText, GrpError, TextLines } from '@grp/core';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { decodeText, TextLines } from '../src/decoding.ts';
+import { GrpError } from '../src/errors.ts';
 
 const little = (text: string): Buffer => Buffer.from(text, 'utf16le');
 const big = (text: string): Buffer => little(text).swap16();
@@ -20,15 +21,8 @@ describe('a file of text', () => {
     '日本語　テスト\n二行目\n',
     '한국어\n',
     '😀👍\n',
-  ])('%j is the same in every form of Unicode', (text) => {
-    const forms = [
-      Buffer.from(text),
-      Buffer.from(`\uFEFF${text}`),
-      little(`\uFEFF${text}`),
-      big(`\uFEFF${text}`),
-      little(text),
-      big(text),
-    ];
+  ])('%j is the same in UTF-8 and in UTF-16 with a mark', (text) => {
+    const forms = [Buffer.from(text), Buffer.from(`\uFEFF${text}`), little(`\uFEFF${text}`), big(`\uFEFF${text}`)];
     for (const bytes of forms) expect(decodeText(bytes, 'a.txt')).toBe(text);
   });
 
@@ -36,26 +30,29 @@ describe('a file of text', () => {
     expect(decodeText(Buffer.from('a\r\nb\rc\n\nd'), 'a.txt')).toBe('a\nb\nc\n\nd');
   });
 
-  test('keeps a second mark, spaces, tabs and colours as they are', () => {
-    const text = '\uFEFF \t\u001B[31mred\u0007 \u00A0';
+  test('keeps a second mark, spaces, tabs, colours and a replacement character as they are', () => {
+    const text = '\uFEFF \t\u001B[31mred\u0007 \u00A0\uFFFD';
     expect(decodeText(Buffer.from(`\uFEFF${text}`), 'a.txt')).toBe(text);
     expect(decodeText(Buffer.alloc(0), 'a.txt')).toBe('');
   });
 
   test.each([
-    ['Windows-1252', Buffer.from('a\nGr\u00F6\u00DFe\n', 'latin1'), 'line 2 is not UTF-8 (byte 0xF6)'],
-    ['half of a character', Buffer.from([0x61, 0x0a, 0x62, 0xc3]), 'line 2 is not UTF-8 (byte 0xC3)'],
-    ['a stray byte before a space', Buffer.from([0x61, 0xeb, 0x20, 0x62]), 'line 1 is not UTF-8 (byte 0xEB)'],
-    ['bytes after a mark that they contradict', Buffer.from([0xef, 0xbb, 0xbf, 0xe4]), 'line 1 is not UTF-8'],
-    ['NUL within text', Buffer.from('name\ntea\0time\n'), 'line 2 has a NUL character'],
-    ['UTF-32', Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), 'it is UTF-32'],
-    ['UTF-16 cut in a character', little('\uFEFFab\ncd').subarray(0, -1), 'line 2 is corrupt UTF-16'],
-    ['one letter of UTF-16 without a mark', little('a'), 'too short to tell the order'],
+    ['Windows-1252', Buffer.from('a\nGr\u00F6\u00DFe\n', 'latin1'), 'not valid UTF-8'],
+    ['half of a character', Buffer.from([0x61, 0x0a, 0x62, 0xc3]), 'not valid UTF-8'],
+    ['a stray byte before a space', Buffer.from([0x61, 0xeb, 0x20, 0x62]), 'not valid UTF-8'],
+    ['bytes after a mark that they contradict', Buffer.from([0xef, 0xbb, 0xbf, 0xe4]), 'not valid UTF-8'],
+    ['NUL within text', Buffer.from('name\ntea\0time\n'), 'has a NUL character'],
+    ['UTF-32', Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]), 'has a NUL character'],
+    ['UTF-16 cut in a character', little('\uFEFFab\ncd').subarray(0, -1), 'not valid UTF-16LE'],
+    ['UTF-16 without a mark', little('name: a\n'), 'UTF-16 without a byte-order mark'],
+    ['half of a mark', Buffer.from([0xff]), 'not valid UTF-8'],
   ])('%s is refused with the cause', (_, bytes, problem) => {
     expect(() => decodeText(bytes, 'a.txt')).toThrow(
       expect.objectContaining({ code: 'TEXT_ENCODING', message: expect.stringContaining(`a.txt`) as string }),
     );
     expect(() => decodeText(bytes, 'a.txt')).toThrow(problem);
+    const reader = new TextLines({ source: 'stdin' });
+    expect(() => [reader.push(bytes), reader.end()]).toThrow(problem);
   });
 
   test('is read or refused, whatever its bytes', () => {

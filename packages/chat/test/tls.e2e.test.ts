@@ -1,6 +1,4 @@
-import { createRequire } from 'node:module';
 import type { Address } from '@grp/core';
-import * as grpc from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { ChatClient, type ChatClientOptions } from '../src/index.ts';
 import { TestServer } from './calls.ts';
@@ -12,15 +10,6 @@ beforeAll(async () => {
   server = await new TestServer({ hasher, tls: { cert, key } }).start();
 });
 afterAll(() => server.close());
-
-/** What a program gets that has installed gRPC itself. */
-function anotherCopyOfGrpc(): typeof grpc {
-  const require = createRequire(import.meta.url);
-  const main = require.resolve('@grpc/grpc-js');
-  const folder = main.slice(0, main.indexOf('build'));
-  for (const file of Object.keys(require.cache)) if (file.startsWith(folder)) delete require.cache[file];
-  return require(main) as typeof grpc;
-}
 
 async function signUp(name: string, options: Partial<ChatClientOptions>): Promise<void> {
   const client = new ChatClient({ servers: [`localhost:${server.port}`], ...options });
@@ -58,16 +47,3 @@ test.runIf(process.platform === 'linux')(
     ).rejects.toMatchObject({ code: 'CHAT_UNREACHABLE' });
   },
 );
-
-test('a client takes the credentials that another copy of gRPC has made', async () => {
-  const other = anotherCopyOfGrpc();
-  expect(other.credentials.createSsl()).not.toBeInstanceOf(grpc.ChannelCredentials);
-  await expect(signUp('cleo', { credentials: other.credentials.createSsl(cert) })).resolves.toBeUndefined();
-});
-
-test('anything else is refused with a hint', () => {
-  const credentials = { _isSecure: () => true };
-  expect(() => new ChatClient({ servers: [`localhost:${server.port}`], credentials })).toThrow(
-    expect.objectContaining({ code: 'CHAT_CREDENTIALS_UNKNOWN' }),
-  );
-});
