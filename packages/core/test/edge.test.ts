@@ -75,9 +75,8 @@ describe('values of another type:', () => {
     [0, false],
     ['true', true],
     ['false', false],
-  ])('the flag %j counts as %s, with one warning', (given, isStale) => {
-    expect([read({ isStale: given }), read({ isStale: given })]).toEqual([{ isStale }, { isStale }]);
-    expect(warnings).toHaveLength(1);
+  ])('the flag %j counts as %s', (given, isStale) => {
+    expect(read({ isStale: given })).toEqual({ isStale });
   });
 
   test.each([3, 'yes', 'disabled', 'off', ''])('the flag %j is refused', (isStale) => {
@@ -235,8 +234,7 @@ describe('events', () => {
     expect(heard).toEqual([{ type: 'up' }]);
     expect(() => events.on('Up' as 'up', () => {})).toThrow('the name must be "up" or "down", but it is "Up"');
     expect(() => events.on('up' as never)).toThrow('the listener must be a function, but it is missing');
-    events.on('error' as 'up', () => {});
-    expect(warnings).toEqual([expect.stringContaining('The listener is never called')]);
+    expect(() => events.on('error' as 'up', () => {})).toThrow('but it is "error"');
   });
 
   test('cause a warning if a listener rejects', async () => {
