@@ -5,14 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { figureOf, inTurns, tableText, turnOptions } from '@grp/testkit/bench/turns';
-import {
-  grpDriver,
-  measureSize,
-  planOf,
-  serfDriver,
-  serfVersion,
-  type Driver,
-} from '../src/commands/bench/swim-measure.ts';
+import { grpDriver, measureSize, planOf, serfDriver, serfVersion, type Driver } from './swim-measure.ts';
 
 const { values } = parseArgs({ options: turnOptions });
 const members = 5;

@@ -9,7 +9,7 @@ import { Keyring, systemRandom } from '@grp/core';
 import { DfsClient } from '@grp/dfs/node';
 import { until } from '@grp/testkit/until';
 import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
-import { newsOfLine } from '../src/commands/bench/swim-measure.ts';
+import { newsOfLine } from './swim-measure.ts';
 import { addressOf, hosts, startOn } from './network-hosts.ts';
 
 /** A line in the log of a host. */

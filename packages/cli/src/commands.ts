@@ -2,7 +2,6 @@
 // defines its commands in its own directory under commands/.
 import type { Command } from '@oclif/core';
 import { backupCommands } from './commands/backup/index.ts';
-import { benchCommands } from './commands/bench/index.ts';
 import { chatCommands } from './commands/chat/index.ts';
 import { clusterCommands } from './commands/cluster/index.ts';
 import { Completion } from './commands/completion/index.ts';
@@ -23,7 +22,11 @@ import { swimCommands } from './commands/swim/index.ts';
 import { topCommands } from './commands/top/index.ts';
 import { trackerCommands } from './commands/tracker/index.ts';
 
-const commands = {
+/**
+ * All oclif commands of `grp`, by id, such as `kv:put` for `grp kv put`. The commands import large modules only when
+ * they run, so that help pages and usage errors appear quickly.
+ */
+export const COMMANDS = {
   ...nodeCommands,
   ...clusterCommands,
   ...swimCommands,
@@ -39,50 +42,9 @@ const commands = {
   ...messengerCommands,
   ...trackerCommands,
   ...backupCommands,
-  ...benchCommands,
   ...consoleCommands,
   ...doctorCommands,
   ...topCommands,
   ...demoCommands,
   completion: Completion,
 } satisfies Record<string, Command.Class>;
-
-// Record on each command class the ids that grp gives it, so that it can tell when another program runs it under a
-// different id (see `GrpCommand`). The property is not enumerable, which keeps it out of oclif's manifest.
-for (const [id, command] of Object.entries(commands)) {
-  const { ownIds = [] } = command as { readonly ownIds?: readonly string[] };
-  Object.defineProperty(command, 'ownIds', { value: [...ownIds, id], configurable: true });
-}
-
-/**
- * Ids of commands that are generated from HTTP routes. TypeScript cannot infer them, so they are listed here to keep
- * the type of `COMMANDS` compatible with earlier releases.
- */
-type FromRoutes = {
-  'swim:join': Command.Class;
-  'swim:bandwidth': Command.Class;
-  'swim:reset': Command.Class;
-  'swim:rtt': Command.Class;
-  'swim:query': Command.Class;
-  'raft:status': Command.Class;
-  'raft:promote': Command.Class;
-  'raft:remove': Command.Class;
-  'raft:transfer': Command.Class;
-  'raft:snapshot': Command.Class;
-  'dfs:ls': Command.Class;
-  'dfs:store': Command.Class;
-  'dfs:versions': Command.Class;
-  'dfs:stat': Command.Class;
-  'tracker:groups': Command.Class;
-  'tracker:members': Command.Class;
-  'tracker:metrics': Command.Class;
-  'tracker:kick': Command.Class;
-  'tracker:ban': Command.Class;
-  'tracker:invite': Command.Class;
-};
-
-/**
- * All oclif commands of `grp`, by id, such as `kv:put` for `grp kv put`. The commands import large modules only when
- * they run, so that help pages and usage errors appear quickly.
- */
-export const COMMANDS = commands as typeof commands & FromRoutes;

@@ -4,7 +4,7 @@
 // synonyms below, and otherwise from similar spelling. They are only printed, never run.
 import type { GrpError } from '@grp/core';
 import { cliError, invocation, startCommandOf } from './frame/errors.ts';
-import { nearest } from './frame/values.ts';
+import { nearestName } from '@grp/core/edge';
 
 /** Maps verbs of other tools to the verbs of grp. The first verb in the list that the topic has is suggested. */
 const synonyms: ReadonlyMap<string, readonly string[]> = new Map(
@@ -136,7 +136,7 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
   // Guess the topic. "swm" is as close to "sim" as to "swim", so list the topics that have the typed verb first, where
   // they win such a tie.
   const fitting = topics.filter((topic) => known.includes(`${topic}:${verb}`));
-  const first = topicSynonyms.get(noun) ?? nearest(noun, [...fitting, ...known.map(topicOf)]);
+  const first = topicSynonyms.get(noun) ?? nearestName(noun, [...fitting, ...known.map(topicOf)]);
   if (first === undefined) return error();
   // The guess may be a command without a topic, such as "doctor".
   if (!topics.includes(first)) return error(suggestion([first]));
@@ -154,7 +154,7 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
 function meantVerb(verb: string, verbs: readonly string[]): string | undefined {
   if (verbs.includes(verb)) return verb;
   if (verb === '') return undefined;
-  return synonyms.get(verb)?.find((one) => verbs.includes(one)) ?? nearest(verb, verbs);
+  return synonyms.get(verb)?.find((one) => verbs.includes(one)) ?? nearestName(verb, verbs);
 }
 
 function topicOf(id: string): string {

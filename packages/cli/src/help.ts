@@ -18,7 +18,6 @@ import { wrap } from './frame/output.ts';
 import { cliError, invocation } from './frame/errors.ts';
 import { readConfigFile } from './frame/config-file.ts';
 import { startCommands } from './frame/traits.ts';
-import { argumentName } from './frame/values.ts';
 import { unknownCommand } from './guesses.ts';
 import { loadGivenRoles } from './roles/given.ts';
 import { otherRolesIn } from './roles/names.ts';
@@ -120,7 +119,7 @@ function commandPage(command: Command.Loadable, { bin, width, usual }: PageOptio
   const id = command.id.replaceAll(':', ' ');
   const args = Object.entries(command.args).filter(([, { hidden }]) => hidden !== true);
   const words = args.map(([name, { required }]) =>
-    required === true ? argumentName(name) : `[${argumentName(name)}]`,
+    required === true ? name.toUpperCase() : `[${name.toUpperCase()}]`,
   );
   const usages = [command.usage ?? [id, ...words, '[FLAGS]'].join(' ')].flat();
   const examples = (command.examples ?? []).slice(0, usual === undefined ? undefined : 2).flatMap((example) => {
@@ -142,7 +141,7 @@ function commandPage(command: Command.Loadable, { bin, width, usual }: PageOptio
       return `${heading}\n${rowsText(rows.map(flagRow), width)}`;
     });
   const argumentRows = args.map(([name, { description = '', options }]): Rows[number] => [
-    argumentName(name),
+    name.toUpperCase(),
     options === undefined ? description : `${description}: ${options.join(', ')}`,
   ]);
 

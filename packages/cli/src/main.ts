@@ -80,18 +80,13 @@ async function runCommand(given: readonly string[], { root, pjson }: CliOptions)
   }
 }
 
-/**
- * Returns the command line for oclif, with `-h` replaced by `--help` where it asks for help. It is not replaced for a
- * command that defines its own `-h`, as the command of another program may do.
- */
+/** Returns the command line for oclif, with `-h` replaced by `--help` where it asks for help. */
 async function expandShortHelp(given: readonly string[], options: Interfaces.LoadOptions): Promise<readonly string[]> {
   const { globalFlags } = await import('./frame/flags.ts');
   const { Config } = await import('./frame/oclif.ts');
   const hasHelp = async (id: string): Promise<boolean> => {
     const config = await Config.load(options);
-    const command = config.findCommand(id);
-    if (command === undefined) return config.findTopic(id) !== undefined;
-    return Object.values(command.flags).every(({ char }) => char !== 'h');
+    return (config.findCommand(id) ?? config.findTopic(id)) !== undefined;
   };
   return wordsFirst(await withShortHelp(given, globalFlags, hasHelp), globalFlags);
 }

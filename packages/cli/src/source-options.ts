@@ -64,8 +64,6 @@ export function isSelfContained(argv: readonly string[], commands: Commands): bo
  * Help, suggestions and the checks of config files and variables still need it.
  */
 export async function builtOptions(root: URL, argv: readonly string[]): Promise<LoadOptions> {
-  // A different root belongs to another program, which has its own commands.
-  if (root.href !== new URL('..', import.meta.url).href) return {};
   const packageJson = readPackageJson(root);
   const topic = topicOf(packageJson, argv);
   if (topic === undefined) return {};

@@ -21,7 +21,7 @@ import { otherStoreProblem } from '@grp/core/internal';
 import { raftApi, type RaftStatusDocument } from '@grp/host/api';
 import { cliError } from '../frame/errors.ts';
 import { probeMs, reworded } from './failure.ts';
-import type { NodeClient, WithOptional } from './http-client.ts';
+import type { NodeClient } from './http-client.ts';
 
 /** The clients of at least one node. */
 export type NodeClients = readonly [NodeClient, ...NodeClient[]];
@@ -34,8 +34,6 @@ export interface GroupRequest {
   /** The Raft group whose leader must execute the request (default: the node's first group). */
   readonly group?: string | undefined;
 }
-
-type StatusDocument = WithOptional<RaftStatusDocument, 'servers'>;
 
 /**
  * If a node is silent for this long, a repeatable request is also sent to the next node. This is longer than the
@@ -122,7 +120,7 @@ function groupStatus(
   client: NodeClient,
   group: string | undefined,
   signal: AbortSignal,
-): Promise<StatusDocument | undefined> {
+): Promise<RaftStatusDocument | undefined> {
   return client.ask(raftApi.status, { group }, { signal }).catch(() => undefined);
 }
 
@@ -141,7 +139,7 @@ export class GroupClient {
   readonly #clock: Clock = systemClock();
   readonly #random = systemRandom();
   /** The latest status with a group id that a given node has reported. It identifies the group that the user means. */
-  #givenStatus: StatusDocument | undefined;
+  #givenStatus: RaftStatusDocument | undefined;
 
   constructor(clients: NodeClients) {
     [this.#first] = clients;
@@ -240,8 +238,8 @@ export class GroupClient {
 
     const leaderEntry = servers.find((one) => one.leader);
     const leader = leaderEntry?.http ?? undefined;
-    // Give up on a redirect if there is no address to follow and no other node to ask. This happens with a node of an
-    // older version, which never reports the leader's HTTP address. Keep trying if the address may still turn up: the
+    // Give up on a redirect if there is no address to follow and no other node to ask. This happens if the leader's
+    // HTTP API listens only on its loopback address. Keep trying if the address may still turn up: the
     // node has just started and not yet heard from the leader (`answeredAt` is null), or an election is in progress.
     const isHopeless = leader === undefined && leaderEntry?.answeredAt !== null && this.#clients.size === 1;
     const isElecting = leaderEntry === undefined && servers.length > 0;

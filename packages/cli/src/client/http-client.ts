@@ -21,10 +21,6 @@ export type ResponseOf<Entry extends { readonly answer: (...given: never) => unk
   ReturnType<Entry['answer']>
 >;
 
-/** Makes fields of a response optional, because nodes of older versions leave them out. */
-export type WithOptional<Response, Field extends keyof Response> = Omit<Response, Field> &
-  Partial<Pick<Response, Field>>;
-
 /** An event of a node. `noun` names the part of the node that reports it, and `type` says what happened. */
 export interface NodeEvent {
   readonly schema: string;
@@ -254,8 +250,10 @@ export class NodeClient {
   async ask<Args extends Fields, Flags extends Fields, Result extends object>(
     { method, path, flags, waitMs }: Route<never, Args, Flags, Result>,
     input: Given<Args, Flags>,
-    { timeoutMs = waitMs, signal }: { readonly timeoutMs?: number | undefined; readonly signal?: AbortSignal } = {},
+    options: { readonly timeoutMs?: number | undefined; readonly signal?: AbortSignal } = {},
   ): Promise<Result> {
+    const checks = { timeoutMs: timeoutCheck, signal: is.signal };
+    const { timeoutMs = waitMs, signal } = checkOptions('NodeClient.ask', options, checks);
     if (method === 'GET') return this.get<Result>(withQuery(path, input), signal);
     const timeoutField = flags?.['timeoutMs'];
     if (timeoutField === undefined || timeoutMs === undefined) return this.post<Result>(path, input, timeoutMs);

@@ -14,7 +14,7 @@ import { bindHint } from '@grp/core/internal';
 import { isLoopback } from '@grp/core/edge';
 import { resolveNode } from './cluster-state.ts';
 import { cliError } from '../frame/errors.ts';
-import { defaultBasePort, portOffsets, withoutBarePorts } from '../frame/values.ts';
+import { defaultBasePort, portOffsets } from '../frame/values.ts';
 import { clusterPortsHint, isClosed, listenerAt, parsePlace, probeMs, reworded } from './failure.ts';
 import { nodeStatus, type NodeStatusDocument } from './node-status.ts';
 import { NodeClient, type FileFlags } from './http-client.ts';
@@ -28,7 +28,7 @@ export function namedNodes(node: string | undefined): readonly (string | undefin
     .split(',')
     .map((name) => name.trim())
     .filter((name) => name !== '');
-  return names.length === 0 ? [undefined] : withoutBarePorts(names);
+  return names.length === 0 ? [undefined] : names;
 }
 
 /**

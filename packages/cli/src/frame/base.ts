@@ -13,7 +13,6 @@
 // things, which of these values it accepts. shared-flags.ts and sources.ts have the rules. These traits matter here:
 // - `shared`: the command's own flags that accept shared values. Global flags and connection flags always accept them.
 // - `typedOnly`: destructive flags that not even the file in `--config` can set.
-// - `protections`: switches (boolean flags) that are dangerous to lose, such as `--dry-run`.
 // - `nodeFile`: which values the command takes from a file that was written for a node.
 // - `startsNodes`: the command starts nodes, so it uses the whole file and loads custom roles. A "role" is a service
 //   that a node runs, such as kv, and a custom role is one that a user has written.
@@ -37,12 +36,10 @@ import { cliError, noNodeHint } from './errors.ts';
 import { droppedFlags, misspeltVariables, sourcesOf, valuesFor, withSources, type ValueSource } from './sources.ts';
 import {
   type FileValues,
-  barePortNotes,
   completeArgv,
   envName,
   givenFlags,
   normalizeChoices,
-  unreadableSwitches,
   wantsJson,
   refuseTypographicFlags,
 } from './values.ts';
@@ -54,8 +51,8 @@ import { nodeStatus } from '../client/node-status.ts';
 import { NodeClient, type NodeEvent } from '../client/http-client.ts';
 import { locateNode, namedNodes } from '../client/locate.ts';
 import { globalFlags, withVariables } from './flags.ts';
-import { watchLevels } from './level-rise.ts';
 import { setOnlyPrinting } from './pipes.ts';
+import { refuseRemovedFlags } from './removed-flags.ts';
 import { sharedEffect, sharedValueNotes } from './shared-flags.ts';
 import { lineTraits, startCommands, type LineTraits, type Traits } from './traits.ts';
 import {
@@ -97,11 +94,6 @@ interface UntypedInput {
 export abstract class GrpCommand extends Command {
   static override readonly baseFlags = globalFlags;
   /**
-   * The ids, such as `kv:del`, under which grp registers this command. commands.ts sets this. It is undefined if only
-   * the command's own topic was loaded, which means that grp itself is running the command.
-   */
-  declare static ownIds?: readonly string[];
-  /**
    * `command` overrides this. It is a getter, because oclif would copy a static field into its manifest, the JSON file
    * in which it caches the descriptions of all commands.
    */
@@ -119,7 +111,7 @@ export abstract class GrpCommand extends Command {
   #colourless = false;
   #hasReportedNode = false;
   /** The command's traits, evaluated for this command line by `parse`. */
-  #lineTraits: LineTraits = { oneNode: false, onlyPrints: false, formatLevel: 1 };
+  #lineTraits: LineTraits = { oneNode: false, onlyPrints: false };
   /** The warnings that have already been printed. */
   readonly #warnings = new Set<string>();
   /** The custom roles in `--role`, and the flags that they add. Only a command that starts nodes loads them. */
@@ -131,28 +123,14 @@ export abstract class GrpCommand extends Command {
   #tokenFile: string | undefined;
   /** The flags that got their value from a variable or the config file, so that messages can name the source. */
   #sources: readonly ValueSource[] = [];
-  /** Returns a warning for each Raft group whose format level has risen since the first client was opened. */
-  #levelRises: (() => Promise<readonly string[]>) | undefined;
   /**
    * Caches the results of `locateNode` by the address in `--node`, because finding a node's HTTP port can take several
    * requests.
    */
   readonly #located = new Map<string | undefined, ReturnType<typeof locateNode>>();
 
-  /**
-   * The traits that apply to this run. Another program can embed one of grp's commands, without an id or under an id of
-   * its own, and then only the trait `protections` is kept. For example, if a program offers `kv del` as `store del`, a
-   * `GRP_PREFIX` that was meant for grp does not make that command delete more.
-   */
   get #traits(): Traits {
-    const { traits, ownIds } = this.ctor as unknown as typeof GrpCommand;
-    const isOwn = this.id && (ownIds?.includes(this.id) ?? true);
-    return isOwn ? traits : { oneNode: false, protections: traits.protections ?? [] };
-  }
-
-  /** The highest format level (the version of a Raft group's data format) that this command line can require. */
-  get formatLevel(): number {
-    return this.#lineTraits.formatLevel;
+    return (this.ctor as unknown as typeof GrpCommand).traits;
   }
 
   override jsonEnabled(): boolean {
@@ -166,8 +144,9 @@ export abstract class GrpCommand extends Command {
   ): Promise<Interfaces.ParserOutput<F, B, A>> {
     const isFirst = this.#typedArgv === undefined;
     this.#typedArgv ??= [...argv];
-    const warn = (line: string): void => this.#warnOnce(line);
-    const config = await readConfigFile(argv, process.env, warn);
+    const config = await readConfigFile(argv, process.env);
+    if (config !== undefined) refuseClusterFile(config, Object.keys(this.ctor.flags));
+    if (isFirst) refuseRemovedFlags(this.id ?? '', argv, process.env, config);
 
     // Custom roles add flags, so they must be loaded before parsing. A later call comes from `flagsNow`, and must not
     // load roles, because the node is already running.
@@ -178,8 +157,7 @@ export abstract class GrpCommand extends Command {
     // Hide the variables of the flags that accept no shared values.
     const { flags: own, args, strict, baseFlags, enableJsonFlag } = this.ctor;
     const sharing = { flags: own, shared: this.#traits.shared };
-    // If another program runs this command without an id, all of its flags accept shared values.
-    const unshared = this.id ? Object.keys(own).filter((name) => sharedEffect(sharing, name) === undefined) : [];
+    const unshared = Object.keys(own).filter((name) => sharedEffect(sharing, name) === undefined);
     const environment = without(process.env, unshared.map(envName));
     // Also unlink these flags from their variables, or oclif would read the variables itself.
     const withoutVariables = Object.fromEntries(unshared.map((name) => [name, { ...own[name], env: undefined }]));
@@ -197,7 +175,7 @@ export abstract class GrpCommand extends Command {
 
     // Add the values from variables and the file to the command line as flags, and let oclif parse the result.
     const parsed = await super.parse(options ?? (input as Interfaces.Input<F, B, A>), [
-      ...normalizeChoices(completeArgv(argv, flagTable, environment, file, warn), flagTable),
+      ...normalizeChoices(completeArgv(argv, flagTable, environment, file), flagTable),
     ]);
     const flags = parsed.flags as unknown as GlobalFlags;
     this.#json = flags.json;
@@ -207,7 +185,6 @@ export abstract class GrpCommand extends Command {
     // that file for this command.
     const shared = this.#sources.filter(({ source }) => source !== config?.file || config.isShared);
     for (const line of sharedValueNotes(sharing, shared, parsed.flags)) this.#warnOnce(line);
-    for (const line of barePortNotes(parsed.flags)) this.#warnOnce(line);
     this.#lineTraits = lineTraits(this.#traits, parsed);
     setOnlyPrinting(this.#lineTraits.onlyPrints);
 
@@ -226,7 +203,7 @@ export abstract class GrpCommand extends Command {
     flagTable: Interfaces.FlagInput,
     { config, environment, unshared, isFirst }: UntypedInput,
   ): Promise<FileValues> {
-    const { typedOnly = [], protections = [] } = this.#traits;
+    const { typedOnly = [] } = this.#traits;
     const typed = givenFlags(argv, flagTable);
     const missing = Object.keys(flagTable).filter((name) => !typed.has(name));
 
@@ -239,16 +216,9 @@ export abstract class GrpCommand extends Command {
     }
     this.#sources = sourcesOf(missing, environment, { name: config?.file, values: file });
 
-    // Check the variables.
     if (isFirst) {
       for (const line of misspeltVariables(process.env, Object.keys(flagTable), () => this.#allFlags())) this.say(line);
     }
-    const switches = missing.filter((name) => flagTable[name]?.type === 'boolean');
-    // A boolean variable that is neither true nor false is normally treated as false. For the switches in
-    // `protections`, that would be unsafe, so it is an error. We cannot tell which switches of a custom role are
-    // like that, so all of them are treated strictly.
-    const strict = [...protections, ...Object.keys(this.#customRoles.flags)];
-    for (const line of unreadableSwitches(switches, environment, strict)) this.#warnOnce(line);
     return file;
   }
 
@@ -284,7 +254,6 @@ export abstract class GrpCommand extends Command {
    * @param missing the flags that are not on the command line
    */
   async #readFileValues(config: ConfigTable, argv: readonly string[], missing: readonly string[]): Promise<FileValues> {
-    refuseClusterFile(config, Object.keys(this.ctor.flags));
     const known = this.#allFlags();
     // Only a command that starts nodes loads custom roles. If the file is used with such a role, other commands
     // cannot know the role's flags, so they skip unknown keys instead of rejecting them. The node checks those keys.
@@ -304,7 +273,7 @@ export abstract class GrpCommand extends Command {
       values: flags,
       hasSections: Object.keys(config.table).some((key) => roles.has(key)),
       ownFlags: Object.keys({ ...globalFlags, ...this.ctor.flags }),
-      starts: await startCommands(this.config),
+      starts: startCommands(this.config),
     });
     const unset = missing.filter((flag) => !process.env[envName(flag)]);
     for (const flag of droppedFlags(unset, flags, taken)) {
@@ -337,7 +306,7 @@ export abstract class GrpCommand extends Command {
   ): Promise<void> {
     const id = this.id ?? '';
     const startsNodes = this.#startsNodes;
-    const others = startsNodes ? [] : (await startCommands(this.config)).map(({ flags }) => flags);
+    const others = startsNodes ? [] : startCommands(this.config).map(({ flags }) => flags);
     const tables = [globalFlags, this.ctor.flags, this.#customRoles.flags, ...others];
     const unused = settings.filter((name) => !tables.some((table) => Object.hasOwn(table ?? {}, name)));
     if (unused.length === 0 || (isShared && !startsNodes)) return;
@@ -399,7 +368,6 @@ export abstract class GrpCommand extends Command {
     const hasExtraNodes = this.#lineTraits.oneNode && names.length > 1;
     if (hasExtraNodes) this.#warnOnce(`grp: This command is about one node, so it asks only ${names[0]}.`);
     this.#clients = await withoutStopped((hasExtraNodes ? names.slice(0, 1) : names).map(open));
-    this.#levelRises ??= await watchLevels(this.formatLevel, this.#clients);
     return this.#clients as NodeClients;
   }
 
@@ -541,7 +509,6 @@ export abstract class GrpCommand extends Command {
   protected override async finally(error: Error | undefined): Promise<void> {
     // From here on, a closed stdout must not end the process, or the exit code of a failed command would be lost.
     setOnlyPrinting(false);
-    for (const line of (await this.#levelRises?.()) ?? []) this.#warnOnce(line);
     await super.finally(error);
   }
 
@@ -617,7 +584,7 @@ interface Definition<Base, Args extends Interfaces.ArgInput, Flags extends Inter
   readonly usage?: string | string[];
   /** If false, extra arguments are accepted and passed in `argv`. By default, they are rejected. */
   readonly strict?: boolean;
-  /** Leaves the command out of lists of commands. This is for a command that is kept only for existing scripts. */
+  /** Leaves the command out of lists of commands. This is for a second name of another command. */
   readonly hidden?: boolean;
   /** Does the work, and returns the document for `--json`. A command that prints a stream returns nothing. */
   readonly run: (this: Base, typed: ParsedLine<Args, Flags>) => Promise<object | undefined | void>;

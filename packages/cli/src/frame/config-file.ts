@@ -5,11 +5,12 @@
 // `parseSettings` checks the keys, and separates flags from sections. The steps are separate because the file may name
 // custom roles, which have to be loaded before their flags and sections are known.
 import { isRecord, type GrpError } from '@grp/core';
+import { nearestName } from '@grp/core/edge';
 import { cliError, clusterFileHint } from './errors.ts';
 import { globalFlags } from './flags.ts';
 import { readTextFile } from './input.ts';
-import { meantPath } from './meant-paths.ts';
-import { envName, type FileValues, givenFlags, nearest, readSwitch } from './values.ts';
+import { expandPath } from './paths.ts';
+import { envName, type FileValues, givenFlags, readSwitch } from './values.ts';
 import { readSettings } from './yaml.ts';
 
 /** The maximum length of a config file, in characters. */
@@ -47,19 +48,17 @@ export interface ConfigTable {
 
 /**
  * Reads the YAML or JSON file that `--config` names, or else `GRP_CONFIG`. Returns undefined if neither names a file.
- * @param warn receives any warnings about the path in `GRP_CONFIG`
- * @throws GrpError CLI_CONFIG_UNREADABLE, TEXT_ENCODING, CLI_CONFIG_INVALID
+ * @throws GrpError CLI_CONFIG_UNREADABLE, TEXT_ENCODING, CLI_CONFIG_INVALID, CLI_VALUE
  */
 export async function readConfigFile(
   argv: readonly string[],
   environment: NodeJS.ProcessEnv,
-  warn: (line: string) => void = () => {},
 ): Promise<ConfigTable | undefined> {
   const position = argv.findIndex((token) => token === '--config' || token.startsWith('--config='));
   // `givenFlags` stops at `--`. A `--config` after that is an argument, and not meant for grp.
   const token = givenFlags(argv, globalFlags).has('config') ? argv[position] : undefined;
   const named = token === '--config' ? argv[position + 1] : token?.slice('--config='.length);
-  const file = named ?? meantPath(environment[envName('config')] ?? '', envName('config'), warn);
+  const file = named ?? expandPath(environment[envName('config')] ?? '', envName('config'));
   if (file === '') return undefined;
   const text = await readTextFile(file, 4 * sizeMax).catch((cause: GrpError) => {
     if (cause.code !== 'CLI_FILE_UNREADABLE') throw cause;
@@ -113,11 +112,7 @@ export function parseSettings({ file, table }: ConfigTable, known: readonly stri
     } else if (key !== 'config' && known.includes(key)) {
       setFlag(key, key, value);
     } else if (flagNames === undefined) {
-      // Convert camel case before looking for a similar name, so that `dataDir` suggests `data-dir`.
-      const near = nearest(
-        key.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`),
-        [...known, ...roles.keys()],
-      );
+      const near = nearestName(key, [...known, ...roles.keys()]);
       problems.push(`${key} is not a setting${near === undefined ? '' : `; did you mean ${near}?`}`);
     } else problems.push(`${key} must be a table of options and settings`);
   }

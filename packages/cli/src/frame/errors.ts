@@ -56,6 +56,11 @@ export const cliError = defineErrors({
     hint: `To list all commands: ${grp} help commands`,
   },
   CLI_UNKNOWN_FLAG: { kind: 'usage', message: 'There is no flag $flags.', hint: 'Add --help to see the flags.' },
+  CLI_FLAG_REMOVED: {
+    kind: 'usage',
+    message: 'The command "$command" does not take $setting.',
+    hint: 'Add --help to see the flags.',
+  },
   CLI_ARGUMENT: { kind: 'usage', message: '$what', hint: 'Add --help to see the arguments.' },
   CLI_FLAG_VALUE: { kind: 'usage', message: '--$flag: $what', hint: 'Add --help to see the allowed values.' },
   CLI_VALUE: { kind: 'usage', message: '$what', hint: 'Add --help to see the allowed values.' },
@@ -244,33 +249,7 @@ export const cliError = defineErrors({
     hint: 'Use --for ready or --for converged. Only the role gms and roles with a replicated log have leaders.',
   },
 
-  // Benchmarks and the demo. A "peer" is another product that grp is compared with.
-  BENCH_PEER_MISSING: {
-    kind: 'not-found',
-    message: 'The program $command is not installed, so grp cannot be compared with it.',
-    hint: 'Install it (Debian: apt-get install $command), or leave out --against to measure only grp.',
-  },
-  BENCH_PEER_UNKNOWN: {
-    kind: 'usage',
-    message: 'The benchmark $name cannot compare grp with "$peer".',
-    hint: 'There are: $peers.',
-  },
-  BENCH_SIZE: {
-    kind: 'usage',
-    message: '"$size" is not a valid cluster size.',
-    hint: 'Write whole numbers from 3 to $max, separated by commas: --sizes 5,10,30',
-  },
-  BENCH_FLAG: { kind: 'usage', message: 'The benchmark $name has no flag --$flag.', hint: 'Its flags: $takes.' },
-  BENCH_NO_SOURCES: {
-    kind: 'not-found',
-    message: 'The benchmark $name needs the sources of grp, and $file is missing.',
-    hint: 'Clone the repository and run: npm run bench -- $name',
-  },
-  BENCH_FAILED: {
-    kind: 'failure',
-    message: 'The benchmark ended with exit code $code and without a result.',
-    hint: 'The reason is on stderr.',
-  },
+  // The demo.
   DEMO_PROMISE_BROKEN: {
     kind: 'violated',
     message: 'The demo found violated guarantees: $promises.',
@@ -331,8 +310,8 @@ export const cliError = defineErrors({
   },
   CONSOLE_NOT_SERVED: {
     kind: 'not-found',
-    message: 'The node at $url has an older version without the console.',
-    hint: 'Name a newer node in --node.',
+    message: 'The node at $url runs without the console.',
+    hint: 'Name another node in --node, or add the role webConsole() to its program.',
   },
 
   // The file store. The "source" is the local file of an upload, and the "target" that of a download.

@@ -10,8 +10,8 @@ import { constants } from 'node:os';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { exitCodes, GrpError } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
+import { nearestName } from '@grp/core/edge';
 import { cliError, clusterFileHint, usageError } from './errors.ts';
-import { argumentName, nearest } from './values.ts';
 
 /** Tells a command whether it has received SIGINT or SIGTERM, and helps it to end with the right exit code. */
 export interface Interruption {
@@ -188,7 +188,7 @@ function listHint({ args = [], parse }: ParserError): string | undefined {
 }
 
 function missingArguments({ args = [] }: ParserError): GrpError {
-  const names = args.map(({ name }) => argumentName(name));
+  const names = args.map(({ name }) => name.toUpperCase());
   const what =
     names.length === 1 ? `The argument ${names[0]} is missing.` : `Arguments are missing: ${names.join(', ')}.`;
   return cliError('CLI_ARGUMENT', { context: { what } });
@@ -202,10 +202,7 @@ function unknownFlags(error: ParserError): GrpError {
   const typed = error.flags ?? [];
   const known = Object.keys(error.parse?.input?.flags ?? {});
   const [first = ''] = typed;
-  const similarFlag = nearest(
-    first.split('=')[0] as string,
-    known.map((name) => `--${name}`),
-  );
+  const similarFlag = nearestName(first.split('=')[0] as string, known);
   // A word such as `->` or `--- hello` does not look like a flag, and was probably meant as an argument.
   const isText = !/^--?[a-z][\w-]*(?:=|$)/i.test(first);
   // A command that is not strict accepts any number of arguments, such as the command line of another program.
@@ -219,7 +216,8 @@ function unknownFlags(error: ParserError): GrpError {
   return cliError('CLI_UNKNOWN_FLAG', {
     context: { flags: typed.join(', ') },
     hint:
-      hintForForeignFlag(first, known) ?? (similarFlag === undefined ? separatorHint : `Did you mean ${similarFlag}?`),
+      hintForForeignFlag(first, known) ??
+      (similarFlag === undefined ? separatorHint : `Did you mean --${similarFlag}?`),
   });
 }
 

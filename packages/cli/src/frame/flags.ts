@@ -1,22 +1,14 @@
 // The global flags, and the functions with which commands declare their own flags and arguments.
 //
 // These functions wrap those of oclif, the CLI framework, so that each kind of value (a duration, a name, a path) is
-// parsed the same way and looks the same in the help of every command. The parsers themselves are in values.ts. A
-// `helpValue` is the placeholder that the help shows after a flag, as in `--dir DIR`.
+// parsed the same way and looks the same in the help of every command. The parsers themselves are in values.ts and
+// paths.ts. A `helpValue` is the placeholder that the help shows after a flag, as in `--dir DIR`.
 import { defined } from '@grp/core';
 import type { Field } from '@grp/host/api';
 import type { Interfaces } from '@oclif/core';
 import { Args, Flags } from './oclif.ts';
-import {
-  parseDirectory,
-  parsePath,
-  envName,
-  parseDuration,
-  parseName,
-  parseShare,
-  parseTags,
-  parseWhole,
-} from './values.ts';
+import { parseDirectory, parsePath } from './paths.ts';
+import { envName, parseDuration, parseName, parseShare, parseTags, parseWhole } from './values.ts';
 
 const global = { helpGroup: 'GLOBAL' } as const;
 
@@ -118,11 +110,6 @@ export function pathArgument(description: string) {
 /** Like `argument`, but optional. */
 export function optionalArgument(description: string) {
   return Args.string({ description, ignoreStdin: true });
-}
-
-/** Hides a flag from the help and the reference. It still works, so that existing scripts do not break. */
-export function deprecated<Flag extends object>(flag: Flag): Flag {
-  return { ...flag, hidden: true };
 }
 
 /**

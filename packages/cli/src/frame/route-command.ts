@@ -11,10 +11,7 @@ import type { SharedFlags, Traits } from './traits.ts';
  * What a command needs in addition to its route. In these traits, a flag goes by its field's key, even if `typedAs`
  * gives it a different name on the command line.
  */
-interface CommandOptions<Name extends string, Result> extends Pick<
-  Traits<Name>,
-  'oneNode' | 'onlyPrints' | 'formatLevel' | 'shared' | 'protections'
-> {
+interface CommandOptions<Name extends string, Result> extends Pick<Traits<Name>, 'oneNode' | 'onlyPrints' | 'shared'> {
   /** The command's base class, whose `request` method chooses the node to ask (default: `GrpCommand`). */
   readonly Base?: typeof GrpCommand;
   /** Returns the exit code for a response, or undefined for success. */
@@ -31,7 +28,7 @@ export function buildCommand<Taken extends Fields, Flags extends Fields, Result 
 ): Command.Class {
   const route = entry as unknown as Route<never, Fields, Fields, Result>;
   const { summary, description = '', examples = {}, args = {}, flags = {}, text = () => '' } = route;
-  const { Base = GrpCommand, exitCodeOf, shared = {}, protections = [], ...traits } = options;
+  const { Base = GrpCommand, exitCodeOf, shared = {}, ...traits } = options;
   const flagNames = (fields: readonly string[]): string[] => fields.map((key) => flags[key]?.typedAs ?? key);
   const { sets = [], selects = [], deletes = [] }: SharedFlags = shared;
   return command(Base, {
@@ -42,7 +39,6 @@ export function buildCommand<Taken extends Fields, Flags extends Fields, Result 
     flags: flagsOf<Fields>(flags),
     ...traits,
     shared: { sets: flagNames(sets), selects: flagNames(selects), deletes: flagNames(deletes) },
-    protections: flagNames(protections),
     async run(given) {
       const values: Readonly<Record<string, unknown>> = { ...given.args, ...given.flags };
       const input = typedFields({ ...args, ...flags }).map(([name, field, key]) => [

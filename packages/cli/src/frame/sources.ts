@@ -4,9 +4,10 @@
 // - `sourcesOf` and `withSources` record where each value came from, so that an error can tell the user.
 // - `misspeltVariables` warns of variables whose names look like typos.
 import { GrpError } from '@grp/core';
+import { nearestName } from '@grp/core/edge';
 import { groupOfRole, roleOfGroup } from '@grp/core/judgement';
 import type { NodeFileUse, StartCommand } from './traits.ts';
-import { envName, nearest, type FileValues } from './values.ts';
+import { envName, type FileValues } from './values.ts';
 
 /** A config file, and what is needed to interpret it for a command that does not start nodes. */
 interface ReadFile {
@@ -140,11 +141,12 @@ export function misspeltVariables(
     if (!/^GRP_/i.test(name) || otherVariables.test(name)) return [];
     const flag = name.slice('GRP_'.length).toLowerCase().replaceAll('_', '-');
     if (name === envName(flag) && (own.includes(flag) || all().has(flag))) return [];
+    // Compare only names of similar length. Kubernetes sets variables such as `GRP_PORT_7946_TCP`, which is no typo.
     const meant =
       own.find((one) => one === `${flag}-file` || one === `${flag}-dir`) ??
-      nearest(
+      nearestName(
         flag,
-        own.filter((one) => one.length <= flag.length + 2),
+        own.filter((one) => Math.abs(one.length - flag.length) <= 2),
       );
     return meant === undefined ? [] : `grp: ${name} is not used. Did you mean ${envName(meant)}?`;
   });

@@ -1,8 +1,6 @@
 // A command's "traits" are the facts that the common code in `GrpCommand` (base.ts) needs before it runs the command.
 // They say, for example, whether the command may fail over to another node, and which of its flags may take a value
 // from the environment or a config file. Each command declares its traits in its definition.
-//
-// A "switch" is a boolean flag.
 import type { Interfaces } from '@oclif/core';
 
 /** A value, or a function that calculates it from the parsed command line. */
@@ -25,11 +23,6 @@ export interface Traits<Flag extends string = string, Line = CommandLine> {
   /** True if the command does nothing but print, so that it can exit when stdout is closed. `--watch` implies this. */
   readonly onlyPrints?: Depending<boolean, Line>;
   /**
-   * The highest format level of a Raft group that the command can need (default: 1). The operator is warned if the
-   * command raises a group's level (see level-rise.ts).
-   */
-  readonly formatLevel?: Depending<number, Line>;
-  /**
    * The flags that may take a value from their `GRP_*` variable or from the file that `GRP_CONFIG` names (default:
    * none). See shared-flags.ts.
    */
@@ -39,12 +32,6 @@ export interface Traits<Flag extends string = string, Line = CommandLine> {
    * Even the file given with `--config` cannot set them, because its `recursive: true` may be meant for `dfs put`.
    */
   readonly typedOnly?: readonly Flag[];
-  /**
-   * The switches that are dangerous to lose, such as `--dry-run`. Without them, the command allows more, checks less,
-   * or changes something that it should leave alone. If the variable of such a switch is neither true nor false, the
-   * command fails instead of treating it as false.
-   */
-  readonly protections?: readonly Flag[];
   /** Which values the command takes from a node's config file (default: the `commonFlags` of `node start`). */
   readonly nodeFile?: NodeFileUse<Flag>;
   /**
@@ -90,16 +77,14 @@ export interface NodeStart<Flag extends string = string> {
 export interface LineTraits {
   readonly oneNode: boolean;
   readonly onlyPrints: boolean;
-  readonly formatLevel: number;
 }
 
-export function lineTraits({ oneNode, onlyPrints = false, formatLevel = 1 }: Traits, line: CommandLine): LineTraits {
-  const valueOf = <Value extends boolean | number>(trait: Depending<Value, CommandLine>): Value =>
+export function lineTraits({ oneNode, onlyPrints = false }: Traits, line: CommandLine): LineTraits {
+  const valueOf = (trait: Depending<boolean, CommandLine>): boolean =>
     typeof trait === 'function' ? trait(line) : trait;
   return {
     oneNode: valueOf(oneNode),
     onlyPrints: valueOf(onlyPrints) || line.flags['watch'] === true,
-    formatLevel: valueOf(formatLevel),
   };
 }
 
@@ -113,21 +98,9 @@ export interface StartCommand extends NodeStart {
   readonly flags: Interfaces.Config['commands'][number]['flags'];
 }
 
-/**
- * The commands that started nodes in release 0.7.0. A program that embeds `COMMANDS` may have generated its manifest
- * with that release. Such a manifest lacks `startsNodes`, so these commands have to be loaded to get it.
- */
-const releasedStarts: readonly string[] = ['node:start', 'cluster:up'];
-
-/** Returns the commands that start nodes. With an up-to-date manifest, it does not have to load their code. */
-export async function startCommands({
-  commands,
-}: Pick<Interfaces.Config, 'commands'>): Promise<readonly StartCommand[]> {
-  const starts: StartCommand[] = [];
-  for (const listed of commands) {
-    const isOutdated = listed['startsNodes'] === undefined && releasedStarts.includes(listed.id);
-    const { startsNodes } = (isOutdated ? await listed.load() : listed) as { readonly startsNodes?: NodeStart };
-    if (startsNodes !== undefined) starts.push({ ...startsNodes, flags: listed.flags });
-  }
-  return starts;
+/** Returns the commands that start nodes. With a manifest, their code is not loaded. */
+export function startCommands({ commands }: Pick<Interfaces.Config, 'commands'>): readonly StartCommand[] {
+  return commands.flatMap(({ startsNodes, flags }) =>
+    startsNodes === undefined ? [] : { ...(startsNodes as NodeStart), flags },
+  );
 }

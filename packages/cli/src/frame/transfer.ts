@@ -16,7 +16,7 @@ import { cliError } from './errors.ts';
 import { type Progress, openProgress } from './output.ts';
 import { setOnlyPrinting } from './pipes.ts';
 import type { GrpCommand } from './base.ts';
-import { parsePath } from './values.ts';
+import { parsePath } from './paths.ts';
 
 /**
  * Writes bytes to stdout, and resolves when they have been handed to the operating system. The process exits if stdout

@@ -25,7 +25,7 @@ export async function loadGivenRoles(values: readonly string[], config: Interfac
   if (values.length === 0) return noRoles;
   const { loadOwnRoles } = await import('./load.ts');
   const { ownRoleFlags } = await import('./flags.ts');
-  const tables = [globalFlags, ...(await startCommands(config)).map(({ flags }) => flags)];
+  const tables = [globalFlags, ...startCommands(config).map(({ flags }) => flags)];
   const names = tables.flatMap((table) =>
     Object.entries<{ readonly aliases?: readonly string[] | undefined }>(table).flatMap(([name, { aliases = [] }]) => [
       name,

@@ -13,7 +13,7 @@ import { hooksUrl } from '../entry.ts';
 import { cliError } from '../frame/errors.ts';
 import { packageIn, resolve } from '../role-hooks.ts';
 import { isBuiltInRole } from './names.ts';
-import { parsePath } from '../frame/values.ts';
+import { parsePath } from '../frame/paths.ts';
 
 /** The default export of a role's module. */
 type AnyRoleFactory = RoleFactory<Readonly<Record<string, unknown>>>;

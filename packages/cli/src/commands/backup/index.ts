@@ -156,7 +156,6 @@ Exit code 1: the backup is corrupt or incomplete, or cannot be loaded.`,
   },
   oneNode: false,
   shared: { sets: ['data-dir', 'name'], selects: ['check'] },
-  protections: ['check'],
   async run({ args, flags }) {
     const [{ findBackup }, { checkCluster, restoreCluster }] = await Promise.all([
       import('./directory.ts'),

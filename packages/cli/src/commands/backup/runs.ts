@@ -30,7 +30,7 @@ export interface SavedNode {
   readonly groups: readonly string[];
 }
 
-/** The content of `backup.json`. Release 0.3.0 writes only the first four fields, and no origins. */
+/** The content of `backup.json`. A stored one may have only the first four fields, and no origins. */
 export interface Manifest {
   /** When the run started, in ISO 8601. */
   readonly at: string;
@@ -78,8 +78,8 @@ export function groupText(group: string): string {
 }
 
 /**
- * Returns the run that no other run lists in its `follows`. If there are several, as with the runs of release 0.3.0,
- * the one with the latest time in its name wins.
+ * Returns the run that no other run lists in its `follows`. If there are several, as with manifests that lack that
+ * field, the one with the latest time in its name wins.
  */
 export function newestOf(runs: readonly Run[]): Run | undefined {
   const followed = new Set(runs.flatMap(({ manifest }) => manifest?.follows ?? []));

@@ -112,7 +112,7 @@ async function fetchOrigin(group: string, sources: readonly AskedNode[]): Promis
 
 /**
  * Saves one Raft group, or the file store, into the directory of a run. Returns the `part` for the manifest. For the
- * file store, `missing` lists the files that could not be saved, and `notes` has caveats for the user.
+ * file store, `missing` lists the files that could not be saved.
  */
 async function savePart(
   grp: GrpCommand,
@@ -128,7 +128,7 @@ async function savePart(
   };
   if (group !== filesGroup) {
     const source = await saveFromAny(grp, holders, { group, file, timeoutMs: run.timeoutMs });
-    return { part: await partFrom([source]), missing: [], notes: [] };
+    return { part: await partFrom([source]), missing: [] };
   }
 
   const files = await saveFiles(
@@ -140,7 +140,7 @@ async function savePart(
   const missing = files.missing.map(
     ({ name, version, problem }) => `version ${version} of the file ${name}: ${problem}`,
   );
-  return { part: await partFrom(holders), missing, notes: files.notes };
+  return { part: await partFrom(holders), missing };
 }
 
 /** Returns the nodes recorded in this cluster's newest backup. Backups of other clusters in `dir` are ignored. */
@@ -212,7 +212,7 @@ export async function saveCluster(
       roles: [...new Set(asked.flatMap(({ status }) => status.roles))],
       parts,
       missing: [...missing, ...saved.flatMap((one) => one.missing)],
-      notes: saved.flatMap((one) => one.notes),
+      notes: [],
       nodes,
     });
     return { ...backup, leftOut, notLoaded, others: await prune(dir, backup, keep, onDeleted) };

@@ -15,8 +15,6 @@ import { raftApi, swimApi, type MembersDocument, type RaftStatusDocument } from 
 import { nodeStatus, type NodeStatusDocument } from '../../client/node-status.ts';
 import { clusterNodes, type NodesDocument } from '../../client/cluster-nodes.ts';
 import type { NodeClient } from '../../client/http-client.ts';
-import { raftGroupsOf } from '../raft/base.ts';
-import { isBuiltInRole } from '../../roles/names.ts';
 import { groupText, type SavedNode } from './runs.ts';
 
 /** What the other nodes know of a node that has not reported its status. */
@@ -71,7 +69,7 @@ export function groupStatus(client: NodeClient, group: string): Promise<RaftStat
 
 async function askNode(client: NodeClient): Promise<AskedNode> {
   const status = await nodeStatus(client);
-  const groups = raftGroupsOf(status);
+  const groups = status.raftGroups;
   const [cluster, swim, logs] = await Promise.all([
     clusterNodes(client).catch(unlessNoRoute),
     status.roles.includes('swim') ? client.ask(swimApi.members, {}) : undefined,
@@ -100,7 +98,7 @@ export async function survey(clients: readonly NodeClient[]) {
   const statuses = [...new Map(reported.map((status) => [status.name, status])).values()];
   const known = statuses.map((status) => {
     const url = asked.find((node) => node.status.name === status.name)?.client.url;
-    return { name: status.name, ...defined({ url }), groups: raftGroupsOf(status) };
+    return { name: status.name, ...defined({ url }), groups: status.raftGroups };
   });
 
   const names = new Set([...peers, ...asked.flatMap(({ members }) => members)].map(({ name }) => name));
@@ -149,21 +147,11 @@ async function nameAt(url: string, peers: NodesDocument['nodes']): Promise<strin
   })?.name;
 }
 
-/**
- * Describes the data that `grp backup` never saves, and how to save it instead. This is the tracker's data, and the
- * data of custom roles on nodes that are too old to list their Raft groups.
- */
+/** Describes the data that `grp backup` never saves, which is the tracker's, and how to save it instead. */
 function leftOutOf(statuses: readonly NodeStatusDocument[]): readonly string[] {
   const trackers = statuses.flatMap(({ name, roles }) => (roles.includes('tracker') ? name : []));
-  const unlisted = statuses.flatMap(({ roles, raftGroups }) =>
-    raftGroups ? [] : roles.filter((role): boolean => !isBuiltInRole(role)),
-  );
-  return [
-    ...(trackers.length === 0 ? [] : [`the tracker: copy "tracker" from the data directory of ${trackers.join(', ')}`]),
-    ...[...new Set(unlisted)].map(
-      (role) => `the role ${role} of an older release: use "grp raft backup --group ${role}"`,
-    ),
-  ].map((text) => sanitizeText(text));
+  if (trackers.length === 0) return [];
+  return [sanitizeText(`the tracker: copy "tracker" from the data directory of ${trackers.join(', ')}`)];
 }
 
 /** The Raft group that a node holds if it announces a port of this name. */

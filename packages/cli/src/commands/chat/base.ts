@@ -26,7 +26,7 @@ import { cliError, invocation } from '../../frame/errors.ts';
 import { connectionFlags, list, text, verbatim } from '../../frame/flags.ts';
 import { readClusterFile } from '../../frame/input.ts';
 import { type Colours, localTime } from '../../frame/output.ts';
-import { portOffsets, withDefaultPort, withoutBarePorts } from '../../frame/values.ts';
+import { portOffsets, withDefaultPort } from '../../frame/values.ts';
 
 /** The flags that select the chat servers. */
 export const chatFlags = connectionFlags({
@@ -140,7 +140,7 @@ export abstract class ChatCommand extends GrpCommand {
     const dir = dirOf(flags);
     const state = await readRunningState(dir);
     const localNode = flags.node === undefined ? undefined : state?.nodes.find(({ id }) => id === flags.node);
-    if (localNode !== undefined) return this.#localServers(flags, [localNode]);
+    if (localNode !== undefined) return localServers([localNode]);
 
     const nodes = state?.nodes.filter(({ roles }) => roles.includes('chat')) ?? [];
     if (flags.node === undefined && nodes.length === 0 && login?.servers !== undefined) {
@@ -156,18 +156,7 @@ export abstract class ChatCommand extends GrpCommand {
 
     if (nodes.length === 0) throw cliError('CHAT_NO_SERVERS', { context: { place: `The cluster in ${dir}` } });
     const alive = nodes.filter((node) => isAlive(node));
-    return this.#localServers(flags, alive.length > 0 ? alive : nodes);
-  }
-
-  /** Returns the chat addresses of these nodes of the local cluster. */
-  async #localServers(flags: ChatFlagValues, nodes: readonly ClusterNode[]): Promise<Servers> {
-    // The chat's "format level" is the version of its stored data, and starts at 1. A command that needs a higher level
-    // may raise it, which prevents a downgrade. `namedClients` records the current level through the HTTP API, so that
-    // the user is warned if it rises. The command works even if that fails.
-    if (this.formatLevel > 1) {
-      await this.namedClients({ ...flags, node: nodes.map(({ http }) => http).join(',') }).catch(() => {});
-    }
-    return { all: nodes.map((node) => chatAddress(node)), kept: undefined };
+    return localServers(alive.length > 0 ? alive : nodes);
   }
 
   /**
@@ -271,15 +260,19 @@ export function warn(line: string): void {
   process.stderr.write(`${line}\n`);
 }
 
+/** Returns the chat addresses of these nodes of the local cluster. */
+function localServers(nodes: readonly ClusterNode[]): Servers {
+  return { all: nodes.map((node) => chatAddress(node)), kept: undefined };
+}
+
 /** Warns that a command has created a public room, because the user may have mistyped the name of a private one. */
 export function warnOfNewRoom(room: string): void {
   warn(`The room ${sanitizeText(room)} is new and public: everybody with an account can read it.`);
 }
 
 /**
- * Returns whether a room does not exist yet. The result is always false for a direct conversation (`@name`), and with
- * servers up to 0.4.0, which do not report `createdAt`. The option `identity` asks for that field, which is 0 for a
- * missing room.
+ * Returns whether a room does not exist yet. The result is always false for a direct conversation (`@name`). The
+ * option `identity` asks for the field `createdAt`, which is 0 for a missing room.
  */
 export async function isMissingRoom(client: ChatClient, room: string): Promise<boolean> {
   return !room.startsWith('@') && (await client.describeRoom(room, { identity: true })).createdAt === 0;
@@ -303,7 +296,7 @@ export async function hasCreatedRoom(client: ChatClient, { room, at, sequence }:
  */
 async function namedServers(flags: ChatFlagValues): Promise<readonly string[] | undefined> {
   if (flags.servers !== undefined) {
-    return withoutBarePorts(flags.servers).map((server) => withDefaultPort(server, 'chat'));
+    return flags.servers.map((server) => withDefaultPort(server, 'chat'));
   }
   const file = flags['cluster-config'];
   if (file !== undefined) {

@@ -9,11 +9,8 @@
 //
 // Besides its help and flags, a command declares "traits" for the common code (frame/traits.ts):
 // - `oneNode: false` lets the command fail over to another node.
-// - `formatLevel` is the highest version of the chat's data format that the command can need. If the command raises the
-//   chat's level, the user is warned, because that prevents a downgrade.
 // - `shared` lists the flags that can also come from `GRP_*` variables or a config file. Such a value is used silently
 //   for a flag in `sets`, and with a warning for a flag in `selects` or `deletes`.
-// - `protections` lists the boolean flags for which an invalid value in the variable is an error instead of false.
 // - `onlyPrints` lets the command exit when stdout is closed.
 import { randomBytes } from 'node:crypto';
 import { sanitizeText } from '@grp/core';
@@ -87,11 +84,14 @@ function roomsText(rooms: readonly ChatRoom[], { table }: Terminal): string {
   ]);
 }
 
-/** The response to `close-account`. All fields are optional, because older nodes do not send some of them. */
-type ClosedAccount = Partial<ResponseOf<typeof chatApi.closeAccount>>;
+/** The response to `close-account`. */
+type ClosedAccount = ResponseOf<typeof chatApi.closeAccount>;
 
 /** Lists the invitation links that still work after an account was closed. The response may have only some of them. */
-function openLinksText(name: string, { invitations = [], invitationCount = 0 }: ClosedAccount): string {
+function openLinksText(
+  name: string,
+  { invitations = [], invitationCount = 0 }: Pick<ClosedAccount, 'invitations' | 'invitationCount'>,
+): string {
   const lines = [
     `These links still work. If ${name} knows one, its author can end it with: grp chat uninvite ID`,
     ...invitations.map(({ id, room, from }) => `  ${id} to ${room}, from ${from}`),
@@ -125,7 +125,6 @@ For backups, use "raft backup" instead. It is faster, and people stay logged in 
   },
   oneNode: false,
   shared: { selects: ['without-hashes', 'backup'] },
-  protections: ['without-hashes'],
   async run({ args, flags }) {
     if (args.file === '-' && this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
     const { backupParts, chatLines, readBackup } = await import('@grp/node');
@@ -381,20 +380,15 @@ It revokes the invitation links that this person created and the links to their 
     },
     args: { name: argument('name of the account') },
     oneNode: false,
-    formatLevel: 4,
     async run({ args: { name }, flags }) {
       const { chatApi } = await import('@grp/chat-server/api');
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
       const {
-        keysEnded = false,
+        keysEnded,
         invitations = [],
         invitationCount = 0,
-      } = await this.askLeader<ClosedAccount>(
-        flags,
-        (client) => client.ask(chatApi.closeAccount, { name }, { timeoutMs }),
-        options,
-      );
+      } = await this.askLeader(flags, (client) => client.ask(chatApi.closeAccount, { name }, { timeoutMs }), options);
       // `keysEnded` is true only if the node confirms that it has revoked the account's S3 keys.
       if (!keysEnded) {
         this.say(
@@ -422,7 +416,6 @@ It revokes the invitation links that this person created and the links to their 
     },
     flags: { ...sessionFlags, ...passwordFlag },
     oneNode: false,
-    formatLevel: 4,
     shared: { sets: ['password-stdin'] },
     async run({ flags }) {
       const [password = ''] = await readPasswords(flags['password-stdin'], [{ message: 'Password' }]);
@@ -572,7 +565,6 @@ With --local, the server in --node answers from its own replica, and nothing is 
       page: text("URL of the web page to link to (default: the node's own page)", 'URL'),
     },
     oneNode: false,
-    formatLevel: 2,
     shared: { sets: ['days', 'page'] },
     async run({ args: { room }, flags }) {
       if (flags.page !== undefined && !URL.canParse(flags.page)) {
@@ -585,9 +577,6 @@ With --local, the server in --node answers from its own replica, and nothing is 
         const isNew = await isMissingRoom(client, room);
         const invitation = await client.invite(room, expiresAt);
         if (isNew) warnOfNewRoom(room);
-        // The first member owns a room. Servers up to 0.6.0 do not add the inviter to a room that the invitation
-        // creates, so join it here. Otherwise the first guest would become its owner.
-        if ((await client.describeRoom(room)).members.length === 0) await client.join(room);
         return invitation;
       });
       page.hash = `/invitation/${token}`;

@@ -6,8 +6,6 @@
 //
 // Besides its help and flags, a command declares "traits" for the common code (frame/traits.ts):
 // - `oneNode: false` lets the command fail over to another node.
-// - `formatLevel` is the highest version of the chat's data format that the command can need. If the command raises the
-//   chat's level, the user is warned, because that prevents a downgrade.
 // - `shared` lists the flags that can also come from `GRP_*` variables or a config file. If a flag in `deletes` gets
 //   its value that way, the command warns before it acts.
 import type { ChatClient } from '@grp/chat';
@@ -48,7 +46,6 @@ function roomCommand(id: string, { summary, description, done, change }: RoomCha
     args: { room: roomArgument },
     flags: sessionFlags,
     oneNode: false,
-    formatLevel: 4,
     async run({ args: { room }, flags }) {
       await this.withChat(flags, (client) => change(client, room));
       return this.show(document(`grp.chat.${id}/1`, { room }), () => `${sanitizeText(room)} ${done}.`);
@@ -68,7 +65,6 @@ function memberCommand(id: string, method: 'addMember' | 'removeMember', summary
     args: { room: roomArgument, name: argument('name of the account') },
     flags: sessionFlags,
     oneNode: false,
-    formatLevel: method === 'addMember' ? 2 : 4,
     async run({ args: { room, name }, flags }) {
       await this.withChat(flags, (client) => client[method](room, name));
       return this.show(document(`grp.chat.${id}/1`, { room, name }), () =>
@@ -101,7 +97,6 @@ export const roomCommands = {
     args: { room: argument('name of the room, or a link from "chat invite"') },
     flags: sessionFlags,
     oneNode: false,
-    formatLevel: 4,
     async run({ args, flags }) {
       // If the argument is an invitation link, this is its token.
       const invitation = /\/invitation\/([\w-]+)$/.exec(args.room)?.[1];
@@ -126,7 +121,6 @@ export const roomCommands = {
     args: { room: roomArgument },
     flags: { ...sessionFlags, force: toggle('leave even if you are the last member of a private room') },
     oneNode: false,
-    formatLevel: 4,
     shared: { deletes: ['force'] },
     async run({ args: { room }, flags }) {
       await this.withChat(flags, async (client) => {
@@ -164,7 +158,6 @@ export const roomCommands = {
     },
     args: { room: roomArgument },
     oneNode: false,
-    formatLevel: 4,
     async run({ args: { room }, flags }) {
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
@@ -185,7 +178,6 @@ By default, messages are kept forever. When you set --days, older messages are d
     args: { room: optionalArgument('name of the room (default: all rooms and conversations)') },
     flags: { days: whole('delete messages after this many days; 0 means no limit', 0, 36_500) },
     oneNode: false,
-    formatLevel: 4,
     shared: { deletes: ['days'] },
     async run({ args: { room }, flags }) {
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
@@ -250,7 +242,6 @@ By default, messages are kept forever. When you set --days, older messages are d
     args: { id: argument('id of the invitation, from "chat members"') },
     flags: sessionFlags,
     oneNode: false,
-    formatLevel: 4,
     async run({ args: { id }, flags }) {
       await this.withChat(flags, (client) => client.uninvite(id));
       return this.show(document('grp.chat.uninvite/1', { id }), () => 'The link has ended.');

@@ -246,7 +246,7 @@ async function greet(
 /**
  * Returns a function that gives the incarnation of the room. While the room does not exist, each call asks the servers
  * again and gives undefined. The first incarnation that is found is kept for good. For a direct conversation (`@name`),
- * and with servers up to 0.4.0, the function always gives undefined.
+ * the function always gives undefined.
  */
 function pinRoom(client: ChatClient, room: string): () => Promise<string | undefined> {
   let incarnation: string | undefined;

@@ -9,7 +9,6 @@
 // - `oneNode: false` means that the command is not tied to the first node in `--node`.
 // - `shared` lists the flags that can also come from `GRP_*` variables or a config file. Such a value is used silently
 //   for a flag in `sets`, and with a warning for a flag in `deletes`.
-// - `protections` lists the boolean flags for which an invalid value in the variable is an error instead of false.
 // - `startsNodes` makes the command load the roles in `--role`. Without `--all`, the help shows only `usualFlags`.
 // - `onlyPrints` lets the command exit when stdout is closed.
 import { open } from 'node:fs/promises';
@@ -156,7 +155,6 @@ Each node uses 8 ports, or 16 if it has the role kv. The ports of n1 start at --
   },
   oneNode: false,
   shared: { sets: [...sharedNodeFlags, 'record', 'nodes', 'base-port', 'detach'] },
-  protections: ['chat-invited-only', 'kv-clock-revisions'],
   startsNodes: { usualFlags: ['nodes', 'role', 'detach', 'base-port', 'dir'] },
   async run({ flags }) {
     const dir = dirOf(flags);

@@ -1,8 +1,8 @@
 // Writes, reads and checks backups of the file store. The commands `grp dfs backup` and `grp dfs restore` use it, and
 // so do those that back up and restore a whole cluster (../backup). backup-format.ts in @grp/dfs describes the format.
 //
-// Normally, a node produces the backup: it streams all versions of all files as they were at one instant. This file
-// only checks the stream and writes it out. For nodes that are too old for that, it falls back to backup-by-copies.ts.
+// A node produces the backup: it streams all versions of all files as they were at one instant. This file only checks
+// the stream and writes it out.
 //
 // A backup is a stream of JSON records, called "facts", and chunks of content. The first record, the "head", has the
 // totals of the store. A version is "missing" if the store could not read it when the backup was taken, whereas
@@ -14,7 +14,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
-import { freeMemory, GrpError, plural } from '@grp/core';
+import { freeMemory, GrpError } from '@grp/core';
 import {
   contentOfParts,
   Discarded,
@@ -31,7 +31,6 @@ import { unreachable } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import type { GrpCommand } from '../../frame/base.ts';
 import { openBackupTarget, transfer } from '../../frame/transfer.ts';
-import { backUpByCopies, type StoreBackupOptions } from './backup-by-copies.ts';
 import { firstResponse, isNodeLost } from '../../client/group-client.ts';
 
 /** What the user is told after Ctrl-C. */
@@ -66,42 +65,24 @@ export async function saveFiles(grp: GrpCommand, clients: readonly NodeClient[],
   return { ...result, path };
 }
 
+/** Where a backup comes from, and where it goes. */
+interface StoreBackupOptions {
+  readonly clients: readonly NodeClient[];
+  readonly signal: AbortSignal;
+  /** Appends bytes to the backup. It must not keep them after its promise resolves, because they may be overwritten. */
+  readonly write: (bytes: Uint8Array) => Promise<void>;
+  /** Called once with the first record of the backup, which has the totals of the store. */
+  readonly onHead: (facts: StoreFacts) => void;
+}
+
 /**
- * Writes one backup, from the first node that can stream it. In the result:
- * - `missing` lists the versions whose content the store could not provide.
- * - `isInstant` is false if the fallback for older nodes was used, and clients deleted versions before it could copy
- *   them. `replaced` is the number of those versions.
- * - `notes` are messages to show to the user.
+ * Writes one backup, from the first node that responds. In the result, `missing` lists the versions whose content the
+ * store could not provide.
  */
 export async function backUpStore(options: StoreBackupOptions) {
   const { clients, signal } = options;
-  let sawOlderNode = false;
-  // Whether to try the next node after this error.
-  const movesOn = (cause: unknown): boolean => {
-    // Either this node lacks the route, or some files are only on servers that are too old for such a backup.
-    const isOlder = cause instanceof GrpError && ['NODE_ROUTE_UNKNOWN', 'DFS_REQUEST_INVALID'].includes(cause.code);
-    sawOlderNode ||= isOlder;
-    return isOlder || isNodeLost(cause);
-  };
   const ask = async (client: NodeClient) => inLargePieces(client, await client.download('/v1/dfs/backup', { signal }));
-  // `body` is undefined if no node could stream a backup, and an older release was the reason at least once.
-  const body = await firstResponse(clients, ask, movesOn).catch((cause: unknown) => {
-    if (!sawOlderNode || !movesOn(cause)) throw cause;
-  });
-  if (body !== undefined) {
-    return { ...(await copyStream(body, options)), replaced: 0, isInstant: true, notes: [] as string[] };
-  }
-
-  const report = await backUpByCopies(options);
-  const isInstant = report.replaced === 0;
-  const outcome = isInstant
-    ? 'No version was deleted before it was copied.'
-    : `The files are NOT those of one instant: clients deleted ${plural(report.replaced, 'version')} meanwhile, and the backup has later ones.`;
-  return {
-    ...report,
-    isInstant,
-    notes: [`Nodes of an older release cannot hold their files for a backup. ${outcome}`],
-  };
+  return copyStream(await firstResponse(clients, ask, isNodeLost), options);
 }
 
 /** The size of each write to the backup, except for the last. */

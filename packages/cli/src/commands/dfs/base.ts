@@ -53,8 +53,6 @@ export abstract class DfsCommand extends GrpCommand {
     const stored = {
       ...input,
       ...(name !== undefined && { name: await this.storedName(flags, name, local) }),
-      // Nodes up to 0.5.0 reject the parameter `removed`, so leave it out if it is false.
-      ...(Reflect.get(input, 'removed') === false && { removed: undefined }),
     };
     const ask = (given: Given<Args, Flags>) => this.ask(flags, (client) => client.ask(route, given));
     let response = await allPages(route, stored, ask);

@@ -151,7 +151,7 @@ function createNumbering(folder: string) {
 
   const next = (name: string): string => {
     mkdirSync(names, { recursive: true });
-    // Releases up to 0.4.0 did not record names, so a number is also in use if only its numbered file exists.
+    // An earlier export may have left a numbered file without a record of its name. That number is in use, too.
     for (;;) {
       const number = String(++last);
       if (!existsSync(join(folder, number)) && createFile(join(names, number), name)) return number;

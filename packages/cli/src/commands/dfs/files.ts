@@ -280,10 +280,8 @@ export interface FetchOptions {
   /** The value of an HTTP `Range` header, such as `bytes=0-99`. */
   readonly range?: string | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Ask the node for the `facts` of the version: the metadata that a backup records about it. */
-  readonly wantsFacts?: boolean | undefined;
-  /** Called once, before the first `write`. Nodes of older releases send no `facts`. */
-  readonly onFound: (found: Found, facts: object | undefined) => Promise<void> | void;
+  /** Called once, before the first `write`. */
+  readonly onFound: (found: Found) => Promise<void> | void;
   /** Receives the next piece of content. The download waits for its promise, which provides backpressure. */
   readonly write: (bytes: Buffer) => Promise<void>;
   /** Set this if `write` does not keep the bytes. Each piece's memory is then freed as soon as it is written. */
@@ -356,7 +354,6 @@ async function fetchRest(client: NodeClient, download: Download, options: FetchO
     headers: {
       // This client verifies the SHA-256, so the node only has to check the CRC of each block ("frame") that it reads.
       'grp-verify': 'frames',
-      'grp-facts': String(options.wantsFacts === true),
       ...objectHeaders,
       ...rangeHeader(options, download),
     },
@@ -368,7 +365,7 @@ async function fetchRest(client: NodeClient, download: Download, options: FetchO
   const { begun } = download;
   try {
     // Only the first response is passed to `onFound`. A later one must continue exactly where the last broke off.
-    if (begun === announced) await callOnFound(begun, response, options).catch(failWrite);
+    if (begun === announced) await callOnFound(begun, options).catch(failWrite);
     if (announced.from !== begun.from + download.received) throw new Error('the response has another range');
     for await (const bytes of response as AsyncIterable<Buffer>) {
       download.received += bytes.length;
@@ -387,9 +384,9 @@ async function fetchRest(client: NodeClient, download: Download, options: FetchO
   return verifyDownload(begun, download.hash.digest('hex'));
 }
 
-async function callOnFound(found: Found, { headers }: IncomingMessage, { onFound }: FetchOptions): Promise<void> {
-  const facts = headers['grp-facts'];
-  await onFound(found, typeof facts === 'string' ? (JSON.parse(decodeURIComponent(facts)) as object) : undefined);
+/** Turns a synchronous error of `onFound` into a rejection. */
+async function callOnFound(found: Found, { onFound }: FetchOptions): Promise<void> {
+  await onFound(found);
 }
 
 /** Wraps an error from `onFound` or `write`, so that it is not mistaken for a failure of the node and retried. */

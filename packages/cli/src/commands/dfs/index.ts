@@ -17,9 +17,6 @@
 // - `oneNode: false` lets it fail over to other nodes, and `onlyPrints` lets it exit as soon as stdout is closed.
 // - `shared` lists the flags that may also come from a `GRP_*` variable or the file in `GRP_CONFIG`. The user is warned
 //   of such a value for a flag in `selects` or `deletes`, but not in `sets`.
-// - `protections` are switches that are dangerous to lose, so a malformed value in their variable is an error.
-// - `formatLevel` is the highest version of the store's log format that the command can need. Older releases cannot
-//   read a newer format, so the operator is warned if the command raises it.
 import { stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { fromUtf8 } from '@grp/core/wire';
@@ -71,10 +68,11 @@ Exit code 1: some files could not be read. The command lists them, and all other
     if (report.missing.length > 0) process.exitCode = 1;
     const text = [
       `${path}: ${plural(report.files, 'file')}, ${bytesText(report.bytes)}, ${report.missing.length === 0 ? 'complete and checked' : 'NOT complete'}.`,
-      ...report.notes,
       ...report.missing.map(({ name, problem }) => `MISSING ${sanitizeText(name, { lengthMax: 1_100 })}: ${problem}`),
     ].join('\n');
-    if (args.file !== '-') return this.show(document('grp.dfs.backup/1', { path, ...report }), () => text);
+    // The last three fields never vary, but scripts may check them.
+    const fields = { path, ...report, replaced: 0, isInstant: true, notes: [] as string[] };
+    if (args.file !== '-') return this.show(document('grp.dfs.backup/1', fields), () => text);
     // The backup itself went to stdout, so the summary goes to stderr.
     this.say(text);
     return undefined;
@@ -204,13 +202,13 @@ If the store has fewer than N versions, the command saves all of them. The store
   args: {
     name: argument('name of the file in the store'),
     n: argument(`how many versions: 1 to ${versionsMax}`),
-    folder: pathArgument('directory to write to; created if it does not exist'),
+    dir: pathArgument('directory to write to; created if it does not exist'),
   },
   flags: flagsOf({ local: fileQuery.get.local }),
   oneNode: false,
   shared: { sets: ['local'] },
   async run({ args, flags }) {
-    const { folder } = args;
+    const { dir: folder } = args;
     const { local } = flags;
     const count = parseWhole(args.n, 1, versionsMax);
     const { name, versions } = await this.request(
@@ -218,8 +216,8 @@ If the store has fewer than N versions, the command saves all of them. The store
       { name: args.name, local, limit: versionsMax },
       flags,
     );
-    // The versions are listed newest first. Deletion markers have no content to save.
-    const kept = versions.filter(({ deleted }) => deleted !== true);
+    // The versions are listed newest first. Deletion markers have no `order`, and no content to save.
+    const kept = versions.flatMap(({ version, order }) => (order === undefined ? [] : { version, order }));
     const clients = await this.clients(flags);
 
     // `isPlain` gives the directory the usual permissions, instead of making it private.
@@ -232,8 +230,8 @@ If the store has fewer than N versions, the command saves all of them. The store
     const leftover = () => ['some versions are not saved', `Those in ${folder} are whole. Get them again.`] as const;
     const saved: { order: number; version: number; bytes: number; sha256: string; path: string }[] = [];
     // Download the oldest version first, because a concurrent put would delete it first. `order` is a version's rank
-    // among the kept versions, where 1 is the oldest. Nodes of older releases do not send it.
-    for (const [index, { version, order = kept.length - index }] of [...kept.slice(0, count).entries()].toReversed()) {
+    // among the kept versions, where 1 is the oldest.
+    for (const { version, order } of kept.slice(0, count).toReversed()) {
       const file = fittingName(`${order}-v${version}-${posix.basename(name)}`);
       const { result, path } = await transfer(
         this,
@@ -291,9 +289,7 @@ Exit code 1: some files could not be stored. The command lists them.`,
     ...flagsOf(fileQuery.put),
   },
   oneNode: false,
-  formatLevel: ({ flags }) => (flags.keep === undefined ? 1 : 2),
   shared: { sets: ['if-version', 'if-absent', 'replicas'], selects: ['recursive'], deletes: ['keep'] },
-  protections: ['if-absent'],
   async run({ args, flags }) {
     const conditions = { ifAbsent: flags['if-absent'], replicas: flags.replicas, keep: flags.keep };
 
@@ -380,7 +376,6 @@ function repeatableFlag(description: string, helpValue: string) {
 const DfsRestore = command(DfsCommand, {
   summary: 'Restore a backup into a running file store, or check it',
   description: `Versions are restored with their original numbers, times, attributes and S3 ids. The command does not overwrite files in the store, but it repairs versions that have no intact replica. If it is interrupted, run it again to continue.
-Restoring the original version numbers needs format level 6 of the store's data, which release 0.3.0 cannot open.
 Exit code 1 means one of the following, and the output has the details:
 - The store has different versions of a file from those in the backup.
 - A version is still unreadable.
@@ -403,9 +398,7 @@ Exit code 1 means one of the following, and the output has the details:
     'dry-run': toggle('list what would be restored, without changing the store'),
   },
   oneNode: false,
-  formatLevel: 6,
   shared: { selects: ['only', 'prefix', 'bucket', 's3-keys', 'check', 'dry-run'] },
-  protections: ['check', 'dry-run'],
   async run({ args: { file }, flags }) {
     const { checkFiles, restoreFiles } = await import('./restore-report.ts');
     if (flags.check) return checkFiles(this, file);
@@ -464,21 +457,17 @@ export const dfsCommands = {
     Base: DfsCommand,
     oneNode: false,
     shared: { sets: ['verify'] },
-    protections: ['verify'],
   }),
   'dfs:store': buildCommand(dfsApi.store, { Base: DfsCommand, oneNode: false }),
   'dfs:keys': buildCommand(s3Api.keys, { oneNode: false }),
   'dfs:key': buildCommand(s3Api.key, {
     oneNode: false,
-    formatLevel: 2,
     shared: { sets: ['readOnly', 'noNewBuckets'] },
-    protections: ['readOnly', 'noNewBuckets'],
   }),
   'dfs:revoke': buildCommand(s3Api.revoke, { oneNode: false }),
   'dfs:buckets': buildCommand(s3Api.buckets, { oneNode: false }),
   'dfs:bucket': buildCommand(s3Api.bucket, {
     oneNode: false,
-    formatLevel: 3,
     shared: { sets: ['owner', 'allow', 'quota'], deletes: ['versions'] },
   }),
   'dfs:backup': DfsBackup,

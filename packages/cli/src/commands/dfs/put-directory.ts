@@ -15,7 +15,7 @@ import { reworded } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import type { TransferProgress } from '../../frame/transfer.ts';
 import { checkName, unicodeVariants, openSource, sendFile } from './files.ts';
-import { parsePath } from '../../frame/values.ts';
+import { parsePath } from '../../frame/paths.ts';
 
 /** How many files are uploaded concurrently. A small file spends most of its time waiting for the disks. */
 const filesAtOnce = 8;
@@ -205,7 +205,7 @@ async function putFile(
 /**
  * Whether a file may have a version without a good replica. In the store's repair status, `lost` counts such versions,
  * and `gone` names some of them. If it does not name them all, any file may be affected. `--skip-unchanged` has the
- * replicas of these files verified, because nodes up to 0.5.0 otherwise report a corrupt replica as `live`.
+ * replicas of these files verified before it skips them.
  */
 export function mayBeLost({ lost, gone = [] }: Pick<RepairDocument, 'lost' | 'gone'>, name: string): boolean {
   return lost > gone.length || gone.some((one) => one.name === name);

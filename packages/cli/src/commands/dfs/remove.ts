@@ -56,7 +56,6 @@ With -r, the command removes every file below a directory in the same way. It as
       ...flagsOf(fileQuery.delete),
     },
     oneNode: false,
-    formatLevel: ({ flags }) => (flags.erase ? 2 : 1),
     shared: { sets: ['if-version'], deletes: ['erase'] },
     typedOnly: ['recursive', 'yes'],
     async run({ args, flags }) {

@@ -12,8 +12,7 @@
 // `corrupt` those with a corrupt replica, and `lost` those with no good one. `gone` names some of the lost versions.
 //
 // Both commands may fail over to another node (`oneNode: false`). `shared` lists the flags that may also come from the
-// environment, and `protections` those for which a malformed value there is an error. `formatLevel` is the version of
-// the store's log format that the command can need. See frame/traits.ts.
+// environment. See frame/traits.ts.
 import { setTimeout as pause } from 'node:timers/promises';
 import { defined, plural } from '@grp/core';
 import { dfsApi, repairText, type RepairDocument } from '@grp/dfs-server/api';
@@ -32,8 +31,6 @@ const checkPollMs = 100;
  * this is polled less often from then on.
  */
 const stalledPollsMax = 20;
-/** `untilCopied` gives up after this many polls that show new reports of corruption, with no progress in between. */
-const futileReportsMax = 5;
 
 /** The options of `untilCopied`. */
 interface CopyWait {
@@ -52,7 +49,7 @@ abstract class ReplicasCommand extends DfsCommand {
    * Starts a check on all file servers. With `waits`, also waits for its results and for the repairs that follow, and
    * sets the exit code to 1 if a version cannot be repaired.
    *
-   * Returns a function that takes a repair status, and gives the fields to add to it: `checking` names the servers that
+   * Returns the fields to add to the repair status: `checking` names the servers that
    * have started the check, `notAsked` those that could not be asked, and `checked` has the results.
    */
   async check(flags: GlobalFlags, waits: boolean) {
@@ -79,10 +76,7 @@ abstract class ReplicasCommand extends DfsCommand {
       );
     }
 
-    if (checking !== undefined && notAsked !== undefined) {
-      return () => ({ checking, notAsked, ...(checked && { checked }) });
-    }
-    return this.#checkEach(flags, reply.node);
+    return defined({ checking, notAsked, checked });
   }
 
   /** Polls until each server that is checking has a result. Returns immediately if the response has no `checked`. */
@@ -99,53 +93,26 @@ abstract class ReplicasCommand extends DfsCommand {
   }
 
   /**
-   * The fallback for a node of release 0.1.0, which checks only itself. Asks each node separately, and returns the same
-   * kind of function as `check`.
-   */
-  async #checkEach(flags: GlobalFlags, firstNode: string) {
-    const clients = await this.clients(flags);
-    const more =
-      clients.length === 1 ? [] : await Promise.allSettled(clients.map((one) => one.ask(dfsApi.checkAll, {})));
-    const asked = new Set([firstNode, ...more.flatMap((one) => (one.status === 'fulfilled' ? [one.value.node] : []))]);
-    return ({ servers }: RepairDocument) => ({
-      checking: [...asked],
-      notAsked: servers
-        .filter(({ node }) => !asked.has(node))
-        .map(({ node, up }) => ({ node, problem: up ? ('older' as const) : ('down' as const) })),
-    });
-  }
-
-  /**
    * Polls the repair status until the master is idle, and returns the last status. Some replicas can never be replaced,
-   * so the wait also ends in two other cases:
-   * - Nothing has changed for `stillMax` polls, and the repair is not copying anything.
-   * - Only the number of corruption reports keeps rising. A master up to release 0.4.0 keeps trying to copy a corrupt
-   *   last replica, and each attempt causes another report.
+   * so the wait also ends if nothing has changed for `stillMax` polls, and the repair is not copying anything.
    *
    * In the result, `isStuckOnCorruption` is true if some version appears to have only corrupt replicas left.
    */
   async untilCopied(flags: GlobalFlags, { isDamaged = false, stillMax = stalledPollsMax, onStatus }: CopyWait) {
-    // The distinct values of `rotReported`, the number of corruption reports, since the last progress.
-    const reportCounts = new Set<number>();
     let lastProgress = '';
     let stillCount = 0;
     for (; ; await pause(checkPollMs)) {
       const status = await this.request(dfsApi.repair, {}, flags);
-      const { idle, copying, copiesDone, underReplicated, overReplicated, rotReported, lost, corrupt = 0 } = status;
+      const { idle, copying, copiesDone, underReplicated, overReplicated, lost, corrupt = 0 } = status;
       // A "move" is a copy that only balances the servers, and the command does not wait for it. The master reports
       // moves only while no repair is running, so any copies at that time are not progress.
       const isMoving = status.movesRemaining !== undefined;
       const progress = [idle, isMoving ? 'moving' : copiesDone, underReplicated, overReplicated, corrupt].join(' ');
-      if (progress !== lastProgress) reportCounts.clear();
-      reportCounts.add(rotReported);
       stillCount = (copying === 0 || isMoving) && progress === lastProgress ? stillCount + 1 : 0;
       lastProgress = progress;
 
-      if ((idle && !isDamaged) || stillCount >= stillMax || reportCounts.size > futileReportsMax) {
-        return {
-          ...status,
-          isStuckOnCorruption: (lost > 0 && corrupt > 0) || (underReplicated > 0 && reportCounts.size > 1),
-        };
+      if ((idle && !isDamaged) || stillCount >= stillMax) {
+        return { ...status, isStuckOnCorruption: lost > 0 && corrupt > 0 };
       }
       onStatus?.(status);
     }
@@ -158,7 +125,6 @@ const progressMs = 1_000;
 export const DfsSetrep = command(ReplicasCommand, {
   summary: 'Raise the replication factor of stored files',
   description: `Changes the replication factor of all versions of the files and S3 objects whose names start with PREFIX, and waits until the new replicas are stored. If the command is interrupted, run it again. New files still get the factor from the nodes' --dfs-replicas flag.
-The first time you use this command, all file servers must be running. Afterwards, release 0.2.0 can no longer open their data.
 Exit code 1: replicas are still missing, and the store is making no progress or has too few running servers.`,
   examples: {
     'Keep three replicas, after growing from one server to three': 'grp dfs setrep 3',
@@ -173,7 +139,6 @@ Exit code 1: replicas are still missing, and the store is making no progress or 
     'no-wait': toggle('do not wait for the new replicas'),
   },
   oneNode: false,
-  formatLevel: 5,
   shared: { sets: ['no-wait'], deletes: ['lower'] },
   async run({ args, flags }) {
     const { prefix = '' } = args;
@@ -276,7 +241,6 @@ With --status, the command only shows the state of the repair. "Idle" means that
   },
   oneNode: false,
   shared: { sets: ['status', 'no-wait', 'watch', 'interval'] },
-  protections: ['status'],
   async run({ flags }) {
     const { terminal } = this;
     const waits = !flags.status && !flags['no-wait'] && !flags.watch;
@@ -284,7 +248,7 @@ With --status, the command only shows the state of the repair. "Idle" means that
     const fetch = async () => {
       const status = await this.request(dfsApi.repair, {}, flags);
       if (waits && status.gone !== undefined) process.exitCode = 1;
-      return { ...status, ...checkFields?.(status) };
+      return { ...status, ...checkFields };
     };
     const draw = (status: RepairDocument): string => repairText(status, terminal);
     return this.showLive(flags, {

@@ -24,8 +24,6 @@ export interface Repairs {
   readonly repaired: { readonly name: string; readonly version: number }[];
   /** The versions in the store that still have no intact replica. */
   unreadable: { readonly name: string; readonly version: number; readonly problem: string }[];
-  /** True if the node is too old to verify replicas, so that unreadable versions may have gone unnoticed. */
-  unverified?: boolean;
 }
 
 interface Repairing {
@@ -71,9 +69,7 @@ export async function repairUnreadable(repairing: Repairing, pairs: readonly Pai
 
   const versions = pairs.map(({ saved, stored }) => ({ ...stored, name: saved.file.name }));
   const indexes = await findUnreadable(target, versions, signal);
-  if (indexes === undefined) tally.unverified = true;
-
-  const unreadable = pairs.filter((_, index) => indexes?.includes(index));
+  const unreadable = pairs.filter((_, index) => indexes.includes(index));
   await someAtOnce(unreadable, async (pair) => {
     const named = { name: pair.saved.file.name, version: pair.stored.version };
     const problem = await repair(repairing, pair);

@@ -111,8 +111,6 @@ function reportText(
     ),
     `${plural(put, 'version')} ${dryRun ? 'would be ' : ''}restored${present === 0 ? '' : `, ${present} ${present === 1 ? 'was' : 'were'} there already`}.`,
     !isWhole(choice) && `This restore covers ${report.chosenFiles} of ${plural(report.files, 'file')} of the backup.`,
-    report.unverified === true &&
-      `The node has an older release, which neither verifies nor repairs the versions that were there. To verify them: ${dfs} repair`,
     renumbered !== undefined &&
       `The versions get NEW numbers, so links in chat messages do not find them. The reason: ${shown(renumbered)}`,
     loweredFrom !== undefined &&

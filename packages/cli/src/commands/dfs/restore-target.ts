@@ -1,12 +1,11 @@
 // The requests that a restore sends to the "target", the node through which it fills the store. restore.ts decides what
-// to restore, and this file hides how that is done on nodes of different releases. The node's side is in
-// dfs-server/src/backup.
+// to restore, and this file knows how. The node's side is in dfs-server/src/backup.
 //
 // There are two ways to store versions:
 // - `storeAsSaved` uploads a whole batch in the backup format, and the versions keep their original numbers. `advance`
 //   must first have made those numbers usable.
 // - `storeRenumbered` sends an ordinary put or removal for each version, which therefore gets a new number. It is the
-//   fallback for nodes up to release 0.3.0, and for a store that `advance` could not prepare.
+//   fallback for a store that `advance` could not prepare.
 //
 // A `SavedVersion` is one version from the backup. Its `facts` are its metadata, and a "deletion marker" is a version
 // without content that records a removal. restore.ts sets `file.ifVersion`, which makes the write conditional: it is
@@ -22,15 +21,13 @@ import {
   type SavedVersion,
   type VersionFacts,
 } from '@grp/dfs/internal';
-import { dfsApi, restoreApi, s3Api } from '@grp/dfs-server/api';
+import { dfsApi, restoreApi } from '@grp/dfs-server/api';
 import type { NodeClient } from '../../client/http-client.ts';
 import { filePath, hashed, objectHeaders, sendFile } from './files.ts';
 
 /** The node that a restore talks to, and what it has reported about its store. */
 export interface Target {
   readonly client: NodeClient;
-  /** True if the node runs release 0.3.0 or older, which has no special routes for a restore. */
-  readonly isOlder: boolean;
   /** Whether the store may ever have had S3 keys. If not, it cannot have revoked any of the backup's keys. */
   readonly hadKeys: boolean;
   /** How many file servers are running. */
@@ -57,16 +54,8 @@ const verifyBytesPerMs = 1_000;
  */
 export async function targetAt(client: NodeClient, signal: AbortSignal): Promise<Target> {
   const { servers } = await client.ask(dfsApi.repair, {}, { signal });
-  const common = { client, serverCount: servers.filter(({ up }) => up).length };
-  // An empty lookup shows whether the node has the routes for a restore.
-  const reply = await client.ask(restoreApi.lookup, { names: [] }).catch(unlessNotFound);
-  if (reply !== undefined) return { ...common, isOlder: false, hadKeys: reply.hadKeys };
-
-  // An older node cannot say whether it ever had keys. Assume that it did if it has any key or bucket now.
-  const { keys = [] } = (await client.ask(s3Api.keys, {}).catch(unlessNotFound)) ?? {};
-  const hadKeys =
-    keys.length > 0 || Boolean((await client.ask(s3Api.buckets, {}).catch(unlessNotFound))?.buckets.length);
-  return { ...common, isOlder: true, hadKeys };
+  const { hadKeys } = await client.ask(restoreApi.lookup, { names: [] });
+  return { client, hadKeys, serverCount: servers.filter(({ up }) => up).length };
 }
 
 function unlessNotFound(cause: unknown): undefined {
@@ -75,17 +64,8 @@ function unlessNotFound(cause: unknown): undefined {
 }
 
 /** Returns, for each name, the versions that the store has, oldest first. */
-export async function fetchVersions(
-  { client, isOlder }: Target,
-  names: readonly string[],
-): Promise<RestoreLookup['files']> {
-  if (!isOlder) return (await client.ask(restoreApi.lookup, { names })).files;
-  return someAtOnce(names, async (name) => {
-    const { versions = [] } = (await client.ask(dfsApi.versions, { name }).catch(unlessNotFound)) ?? {};
-    // An older node does not say which versions were stored in parts. Assume that all were, so that a different hash is
-    // not taken as proof of different content.
-    return versions.map((version) => ({ ...version, parts: true })).toReversed();
-  });
+export async function fetchVersions({ client }: Target, names: readonly string[]): Promise<RestoreLookup['files']> {
+  return (await client.ask(restoreApi.lookup, { names })).files;
 }
 
 /** Calls `run` for each item, in concurrent groups of `requestsAtOnce`. The results are in the order of the items. */
@@ -115,8 +95,7 @@ export interface Numbers {
  * number 500 again.
  * @param at when the backup was taken. A new store also skips the numbers that may have been assigned since then.
  */
-export async function advance({ client, isOlder }: Target, position: number, at: string): Promise<Numbers> {
-  if (isOlder) return { position: 0, problem: 'the node has an older release' };
+export async function advance({ client }: Target, position: number, at: string): Promise<Numbers> {
   return client.ask(restoreApi.position, { position, atMs: Math.max(0, Date.parse(at) || 0) });
 }
 
@@ -131,24 +110,24 @@ export async function storeAsSaved(
 
 /**
  * Has the servers read the replicas of these versions, and returns the indexes of the versions without an intact
- * replica. Returns undefined if the node runs release 0.4.0 or older, which cannot do that.
+ * replica.
  */
 export async function findUnreadable(
   { client }: Target,
   stored: readonly { readonly name: string; readonly version: number; readonly bytes: number }[],
   signal: AbortSignal,
-): Promise<readonly number[] | undefined> {
+): Promise<readonly number[]> {
   const versions = stored.map(({ name, version }) => ({ name, version }));
   const timeoutMs = Math.min(
     2 ** 31 - 1, // the longest delay that a timer supports
     stored.reduce((sum, { bytes }) => sum + bytes / verifyBytesPerMs, verifyMs),
   );
-  const request = client.ask(restoreApi.verify, { versions }, { timeoutMs }).catch(unlessNotFound);
+  const request = client.ask(restoreApi.verify, { versions }, { timeoutMs });
 
   // The request can take a long time, so stop waiting for it if `signal` is aborted.
   await settlesWithin(systemClock(), request, { signal });
   signal.throwIfAborted();
-  return (await request)?.unreadable;
+  return (await request).unreadable;
 }
 
 /**
@@ -286,8 +265,8 @@ function restoreHeaders({ attributes, ...facts }: VersionFacts): Record<string, 
 const keepsAll = 100_000;
 
 /**
- * Restores a deletion marker by removing the file. If the file does not exist, only a newer node can store the marker,
- * and only for an S3 object. Otherwise, the node responds that the file was not found, which is ignored.
+ * Restores a deletion marker by removing the file. If the file does not exist, the node can store the marker
+ * only for an S3 object. Otherwise, the node responds that the file was not found, which is ignored.
  *
  * Returns the marker's number if the file keeps all versions. Otherwise, it returns 0, because the store may drop the
  * marker at any time.

@@ -330,8 +330,8 @@ export function mayHideBuckets({ after: precedingName }: Corruption['gaps'][numb
 }
 
 /**
- * Yields the S3 keys of a backup before its other files, by reading it twice. Backups of older releases need this,
- * because they can have keys anywhere.
+ * Yields the S3 keys of a backup before its other files, by reading it twice. A backup without `keysFirst` needs
+ * this, because it can have keys anywhere.
  *
  * By default, keys are restored only into a store that never had any. If a restore is interrupted before it has reached
  * all keys, the repeated restore would therefore leave out the rest.
@@ -634,11 +634,8 @@ function parseSettings({ attributes = '{}' }: StoredVersion): object {
  */
 async function reserveNumber(pass: Pass, version: number): Promise<boolean> {
   const { target, head, numbers } = pass;
-  // A dry run must not change the store, so it assumes that the numbers can be kept. The exception is a node of release
-  // 0.3.0 or older, which cannot advance its position. For such a node, `advance` returns that `problem` without
-  // sending a request, so even a dry run can report that the versions would be renumbered.
-  const mayAsk = pass.dryRun !== true || target.isOlder;
-  if (mayAsk && numbers.problem === undefined && version > numbers.position) {
+  // A dry run must not change the store, so it assumes that the numbers can be kept.
+  if (pass.dryRun !== true && numbers.problem === undefined && version > numbers.position) {
     pass.numbers = await advance(target, Math.max(version, head.position ?? 0), head.at);
   }
 

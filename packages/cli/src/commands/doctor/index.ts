@@ -239,7 +239,7 @@ async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Pro
     return nodeQueryFailed(cause, flags);
   }
 
-  const { name, ready, roles, notReady = [] } = status;
+  const { name, ready, roles, notReady } = status;
   const runs = `The node ${name} runs${flags.node === undefined ? ' here' : ''}`;
   // `withoutGroupAdvice` shortens the reason of a blocked multicast group to the problem itself.
   const reasons =

@@ -20,7 +20,7 @@ import { OwnStreams } from './command-streams.ts';
 import { Hook, hookProblem } from './hook.ts';
 import { argument, duration, toggle } from '../../frame/flags.ts';
 import { scanLimitText } from '../../frame/guarded-command.ts';
-import { KvCommand, kvFlags } from '../kv/index.ts';
+import { KvCommand } from '../kv/index.ts';
 import { entryText, document, localTime, table } from '../../frame/output.ts';
 
 const timeOf = (at: number | undefined): string => (at === undefined ? '' : localTime(at));
@@ -80,7 +80,6 @@ function changeCommand(
       'Send the request to another node': `grp job ${verb} report --node 10.0.0.2`,
     },
     args: { name: argument('name of the job') },
-    flags: kvFlags,
     oneNode: false,
     async run({ args: { name }, flags }) {
       const { changeJob } = await import('@grp/jobs');
@@ -110,7 +109,6 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
     strict: false, // COMMAND adds any number of arguments
     args: { name: argument('name of the job') },
     flags: {
-      ...kvFlags,
       ...jobFlags,
       ttl: duration('if this host crashes, another one takes over after this long (default: 10s)'),
       'shutdown-wait': duration('after SIGTERM or SIGINT, let the command keep running for this long (default: 0s)'),
@@ -209,7 +207,7 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
     description:
       'Lists the jobs from crontabs ("job once"), from jobs files, and from programs that use @grp/jobs. Shows the next run of each job, and when, where and how its last run ended. A job is overdue if its next run should have started more than a minute ago.',
     examples: { 'All jobs': 'grp job ls', 'Only the jobs that are failing or overdue': 'grp job ls --failed' },
-    flags: { ...kvFlags, failed: toggle('list only the jobs that are failing or overdue') },
+    flags: { failed: toggle('list only the jobs that are failing or overdue') },
     oneNode: false,
     shared: { selects: ['failed'] },
     async run({ flags }) {
@@ -246,7 +244,7 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
       'Only its failed runs': 'grp job runs report --failed',
     },
     args: { name: argument('name of the job') },
-    flags: { ...kvFlags, failed: toggle('list only the runs that failed') },
+    flags: { failed: toggle('list only the runs that failed') },
     oneNode: false,
     shared: { selects: ['failed'] },
     async run({ args: { name }, flags }) {

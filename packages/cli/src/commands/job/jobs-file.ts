@@ -12,12 +12,12 @@
 // People paste schedules and commands from a crontab, and many of those are not valid YAML: `*/5 * * * *` looks like an
 // alias, for example. So `withQuotes` puts such values in quotes before the file is parsed.
 import { causeText, isRecord } from '@grp/core';
+import { nearestName } from '@grp/core/edge';
 import type { JobOptions } from '@grp/jobs';
 import { validateJob } from '@grp/jobs/internal';
 import { readSettings, type ProblemPlace } from '../../frame/yaml.ts';
 import { cliError } from '../../frame/errors.ts';
 import { readTextFile } from '../../frame/input.ts';
-import { nearest } from '../../frame/values.ts';
 import { shell } from '../../frame/guarded-command.ts';
 import { jobFlags, jobOptions, type JobValues } from './command-job.ts';
 import { hookProblem } from './hook.ts';
@@ -88,11 +88,7 @@ async function readValues(name: string, given: Record<string, unknown>, problems
   for (const [key, value] of Object.entries(given)) {
     const flag = Object.hasOwn(jobFlags, key) ? jobFlags[key as keyof typeof jobFlags] : undefined;
     if (flag === undefined) {
-      // Convert camel case first, so that `timeZone` leads to the suggestion `time-zone`.
-      const near = nearest(
-        key.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`),
-        keys,
-      );
+      const near = nearestName(key, keys);
       problems.push(`${name}.${key} is not an option${near === undefined ? '' : `; did you mean ${near}?`}`);
     } else if (typeof value !== 'string') problems.push(`${name}.${key} must be a text or a number`);
     else if (flag.options !== undefined && !flag.options.includes(value)) {
@@ -150,11 +146,11 @@ function scheduleToQuote(value: string): string | undefined {
 function commandToQuote(value: string): string | undefined {
   // Leave a plain URL alone, and anything that starts like deliberate YAML: a quoted string, a list, a map, a block, an
   // anchor, an alias, a comment or a tag.
-  if (/^(?:["'“”‘’[{|>&*#]|!\S|https?:\/\/\S+(?:\s+#|$))/i.test(value)) return undefined;
+  if (/^(?:["'[{|>&*#]|!\S|https?:\/\/\S+(?:\s+#|$))/i.test(value)) return undefined;
   const [beforeComment = ''] = value.split(/\s#/);
   // YAML rejects a colon before a space or at the end, and a leading @, % or backtick. It silently drops the ! of
-  // `! grep …`. `readSettings` rejects a word that starts with //, which it takes for a comment.
-  const isRefused = /:(?:\s|$)|(?:^|\s)\/\/|^[@%`!]/.test(beforeComment);
+  // `! grep …`.
+  const isRefused = /:(?:\s|$)|^[@%`!]/.test(beforeComment);
   // YAML would cut `echo 'step #1'` off at the #. Keep the whole line, and let the shell decide what is a comment.
   const mayBeCut = beforeComment !== value && /["']/.test(beforeComment);
   return isRefused || mayBeCut ? value : undefined;

@@ -15,12 +15,10 @@
 // - `shared`: the flags that may also come from `GRP_*` variables or the file in `GRP_CONFIG`. The user is warned of
 //   such a value if it `selects` or `deletes` data, but not if it only `sets` an option.
 // - `onlyPrints`: whether it may exit when stdout is closed.
-// - `protections`: the boolean flags for which an invalid variable is an error instead of meaning false.
-// - `formatLevel`: the version of a Raft group's data format that it may need. The operator is warned if that rises.
 import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
 import { hostname } from 'node:os';
-import { causeText, GrpError, isRecord, type Millis, sanitizeText } from '@grp/core';
+import { causeText, GrpError, isRecord, sanitizeText } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { KvTransaction, Kv, KvEntry, KvLock } from '@grp/kv';
 import { cliError, errorFromResponse, valueError } from '../../frame/errors.ts';
@@ -28,26 +26,15 @@ import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { missingApiHint, reworded } from '../../client/failure.ts';
 import { nodeStatus } from '../../client/node-status.ts';
 import type { kvApi } from '@grp/node/api';
-import { NodeClient, type ResponseOf, type WithOptional } from '../../client/http-client.ts';
+import { NodeClient, type ResponseOf } from '../../client/http-client.ts';
 import { readTls } from '../../client/tls.ts';
 import { waitingText, watchTransport } from '../../client/waiting.ts';
-import {
-  list,
-  connectionFlags,
-  deprecated,
-  duration,
-  argument,
-  optionalArgument,
-  text,
-  toggle,
-  verbatim,
-  whole,
-} from '../../frame/flags.ts';
+import { duration, argument, optionalArgument, text, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { isPlainFile, openTokenFile, readStdin } from '../../frame/input.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { waitFor } from '../../frame/wait.ts';
 import { scanLimitText, startGuarded } from '../../frame/guarded-command.ts';
-import { entryText, localTime, document } from '../../frame/output.ts';
+import { entryText, document } from '../../frame/output.ts';
 import { outputClosed } from '../../frame/pipes.ts';
 import { firstResponse } from '../../client/group-client.ts';
 
@@ -117,15 +104,6 @@ function invalidTransaction(problem: string): Error {
   return valueError(`The transaction is invalid: ${problem}.`);
 }
 
-/** The flags that every `KvCommand` accepts in addition to the global flags. */
-export const kvFlags = connectionFlags({
-  servers: deprecated(list('the same as --node', 'HOST:PORT')),
-});
-
-interface KvFlagValues extends GlobalFlags {
-  readonly servers?: string[] | undefined;
-}
-
 const timeoutMsDefault = 10_000;
 /** The timeout for probing a server with a status request. A running server needs only a few milliseconds. */
 const responseTimeoutMs = 2_000;
@@ -133,10 +111,8 @@ const responseTimeoutMs = 2_000;
 type Status = ResponseOf<typeof kvApi.status>;
 /** Every field of this type becomes part of the documented output of `kv members --json`. */
 type Server = Omit<Status['servers'][number], 'name' | 'address'>;
-/** A node's report on the store. `notReady` says why it cannot serve. Older nodes omit that field and `alive`. */
-type StatusDocument = Omit<WithOptional<Status, 'notReady'>, 'servers'> & {
-  readonly servers: readonly WithOptional<Server, 'alive'>[];
-};
+/** A node's report on the store. `notReady` says why it cannot serve. */
+type StatusDocument = Omit<Status, 'servers'> & { readonly servers: readonly Server[] };
 
 /**
  * Asks one node for the status of the store. The path is spelled out instead of taken from `kvApi`, because importing
@@ -152,7 +128,7 @@ export abstract class KvCommand extends GrpCommand {
    * Opens a client of the store, runs `work` with it, and closes it. If `work` fails with KV_UNAVAILABLE, probes the
    * servers in order to give the error a more specific message and hint.
    */
-  async withKv<Value>(flags: KvFlagValues, work: (kv: Kv) => Promise<Value>): Promise<Value> {
+  async withKv<Value>(flags: GlobalFlags, work: (kv: Kv) => Promise<Value>): Promise<Value> {
     const { connectKv, httpTransport } = await import('@grp/kv/api');
     const tls = await readTls(flags);
     const urls = (await this.#clients(flags)).map(({ url }) => url);
@@ -182,21 +158,20 @@ export abstract class KvCommand extends GrpCommand {
   }
 
   /** Asks the servers for the status of the store, one after another until one responds. */
-  async askStatus(flags: KvFlagValues): Promise<StatusDocument> {
+  async askStatus(flags: GlobalFlags): Promise<StatusDocument> {
     return firstResponse(await this.#clients(flags), storeStatus);
   }
 
   /**
-   * Returns an HTTP client for each node that `--servers` or `--node` names. Without these flags, it uses the running
+   * Returns an HTTP client for each node that `--node` names. Without that flag, it uses the running
    * nodes of the local cluster that have the role kv or, if there are none, the default address.
    */
-  async #clients(flags: KvFlagValues): ReturnType<GrpCommand['namedClients']> {
-    const node = flags.servers?.join(',') ?? flags.node;
-    return this.servingClients({ ...flags, node }, ({ roles }) => roles.includes('kv'));
+  async #clients(flags: GlobalFlags): ReturnType<GrpCommand['namedClients']> {
+    return this.servingClients(flags, ({ roles }) => roles.includes('kv'));
   }
 
   /** Returns whether the server at the address `http` responds right now, or undefined if its address is unknown. */
-  async answers(flags: KvFlagValues, http: string | null): Promise<boolean | undefined> {
+  async answers(flags: GlobalFlags, http: string | null): Promise<boolean | undefined> {
     if (http === null) return undefined;
     const client = await this.client({ ...flags, node: http, timeout: responseTimeoutMs });
     return nodeStatus(client).then(
@@ -215,7 +190,7 @@ export abstract class KvCommand extends GrpCommand {
  */
 async function explainFailure(
   urls: readonly string[],
-  flags: KvFlagValues,
+  flags: GlobalFlags,
   mayHaveSent: boolean,
 ): Promise<GrpError | undefined> {
   const { timeout: timeoutMs = timeoutMsDefault } = flags;
@@ -272,8 +247,6 @@ const stopSignals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT'];
 const forwardedSignals: readonly NodeJS.Signals[] = [...stopSignals, 'SIGHUP', 'SIGUSR1', 'SIGUSR2'];
 
 interface HeldOptions {
-  /** Called when this process receives one of the `stopSignals`, before the signal is passed on to the command. */
-  readonly onStop?: () => void;
   /**
    * If true, forwarded signals do not reach the command's daemons: the descendants that have moved to another session
    * and lost their parent. If the lock is lost, the daemons are stopped regardless.
@@ -293,7 +266,7 @@ export async function runHeld(
   lock: KvLock,
   command: readonly string[],
   ttl: number,
-  { onStop, sparesDaemons = false }: HeldOptions = {},
+  { sparesDaemons = false }: HeldOptions = {},
 ): Promise<number> {
   const env = { GRP_LOCK_NAME: lock.name, GRP_LOCK_TOKEN: String(lock.token) };
   let isWaitingForDescendants = false;
@@ -313,7 +286,6 @@ export async function runHeld(
 
   const forward = (name: NodeJS.Signals): void => {
     if (!stopSignals.includes(name)) return kill(name);
-    onStop?.();
     // Once the user has been told that we are waiting for leftover processes, SIGINT or SIGTERM kills them.
     stop(isWaitingForDescendants && name !== 'SIGQUIT' ? 'SIGKILL' : name);
   };
@@ -334,12 +306,11 @@ export async function runHeld(
 
 /** The flags that `kv lock` and `kv elect` have in common. */
 const holdingFlags = {
-  ...kvFlags,
   ttl: duration('if this host fails, the lock is released after this long (default: 10s)'),
   wait: duration('give up after waiting this long; 0s tries only once'),
 };
 
-type HoldingFlags = KvFlagValues & { readonly [name in 'ttl' | 'wait' | 'once']?: number | undefined };
+type HoldingFlags = GlobalFlags & { readonly [name in 'ttl' | 'wait']?: number | undefined };
 
 const ttlMsDefault = 10_000;
 
@@ -365,16 +336,11 @@ abstract class HoldingCommand extends KvCommand {
       await this.withKv(flags, async (kv) => {
         if (flags.wait === undefined) await refuseOwnLock(kv, name);
 
-        // `work` runs while the lock is held. It sets `wasStopped` if a stop signal is passed on to the command or, if
-        // there is no command, when stdout is closed.
-        let wasStopped = false;
-        const noteStop = (): void => {
-          wasStopped = true;
-        };
-        const work = async (lock: KvLock): Promise<void> => {
+        const lock = await kv.lock(name, options);
+        try {
           if (command.length > 0) {
             signal.throwIfAborted();
-            const running = runHeld(lock, command, ttl, { onStop: noteStop, sparesDaemons });
+            const running = runHeld(lock, command, ttl, { sparesDaemons });
             interruption.disarm(); // From now on, `runHeld` forwards signals to the command.
             process.exitCode = await running;
             return;
@@ -383,31 +349,11 @@ abstract class HoldingCommand extends KvCommand {
           // Also give the lock up if stdout is closed. The program that should have read the line above would not know
           // that the lock is held, so it would never end this process.
           const lost = lock.signal.aborted ? undefined : once(lock.signal, 'abort');
-          await Promise.race([interruption.wait(), lost, outputClosed.then(noteStop)]);
+          await Promise.race([interruption.wait(), lost, outputClosed]);
           if (!signal.aborted) lock.check();
-        };
-
-        if (flags.once === undefined) {
-          const lock = await kv.lock(name, options);
-          try {
-            return await work(lock);
-          } finally {
-            await lock.close();
-          }
+        } finally {
+          await lock.close();
         }
-
-        // With the deprecated `--once`, skip the command if any host has run it successfully within that period.
-        // `kv.once` records the last successful run in the key `NAME.done`.
-        const every = Math.max(1, Math.ceil(flags.once / 1_000));
-        const hasRun = await kv.once(name, { ...options, every }, async (lock) => {
-          await work(lock);
-          // A run that was stopped is not a success, even with exit code 0. Many programs handle SIGTERM by cleaning up
-          // and exiting with 0, although their work is unfinished.
-          return !wasStopped && (process.exitCode === undefined || process.exitCode === 0);
-        });
-        if (hasRun || wasStopped || process.exitCode) return;
-        const last = await kv.get(`${name}.done`);
-        this.say(lastRunText(name, last === undefined ? NaN : Date.parse(last.value), every * 1_000));
       });
     } catch (cause) {
       if (!signal.aborted) throw cause;
@@ -434,15 +380,6 @@ async function refuseOwnLock(kv: Kv, name: string): Promise<void> {
   });
 }
 
-/**
- * Tells the user why `--once` has skipped the command.
- * @param at when the last run started, or NaN if that is unknown
- */
-function lastRunText(name: string, at: Millis, everyMs: Millis): string {
-  if (Number.isNaN(at)) return `${name} has already run.`;
-  return `${name} has already run, at ${localTime(at)}.\n  With --once, it can run again from ${localTime(at + everyMs)}.`;
-}
-
 const readFlags = {
   local: toggle("read from the contacted server's own replica, which may be stale"),
   revision: whole('read the store as it was at this revision', 1, Number.MAX_SAFE_INTEGER),
@@ -458,7 +395,7 @@ function removeCommand(verb: 'rm' | 'del') {
     hidden: verb === 'del',
     examples: { 'One key': `grp kv ${verb} colour`, 'All keys with a prefix': `grp kv ${verb} host/ --prefix` },
     args: { key: argument('the key') },
-    flags: { ...kvFlags, prefix: toggle('delete all keys that begin with KEY') },
+    flags: { prefix: toggle('delete all keys that begin with KEY') },
     oneNode: false,
     shared: { deletes: ['prefix'] },
     async run({ args, flags }) {
@@ -476,7 +413,6 @@ export const kvCommands = {
     examples: { 'One value': 'grp kv get colour', 'All keys with a prefix, one per line': 'grp kv get host/ --prefix' },
     args: { key: argument('the key') },
     flags: {
-      ...kvFlags,
       prefix: toggle('print all keys that begin with KEY, with their values'),
       ...readFlags,
     },
@@ -506,7 +442,7 @@ export const kvCommands = {
       'Store the content of a file': 'grp kv put config - < config.json',
     },
     args: { key: argument('the key'), value: argument('the value, or - to read it from stdin') },
-    flags: { ...kvFlags, lease: text('delete the key when this lease ends; "kv lease grant" prints the id', 'ID') },
+    flags: { lease: text('delete the key when this lease ends; "kv lease grant" prints the id', 'ID') },
     oneNode: false,
     shared: { deletes: ['lease'] },
     async run({ args, flags }) {
@@ -521,7 +457,7 @@ export const kvCommands = {
     description: 'Prints one key per line, in order. To see the values as well, use "grp kv get PREFIX --prefix".',
     examples: { 'All keys': 'grp kv ls', 'Only the keys with a prefix': 'grp kv ls host/' },
     args: { prefix: optionalArgument('list only the keys that begin with this text') },
-    flags: { ...kvFlags, ...readFlags },
+    flags: { ...readFlags },
     oneNode: false,
     shared: { sets: ['local'], selects: ['revision', 'limit'] },
     async run({ args: { prefix = '' }, flags }) {
@@ -545,7 +481,6 @@ export const kvCommands = {
     },
     args: { key: argument('the key') },
     flags: {
-      ...kvFlags,
       prefix: toggle('watch all keys that begin with KEY'),
       from: whole('start at this revision (default: the next one)', 1, Number.MAX_SAFE_INTEGER),
       count: whole('stop after this many changes', 1, 1_000_000_000),
@@ -607,9 +542,7 @@ A step is {"put": KEY, "value": TEXT}, {"get": KEY} or {"delete": KEY}. In "get"
       'Create a key only if it does not exist': `grp kv txn '{"if":[{"key":"owner","exists":false}],"do":[{"put":"owner","value":"ann"}]}'`,
     },
     args: { json: argument('the transaction, or - to read it from stdin') },
-    flags: kvFlags,
     oneNode: false,
-    formatLevel: 6,
     async run({ args, flags }) {
       const transaction = parseTransaction(args.json === '-' ? await readStdin() : args.json);
       const { succeeded, revision, results } = await this.withKv(flags, (kv) => kv.txn(transaction));
@@ -635,7 +568,6 @@ A step is {"put": KEY, "value": TEXT}, {"get": KEY} or {"delete": KEY}. In "get"
       what: argument('grant, renew, revoke or list'),
       value: optionalArgument('the TTL in seconds for grant, or the id of the lease for renew and revoke'),
     },
-    flags: kvFlags,
     oneNode: false,
     async run({ args, flags }) {
       const { what, value } = args;
@@ -656,7 +588,7 @@ A step is {"put": KEY, "value": TEXT}, {"get": KEY} or {"delete": KEY}. In "get"
         });
       }
       const { id, ttl } = await this.withKv(flags, async (kv) => {
-        if (what === 'grant') return kv.grantLease(parseSeconds(value));
+        if (what === 'grant') return kv.grantLease({ ttlMs: parseSeconds(value) * 1_000 });
         const lease = parseLeaseId(value);
         if (what === 'renew') return { id: lease, ttl: await kv.renewLease(lease) };
         await kv.revokeLease(lease);
@@ -671,7 +603,6 @@ A step is {"put": KEY, "value": TEXT}, {"get": KEY} or {"delete": KEY}. In "get"
       'Earlier revisions can no longer be read or watched, and their memory is freed. The store also limits its history automatically.',
     examples: { 'Keep revision 120 and later ones': 'grp kv compact 120', 'For a script': 'grp kv compact 120 --json' },
     args: { revision: argument('the oldest revision to keep; "kv members --json" shows the newest') },
-    flags: kvFlags,
     oneNode: false,
     async run({ args, flags }) {
       const revision = parseWhole(args.revision, 1, Number.MAX_SAFE_INTEGER);
@@ -697,12 +628,9 @@ ${scanLimitText('GRP_LOCK_TOKEN')}`,
     usage: 'kv lock NAME [FLAGS] -- COMMAND...',
     strict: false,
     args: { name: argument('name of the lock') },
-    flags: {
-      ...holdingFlags,
-      once: deprecated(duration('for cron jobs: do nothing if a successful run started on any host within this time')),
-    },
+    flags: holdingFlags,
     oneNode: false,
-    shared: { sets: ['ttl', 'wait', 'once'] },
+    shared: { sets: ['ttl', 'wait'] },
     async run({ args, flags, argv }) {
       await this.hold(flags, args.name, hostname(), argv.slice(1).map(String), { sparesDaemons: true });
     },
@@ -726,7 +654,6 @@ ${scanLimitText('GRP_LOCK_TOKEN')}`,
     },
     oneNode: false,
     shared: { sets: ['ttl', 'wait', 'value', 'show'] },
-    protections: ['show'],
     async run({ args, flags, argv }) {
       const { name } = args;
       if (!flags.show) {
@@ -748,7 +675,6 @@ ${scanLimitText('GRP_LOCK_TOKEN')}`,
       'The servers of the local cluster': 'grp kv members',
       'The servers of a remote cluster, by asking any of its nodes': 'grp kv members --node 10.0.0.1',
     },
-    flags: kvFlags,
     oneNode: false,
     async run({ flags }) {
       const { servers, revision, keys, notReady } = await this.askStatus(flags);
@@ -777,7 +703,6 @@ If you ask from another host, servers whose HTTP API listens on loopback are lef
       'The addresses of the local cluster': 'grp kv endpoints',
       'As JSON, for a script': 'grp kv endpoints --json',
     },
-    flags: kvFlags,
     oneNode: false,
     async run({ flags }) {
       let endpoints: readonly string[] = [];

@@ -22,7 +22,7 @@ import { choice, toggle, verbatim, whole, argument, optionalArgument, text } fro
 import { tableWidth, document, table, wrap } from '../../frame/output.ts';
 import type { LessonRun, Replay, LessonTextOptions } from './lessons.ts';
 import { cliError } from '../../frame/errors.ts';
-import { parsePath } from '../../frame/values.ts';
+import { parsePath } from '../../frame/paths.ts';
 
 /**
  * The default port of `lab open`. It is fixed because the browser stores a student's answers per origin, so they would

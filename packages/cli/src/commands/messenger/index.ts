@@ -108,7 +108,6 @@ If a line is too long, the messenger fails. It checks the input before it sends 
     ],
   },
   // An invalid value in this flag's variable is an error, instead of silently turning TLS off.
-  protections: ['tls'],
   // A node has flags of these names too, with other meanings. Ignore `group` in a config file that is clearly a node's,
   // and `data-dir` even in a file that a node may share with other commands.
   nodeFile: { skips: ['group'], alwaysSkips: ['data-dir'] },

@@ -13,8 +13,6 @@
 // - `oneNode`: whether it concerns one particular node, and so must not fail over to another.
 // - `shared`: the flags that may also come from `GRP_*` variables or the file in `GRP_CONFIG`. The user is warned of
 //   such a value if it `selects` data, but not if it only `sets` an option.
-// - `protections`: the boolean flags for which an invalid variable is an error instead of meaning false.
-// - `formatLevel`: the version of a Raft group's data format that it may need. The operator is warned if that rises.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { exitCodes, GrpError, sanitizeText } from '@grp/core';
 import { stopVerdict } from '@grp/core/judgement';
@@ -123,7 +121,6 @@ The answer assumes that you stop only this node. In a rolling upgrade, check aga
   },
   oneNode: ({ args }) => args.name === undefined,
   shared: { sets: ['disk', 'wait', 'ignore'] },
-  protections: ['disk'],
   async run({ args, flags }) {
     const client = await this.client({ ...flags, timeout: undefined }, responseTimeoutMsOf(flags));
     // Without `--wait`, the deadline has already passed, so the loop runs once. `--timeout 0` means no limit.
@@ -248,10 +245,8 @@ Exits with code 6 if the node is still running, and with code 7 if a group may s
     ),
   },
   oneNode: false,
-  formatLevel: 4,
   async run({ args, flags }) {
-    // Send `declareDead` only if it is set, because nodes of release 0.6.0 and earlier reject the parameter.
-    const input = { name: args.name, ...(flags['declare-dead'] && { declareDead: true }) };
+    const input = { name: args.name, declareDead: flags['declare-dead'] };
     const response = await this.request(nodeApi.forget, input, flags);
     // `removed` lists the groups that have removed the node, and `left` those that may still have it.
     const { name, removed, left, warnings = [] } = response;
@@ -285,7 +280,6 @@ The data is moved to a new directory, not deleted. To read it, start a standalon
   },
   oneNode: false,
   shared: { sets: ['data-dir', 'keep-files'], selects: ['group'] },
-  protections: ['keep-files'],
   async run({ flags }) {
     const dataDir = flags['data-dir'];
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');

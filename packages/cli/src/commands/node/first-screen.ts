@@ -253,7 +253,7 @@ function tryStep({ roles, http, ready }: ScreenStatus, { flags, defaultUrl }: St
   const [, firstCommand = 'node status'] =
     Object.entries(firstCommands).find(([role]) => roles.includes(role as never)) ?? [];
   const isByInvitation = firstCommand === firstCommands.chat && flags['chat-invited-only'] === true;
-  const isMutualTls = (flags['tls-client-ca'] ?? flags['tls-ca']) !== undefined;
+  const isMutualTls = flags['tls-client-ca'] !== undefined;
   const url = new URL(http);
   const hasDefaultHttpPort = url.protocol === 'http:' && Number(url.port) === defaultBasePort + portOffsets.http;
   const words = [

@@ -3,18 +3,7 @@
 //
 // A new flag may also belong in one of the lists of names below. docs/ARCHITECTURE.md has the steps for adding a flag.
 import type { FlagName } from '../../frame/base.ts';
-import {
-  choice,
-  deprecated,
-  duration,
-  inGroup,
-  list,
-  share,
-  text,
-  toggle,
-  verbatim,
-  whole,
-} from '../../frame/flags.ts';
+import { choice, duration, inGroup, list, share, text, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { builtInRoleFlags } from '../../roles/flags.ts';
 
 /** The flags that `node start` and `cluster up` have in common, apart from those of the individual roles. */
@@ -34,20 +23,13 @@ export const nodeFlags = {
     1,
     1_000,
   ),
-  'keep-blocks': deprecated(toggle('the role dfs always keeps its stored content after a restart')),
   'log-format': choice('format of the log (default: pretty)', ['pretty', 'json']),
   ...inGroup('security', {
     'key-file': verbatim('file with the cluster key in base64 (mode 600); encrypts the traffic between nodes', 'FILE'),
-    'old-handshake': choice(
-      'with a cluster key: whether to allow connections with older nodes and clients that lack TLS (default: accept)',
-      ['accept', 'refuse'],
-    ),
-    'raft-plaintext': deprecated(
-      choice(
-        'with a key: accept unencrypted raft messages from servers that cannot encrypt them (auto: until each server is upgraded)',
-        ['auto', 'accept', 'refuse'],
-      ),
-    ),
+    'old-handshake': {
+      ...choice('has no effect, because a node with a key always requires TLS', ['refuse']),
+      hidden: true,
+    },
   }),
   ...inGroup('fault injection', {
     loss: share('for tests: drop this fraction of outgoing datagrams'),
@@ -70,11 +52,9 @@ export const sharedNodeFlags = [
   'preset',
   'label',
   'expect',
-  'keep-blocks',
   'log-format',
   'key-file',
   'old-handshake',
-  'raft-plaintext',
   'loss',
   'delay',
   'dup',
@@ -144,7 +124,6 @@ export const startFlags = {
     'tls-key': verbatim('private key of --tls-cert, in PEM (mode 600)', 'FILE'),
     'tls-client-ca': verbatim('require client certificates signed by this CA (mTLS), in PEM', 'FILE'),
     'tls-trust': verbatim('CA that this node trusts when it connects to other nodes, in PEM', 'FILE'),
-    'tls-ca': deprecated(verbatim('sets both --tls-client-ca and --tls-trust', 'FILE')),
   }),
   ...builtInRoleFlags(),
   ...inGroup('role kv', {
@@ -181,8 +160,6 @@ export const clusterWideFlags: readonly StartFlag[] = [
  * that is started without them would expose the whole cluster.
  */
 export const securityFlags: readonly StartFlag[] = [
-  'old-handshake',
-  'raft-plaintext',
   'allow',
   'allow-clients',
   'token-file',
@@ -190,5 +167,4 @@ export const securityFlags: readonly StartFlag[] = [
   'tls-key',
   'tls-client-ca',
   'tls-trust',
-  'tls-ca',
 ];

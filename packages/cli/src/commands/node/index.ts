@@ -12,7 +12,6 @@
 // - `shared`: the flags that may also come from `GRP_*` variables or the file in `GRP_CONFIG`. The user is warned of
 //   such a value if it `selects` data, but not if it only `sets` an option.
 // - `onlyPrints`: whether it may exit when stdout is closed.
-// - `protections`: the boolean flags for which an invalid variable is an error instead of meaning false.
 import { buildPage } from '../console/page.ts';
 import type { Interfaces } from '@oclif/core';
 import { Flags } from '../../frame/oclif.ts';
@@ -54,10 +53,7 @@ export async function sharedOptions(
     preset: flags.preset,
     label: flags.label,
     expect: flags.expect,
-    ...(flags['keep-blocks'] && { keepBlocks: true }),
     keyFile: flags['key-file'],
-    oldHandshake: flags['old-handshake'],
-    raftPlaintext: flags['raft-plaintext'],
     loss: flags.loss,
     delayMs: flags.delay,
     duplicate: flags.dup,
@@ -109,7 +105,6 @@ A custom role is a module whose default export is created with defineRole from @
       'tls-key',
       'tls-client-ca',
       'tls-trust',
-      'tls-ca',
       's3',
       's3-domain',
       'web',
@@ -119,7 +114,6 @@ A custom role is a module whose default export is created with defineRole from @
       'shutdown-wait',
     ],
   },
-  protections: ['chat-invited-only', 'kv-clock-revisions', 'never-vote', 'web-behind-proxy'],
   startsNodes: {
     // The flags that `--help` shows without `--all`.
     usualFlags: ['role', 'name', 'data-dir', 'bind', 'advertise', 'join', 'expect', 'key-file', 'http', 'config'],
@@ -175,7 +169,6 @@ A custom role is a module whose default export is created with defineRole from @
         tlsKey: flags['tls-key'],
         tlsClientCa: flags['tls-client-ca'],
         tlsTrust: flags['tls-trust'],
-        tlsCa: flags['tls-ca'],
         tokenFile: flags['token-file'],
       },
       ownRoles: await ownRoleSpecs(this, flags),
@@ -245,7 +238,6 @@ const NodeStatus = command(GrpCommand, {
   flags: { check: toggle('exit with code 7 if the node is not ready') },
   oneNode: ({ flags }) => anyGiven(flags.check),
   shared: { sets: ['check'] },
-  protections: ['check'],
   async run({ flags }) {
     const client = await this.client(flags);
     const status = await nodeStatus(client);
@@ -274,7 +266,6 @@ function nodeText(grp: GrpCommand, status: NodeStatusDocument): string {
     ['process', `${status.pid}, version ${status.version}`],
     ['up', timeText(status.uptimeMs)],
     ['disk', status.disk && diskText(status.disk)],
-    ['streams', status.handshakes && handshakesText(status.handshakes)],
     ['faults', faultsText(status.faults)],
   ];
   return rows
@@ -288,7 +279,7 @@ function nodeText(grp: GrpCommand, status: NodeStatusDocument): string {
 }
 
 /** Returns `yes`, or `no` with the reasons, as in `no, kv: REASON; chat: REASON`. */
-function readyText({ ready, notReady = [] }: NodeStatusDocument): string {
+function readyText({ ready, notReady }: NodeStatusDocument): string {
   if (ready) return 'yes';
   return ['no', ...notReady.map(({ role, reason }) => `${role}: ${reason}`)].join('; ').replace('; ', ', ');
 }
@@ -296,17 +287,6 @@ function readyText({ ready, notReady = [] }: NodeStatusDocument): string {
 function diskText({ state, bytes, freeBytes, problem }: NonNullable<NodeStatusDocument['disk']>): string {
   const space = `${bytesText(freeBytes)} of ${bytesText(bytes)} free`;
   return state === 'ok' ? space : `${state}: ${problem ?? ''} (${space})`;
-}
-
-/** Summarizes how many streams between nodes used TLS, and how many the older handshake (see `--old-handshake`). */
-function handshakesText(handshakes: NonNullable<NodeStatusDocument['handshakes']>): string {
-  const { oldHandshake, tls, old, oldOpen, oldRefused, lastOldPeer } = handshakes;
-  const oldText =
-    oldHandshake === 'refuse'
-      ? `the old handshake is off (${oldRefused} refused)`
-      : `${old} with the old handshake (${oldOpen} open)`;
-  const last = lastOldPeer === undefined ? '' : `, the last old peer was ${lastOldPeer}`;
-  return `${tls} with TLS, ${oldText}${last}`;
 }
 
 /** Lists the network faults that the node simulates. A setting of 0 or an empty list means that the fault is off. */

@@ -4,9 +4,8 @@
 // group. It then tells the user which groups it has left out, so that nobody takes, say, the backup of one group for a
 // backup of all.
 import { sanitizeText } from '@grp/core';
-import { groupOfRole } from '@grp/core/judgement';
 import { raftApi, type Fields, type Given, type Route } from '@grp/host/api';
-import { nodeStatus, type NodeStatusDocument } from '../../client/node-status.ts';
+import { nodeStatus } from '../../client/node-status.ts';
 import { NodeClient } from '../../client/http-client.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { text } from '../../frame/flags.ts';
@@ -94,14 +93,6 @@ export abstract class RaftCommand extends GrpCommand {
 }
 
 /**
- * Returns the Raft groups of a node, with the default group first. Nodes of release 0.2.0 do not report their groups,
- * so these are derived from the roles.
- */
-export function raftGroupsOf({ raftGroups, roles }: NodeStatusDocument): readonly string[] {
-  return raftGroups ?? roles.flatMap((role) => groupOfRole(role) ?? []);
-}
-
-/**
  * Tells the user which of `groups` a command without `--group` has not acted on. Returns them as the field `leftOut`
  * for its JSON output, or an empty object if there are none.
  */
@@ -124,7 +115,7 @@ export async function groupsLeftOut(grp: GrpCommand, flags: RaftFlagValues, hint
   if (flags.group !== undefined) return {};
   try {
     const client = await grp.client(flags);
-    const groups = raftGroupsOf(await nodeStatus(client));
+    const groups = (await nodeStatus(client)).raftGroups;
     if (groups.length < 2) return {};
     return sayLeftOut(grp, groups, (await client.ask(raftApi.status, {})).group, hint);
   } catch {

@@ -26,8 +26,6 @@
 // - `shared`: the flags that may also come from `GRP_*` variables or the file in `GRP_CONFIG`. The user is warned of
 //   such a value if it `selects` or `deletes` data, but not if it only `sets` an option.
 // - `onlyPrints`: whether it may exit when stdout is closed.
-// - `protections`: the boolean flags for which an invalid variable is an error instead of meaning false.
-// - `formatLevel`: the version of a Raft group's data format that it may need. The operator is warned if that rises.
 import { createInterface } from 'node:readline/promises';
 import { nodeOfServer, defined, exitCodes, shellWord, sanitizeText } from '@grp/core';
 import { filesGroup, roleOfGroup } from '@grp/core/judgement';
@@ -278,7 +276,6 @@ Changes made after the backup are lost. Chat users stay logged in.`,
   },
   oneNode: false,
   shared: { sets: ['data-dir', 'name'], selects: ['check'] },
-  protections: ['check'],
   async run({ args, flags }) {
     const { file } = args;
     const { 'data-dir': dataDir, name } = flags;
@@ -422,7 +419,6 @@ export const raftCommands = {
   'raft:verify': buildCommand(raftApi.verify, {
     Base: RaftCommand,
     oneNode: false,
-    formatLevel: 4,
     shared: { sets: ['group', 'clear-alarm'] },
     exitCodeOf: ({ isEqual }) => (isEqual ? undefined : exitCodes['no-quorum']),
   }),

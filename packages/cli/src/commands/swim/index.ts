@@ -56,13 +56,12 @@ Each key is shown as a fingerprint, which is the first 16 digits of: base64 -d K
     const hasMissedMembers = Object.keys(response.errors).length > 0 || response.answered < response.members;
     if (hasMissedMembers && args.action !== 'list') process.exitCode = 1;
 
-    const report = await withFingerprints(response);
     const lockedOut = action === 'remove' ? await stoppedVoters(this, flags) : [];
     const warnings = lockedOut.map(
       (name) => `${sanitizeText(name)} has a vote but does not run. Replace its key file before you start it.`,
     );
-    return this.show(document('grp.swim.keys/1', { ...report, ...(lockedOut.length > 0 && { lockedOut }) }), () =>
-      [keysText(this, report), ...warnings.map(this.colours.yellow)].join('\n'),
+    return this.show(document('grp.swim.keys/1', { ...response, ...(lockedOut.length > 0 && { lockedOut }) }), () =>
+      [keysText(this, response), ...warnings.map(this.colours.yellow)].join('\n'),
     );
   },
 });
@@ -96,18 +95,6 @@ function keysText(grp: GrpCommand, { answered, members, keys, errors }: KeysDocu
     grp.colours.red(`${sanitizeText(name)}: ${sanitizeText(message)}`),
   );
   return [...drawn, `${answered} of ${members} members responded.`, ...failed].join('\n');
-}
-
-/** Older nodes respond with the secret keys. Replaces those with fingerprints, so that no key is printed. */
-async function withFingerprints(response: KeysDocument): Promise<KeysDocument> {
-  const isFingerprint = (key: string): boolean => /^[0-9a-f]{16}$/.test(key);
-  if (Object.keys(response.keys).every(isFingerprint)) return response;
-  const { keyFingerprint } = await import('@grp/node');
-  const counts = Object.entries(response.keys).map(([key, count]) => [
-    isFingerprint(key) ? key : keyFingerprint(key),
-    count,
-  ]);
-  return { ...response, keys: Object.fromEntries(counts) as KeysDocument['keys'] };
 }
 
 /** Returns the first key in the file of `--key-file`, in base64. */

@@ -14,7 +14,7 @@
 // `topText` renders a sample. On a terminal, `watchSamples` repeats all this and lists the recent changes between
 // samples. Otherwise the command prints one sample, as text or JSON.
 import { stripVTControlCharacters } from 'node:util';
-import { GrpError, listText, parseAddress, sanitizeText } from '@grp/core';
+import { listText, parseAddress, sanitizeText } from '@grp/core';
 import { anySignal, groupBy } from '@grp/core/compat';
 import { isLoopback } from '@grp/core/edge';
 import { builtInGroups } from '@grp/core/judgement';
@@ -22,7 +22,6 @@ import {
   LastResponses,
   bytesText,
   clusterApi,
-  documentsOneByOne,
   findingText,
   peerApi,
   summarize,
@@ -35,7 +34,7 @@ import {
   type ViewDocument,
 } from '@grp/node/api';
 import { clusterNodes, type NodeDocuments, type NodesDocument } from '../../client/cluster-nodes.ts';
-import { firstResponse, isUnreachable } from '../../client/group-client.ts';
+import { firstResponse } from '../../client/group-client.ts';
 import { readKeys } from '../../frame/keyboard.ts';
 import { openTokenFile } from '../../frame/input.ts';
 import { readRunningState, requireState } from '../../client/cluster-state.ts';
@@ -175,18 +174,10 @@ function withOwnClock(node: ClusterNodes[number]): ClusterNodes[number] {
   return { ...node, documents: { ...node.documents, 'node.status': { ...status, process: figures } } };
 }
 
-/**
- * Fetches the documents of one local node, or returns undefined if it does not respond. Falls back to one request per
- * document, because some older releases cannot send them together.
- */
+/** Fetches the documents of one local node, or returns undefined if it does not respond. */
 async function ownDocumentsAt(http: string, timeoutMs: number): Promise<NodeDocuments | undefined> {
-  const client = NodeClient.local(http, timeoutMs);
-  try {
-    const documents = (await client.ask(peerApi.self, { members: 'true' })).documents as NodeDocuments;
-    return documents['node.status'] === undefined ? await documentsAt(client) : documents;
-  } catch (cause) {
-    return isUnreachable(cause) ? undefined : documentsAt(client);
-  }
+  const request = NodeClient.local(http, timeoutMs).ask(peerApi.self, { members: 'true' });
+  return (await request.catch(() => undefined))?.documents as NodeDocuments | undefined;
 }
 
 /** Builds a sample for when no node could report on the whole cluster, so that its health cannot be judged. */
@@ -327,35 +318,6 @@ interface Endpoint {
 }
 
 /**
- * Asks a node for the documents of all nodes. Some older releases cannot collect them. In that case, this returns the
- * node's own documents, and only the names of the other nodes, taken from its membership list.
- */
-async function nodesAt(client: NodeClient): Promise<NodesDocument> {
-  try {
-    return await clusterNodes(client);
-  } catch (cause) {
-    const isOld = cause instanceof GrpError && ['NODE_INTERNAL', 'NODE_ROUTE_UNKNOWN'].includes(cause.code);
-    const documents = isOld ? await documentsAt(client) : undefined;
-    const name = documents?.['node.status']?.name;
-    if (documents === undefined || name === undefined) throw cause;
-    const members = documents['swim.members']?.members.filter((member) => member.name !== name) ?? [];
-    const others = members.map((one) => ({
-      name: one.name,
-      isSelf: false,
-      http: null,
-      reach: 'unseen' as const,
-      documents: {},
-    }));
-    return { nodes: [{ name, isSelf: true, http: client.url, reach: 'ok', documents }, ...others] };
-  }
-}
-
-/** Fetches a node's own documents with one request each, which also works with older releases. */
-function documentsAt(client: NodeClient): Promise<NodeDocuments | undefined> {
-  return documentsOneByOne((one) => client.get(one).catch(() => undefined)) as Promise<NodeDocuments | undefined>;
-}
-
-/**
  * Returns a function that takes a sample through any node that responds. It tries the node that responded last time,
  * then the nodes that the user named, and then those learnt from earlier responses. If all of them fail, it throws the
  * first error that is not of kind `unreachable`, or else the first error.
@@ -366,7 +328,7 @@ export function clusterSource(
   clients: readonly [NodeClient, ...NodeClient[]],
   token: string | undefined,
 ): ClusterSource {
-  const named = clients.map((client): Endpoint => ({ url: client.url, ask: () => nodesAt(client) }));
+  const named = clients.map((client): Endpoint => ({ url: client.url, ask: () => clusterNodes(client) }));
   /** The nodes learnt from earlier responses, by name. A node stays here while it is listed, even if it is silent. */
   const learned = new Map<string, Endpoint>();
   /** Builds the input of `summarize`. It hides a brief timeout by reusing the node's previous documents. */

@@ -56,7 +56,6 @@ A pattern for --allow or --deny is a nick, key:PUBLIC_KEY (a person's public ide
         flags.secret,
       ),
     shared: { sets: ['access', 'group-key-file', 'allow', 'deny', 'limit', 'moderated', 'secret'] },
-    protections: ['moderated', 'secret'],
     async run({ args, flags }) {
       const client = await this.client(flags);
       const key = await loadSecret(flags['group-key-file']);

@@ -27,7 +27,7 @@ import { cliError, usageError } from '../../../frame/errors.ts';
 import { choice, duration, list, share, whole } from '../../../frame/flags.ts';
 import { readKeys } from '../../../frame/keyboard.ts';
 import { document, watchLive } from '../../../frame/output.ts';
-import { parseNodeUrl, withoutBarePorts } from '../../../frame/values.ts';
+import { parseNodeUrl } from '../../../frame/values.ts';
 import { repeat } from '../../../frame/wait.ts';
 import { drawWall } from './draw.ts';
 import { startLevel } from './levels.ts';
@@ -166,7 +166,7 @@ async function openSource(grp: GrpCommand, wall: Wall, flags: SourceFlags): Prom
     client: await NodeClient.open(http, flags.timeout ?? 2_000, flags),
   });
   if (nodes !== undefined) {
-    const urls = withoutBarePorts(nodes).map((url) => parseNodeUrl(url));
+    const urls = nodes.map((url) => parseNodeUrl(url));
     return askingEach(wall, await Promise.all(urls.map((url) => open(new URL(url).host, url))), /* dir */ undefined);
   }
 

@@ -1,4 +1,4 @@
-// Runs `grp bench swim`, which compares grp's SWIM membership with Serf's on this machine, and formats the report. The
+// Runs the benchmark `swim`, which compares grp's SWIM membership with Serf's on this machine, and formats the report. The
 // measurements themselves are in swim-measure.ts.
 //
 // For each cluster size, grp is measured first and Serf right after it, so that other load on the machine affects both
@@ -8,7 +8,7 @@ import { tmpdir, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { load, machineOf } from '@grp/host/internal';
 import { timeText } from '@grp/node/api';
-import { document, type terminalOf } from '../../frame/output.ts';
+import { document, type terminalOf } from '../src/frame/output.ts';
 import {
   compare,
   grpDriver,
@@ -21,7 +21,7 @@ import {
   type SizeResult,
   type Verdict,
 } from './swim-measure.ts';
-import { makeFolder } from '../../client/cluster-state.ts';
+import { makeFolder } from '../src/client/cluster-state.ts';
 
 type SwimBenchOptions = Parameters<typeof planOf>[0] & {
   /** The version of grp. */
@@ -77,7 +77,6 @@ export async function runSwimBench({ version, against, logs, signal, onProgress,
     endedAt: new Date().toISOString(),
     machine,
     plan,
-    entry: import.meta.url.endsWith('.ts') ? 'sources' : 'built',
     ours: { system: 'grp', version, sizes: ours },
     theirs: serf === undefined ? null : { system: 'serf', version: serf, sizes: theirs },
     interrupted: signal.aborted,

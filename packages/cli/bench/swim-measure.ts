@@ -1,4 +1,4 @@
-// The measurements of `grp bench swim`, which swim-run.ts runs and prints. They show how quickly a crash, a leave or a
+// The measurements of the benchmark `swim`, which swim-run.ts runs and prints. They show how quickly a crash, a leave or a
 // join reaches every member of a cluster, and what an idle cluster costs in traffic, CPU time and memory.
 //
 // Each member is a real process on loopback. A `Driver` starts the processes of one system, grp or Serf, and reports
@@ -24,14 +24,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fraction, pick, sample, systemRandom, type Random } from '@grp/core';
 import { readCpuSeconds, percentile, round } from '@grp/host/internal';
 import { swimApi, timeText } from '@grp/node/api';
-import { NodeClient } from '../../client/http-client.ts';
-import { untilReady } from '../cluster/control.ts';
-import { lookUp, nodeFiles } from '../../client/cluster-state.ts';
-import { freeBasePorts } from '../cluster/up.ts';
-import { spreadOf, type Spread } from '../demo/stage.ts';
-import { waitFor } from '../../frame/wait.ts';
-import { nodeEntry } from '../../entry.ts';
-import { startGuarded } from '../../frame/guarded-command.ts';
+import { NodeClient } from '../src/client/http-client.ts';
+import { untilReady } from '../src/commands/cluster/control.ts';
+import { lookUp, nodeFiles } from '../src/client/cluster-state.ts';
+import { freeBasePorts } from '../src/commands/cluster/up.ts';
+import { spreadOf, type Spread } from '../src/commands/demo/stage.ts';
+import { waitFor } from '../src/frame/wait.ts';
+import { nodeEntry } from '../src/entry.ts';
+import { startGuarded } from '../src/frame/guarded-command.ts';
 
 const host = '127.0.0.1';
 /** How long a grp member may take to start and join. */
