@@ -1,160 +1,199 @@
-// Three real nodes, each of which can run another release.
+// Three hosts on loopback, each of which can run another release. A host runs a node, and beside it a user's program
+// (packages/node/test/support/mixed-program.ts).
 import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { nodeStart, startProcess, stopProcess } from '@grp/testkit/soak-processes';
+import { isRunning, nodeStart, startProcess, stopProcess } from '@grp/testkit/soak-processes';
 import { eventually } from '@grp/testkit/until';
 import type { Release } from './releases.ts';
 
 /** The flags of the soak `upgrades`. */
 export const { values } = parseArgs({
   options: {
-    pair: { type: 'string', multiple: true },
-    checkout: { type: 'string', multiple: true, default: [] },
-    key: { type: 'boolean', default: false },
-    cache: { type: 'string', default: join(tmpdir(), 'grp-releases') },
+    only: { type: 'string' },
+    from: { type: 'string' },
     'base-port': { type: 'string', default: '21600' },
   },
 });
-export const nodes = ['a', 'b', 'c'] as const;
-export type Name = (typeof nodes)[number];
-const offsets = { base: 0, raft: 4, chat: 5, http: 7, s3: 9 };
-export const timeoutMs = 120_000;
+export const hosts = ['a', 'b', 'c'] as const;
+export type Name = (typeof hosts)[number];
+export const groups: readonly string[] = ['kv', 'chat', 'dfs-meta'];
+const offsets = { base: 0, tracker: 3, chat: 5, dfs: 6, http: 7, s3: 9, program: 15, programRaft: 16 };
+const programSource = join(import.meta.dirname, '../../../../node/test/support/mixed-program.ts');
 
 export function addressOf(name: Name, port: keyof typeof offsets): string {
-  return `127.0.0.1:${Number(values['base-port']) + 20 * nodes.indexOf(name) + offsets[port]}`;
+  return `127.0.0.1:${Number(values['base-port']) + 20 * hosts.indexOf(name) + offsets[port]}`;
 }
 
 /** @throws Error with the text of the response, unless it has succeeded */
-export async function http(name: Name, path: string, init: RequestInit = {}): Promise<Response> {
-  const response = await fetch(`http://${addressOf(name, 'http')}${path}`, {
-    ...init,
-    signal: AbortSignal.timeout(60_000),
-  });
+async function request(address: string, path: string, init: RequestInit): Promise<Response> {
+  const response = await fetch(`http://${address}${path}`, { ...init, signal: AbortSignal.timeout(60_000) });
   if (response.ok) return response;
   const text = await response.text();
   assert.doesNotMatch(text, /RAFT_REPLICAS_DIFFER/);
-  throw new Error(`${name} ${path}: ${response.status} ${text}`);
+  throw new Error(`${address}${path}: ${response.status} ${text}`);
+}
+
+function post(body: object): RequestInit {
+  return { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+}
+
+export function http(name: Name, path: string, init: RequestInit = {}): Promise<Response> {
+  return request(addressOf(name, 'http'), path, init);
 }
 
 export async function ask(name: Name, path: string, body?: object): Promise<Record<string, unknown>> {
-  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-  return (await (await http(name, path, body && post)).json()) as Record<string, unknown>;
+  return (await (await http(name, path, body && post(body))).json()) as Record<string, unknown>;
+}
+
+export async function askProgram(name: Name, call: string, body: object = {}): Promise<Record<string, unknown>> {
+  const response = await request(addressOf(name, 'program'), `/v1/${call}`, post(body));
+  return (await response.json()) as Record<string, unknown>;
+}
+
+/** How all hosts of a cluster are configured. */
+export interface Variant {
+  readonly hasKey: boolean;
+  /** The nodes' `formatLevelMax`. */
+  readonly heldLevel?: number;
 }
 
 /** The processes. */
 export class Cluster {
-  readonly folder = mkdtempSync(join(tmpdir(), 'grp-upgrades-'));
-  readonly #children = new Map<Name, ChildProcess>();
-  readonly #levels = new Map<Name, number>();
-  /** The first release needs a cluster file to create a group. */
-  readonly #founding: readonly string[] = ['--expect', '3'];
+  readonly #folder = mkdtempSync(join(tmpdir(), 'grp-upgrades-'));
+  readonly #nodes = new Map<Name, ChildProcess>();
+  readonly #programs = new Map<Name, ChildProcess>();
+  readonly #key: string | undefined;
 
-  readonly #roles: string;
-  /** Nodes that start from now on accept the first release, which cannot encrypt Raft. */
-  acceptsPlaintext = false;
-
-  constructor(roles: string, needsFile = false) {
-    this.#roles = roles;
-    if (values.key) writeFileSync(join(this.folder, 'key'), randomBytes(32).toString('base64'), { mode: 0o600 });
-    if (!needsFile) return;
-    const servers = nodes.map((name) => [name, { client: addressOf(name, 'chat'), peer: addressOf(name, 'raft') }]);
-    const file = join(this.folder, 'cluster.json');
-    writeFileSync(file, JSON.stringify({ servers: Object.fromEntries(servers) as object }));
-    this.#founding = ['--cluster-config', file];
+  constructor({ hasKey, heldLevel = 0 }: Variant) {
+    this.#key = hasKey ? randomBytes(32).toString('base64') : undefined;
+    if (this.#key !== undefined) writeFileSync(join(this.#folder, 'key'), this.#key, { mode: 0o600 });
+    writeFileSync(join(this.#folder, 'config.yaml'), `host:\n  raft:\n    formatLevelMax: ${heldLevel}\n`);
   }
 
-  launch(name: Name, { name: release, command, level }: Release): ChildProcess {
-    const args = nodeStart({
-      role: this.#roles,
-      join: nodes.map((one) => addressOf(one, 'base')).join(','),
-      name,
-      bind: addressOf(name, 'base'),
-      'data-dir': join(this.folder, name),
-      s3: level >= 2 ? addressOf(name, 's3') : undefined,
-      'key-file': values.key ? join(this.folder, 'key') : undefined,
-      'raft-plaintext': this.acceptsPlaintext && release !== 'ea23c49' ? 'accept' : undefined,
-    });
-    const log = join(this.folder, `${name}.log`);
-    const child = startProcess([...command, ...args, ...this.#founding], { log, cwd: this.folder });
-    this.#children.set(name, child);
-    this.#levels.set(name, level);
-    return child;
+  /** Starts these hosts together, and waits until they are ready. */
+  async start(names: readonly Name[], release: Release): Promise<void> {
+    for (const name of names) this.#startNode(name, release);
+    for (const name of names) await this.#until(this.#nodes, name, () => http(name, '/readyz'));
+    for (const name of names) this.#startProgram(name, release);
+    for (const name of names) await this.#until(this.#programs, name, () => askProgram(name, 'read'));
   }
 
-  async ready(name: Name): Promise<void> {
-    await eventually(() => {
-      assert.equal(this.#children.get(name)?.exitCode, null, `${name} has ended:\n${this.readLog(name).slice(-2_000)}`);
-      return http(name, '/readyz');
-    });
-  }
-
+  /** Stops a host once every node allows it, whichever release that node has. */
   async stop(name: Name, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    await stopProcess(this.#children.get(name), signal);
-  }
-
-  /** Stops the nodes that run, and then starts all with a release. */
-  async startAll(release: Release): Promise<void> {
-    for (const name of nodes) await this.stop(name);
-    for (const name of nodes) this.launch(name, release);
-    for (const name of nodes) await this.ready(name);
-  }
-
-  /** Starts these nodes again with a release, one after the other. */
-  async roll(names: readonly Name[], release: Release): Promise<void> {
-    for (const name of names) {
-      await this.#untilMayStop(name);
-      await this.stop(name);
-      this.launch(name, release);
-      await this.ready(name);
-    }
-  }
-
-  /** Every node must allow the stop, whichever release it has. Previews cannot be asked. */
-  async #untilMayStop(name: Name): Promise<void> {
-    if (this.#children.get(name)?.exitCode !== null || Math.min(...this.#levels.values()) < 3) return;
-    for (const asked of nodes) {
+    for (const asked of hosts) {
       await eventually(async () => {
         const { mayStop, obstacles } = await ask(asked, `/v1/node/check-stop?name=${name}`);
         if (mayStop !== true) throw new Error(`${asked} forbids to stop ${name}: ${JSON.stringify(obstacles)}`);
       });
     }
+    await this.#signal(name, signal);
   }
 
-  /** Starts a node with a release that must refuse its directory. */
-  async expectRefusedFolder(name: Name, release: Release): Promise<void> {
-    await this.stop(name);
-    const child = this.launch(name, release);
-    await eventually(async () => {
-      assert.equal(await http(name, '/readyz').catch(() => undefined), undefined, 'the older release is ready');
-      if (child.exitCode === null) throw new Error('the older release still runs');
-    });
-    assert.match(this.readLog(name).slice(-1_000), /newer release|snapshot of/);
+  async restart(name: Name, release: Release, signal?: NodeJS.Signals): Promise<void> {
+    await this.stop(name, signal);
+    await this.start([name], release);
+  }
+
+  /** Deletes the data directory of a stopped node. */
+  empty(name: Name): void {
+    rmSync(join(this.#folder, name), { recursive: true });
+  }
+
+  /** The output of a host's node and program. */
+  readLog(name: Name): string {
+    return readFileSync(join(this.#folder, `${name}.log`), 'utf8');
   }
 
   /** Prints the end of each log. */
   explain(): void {
-    for (const name of nodes) process.stderr.write(`--- ${name}\n${this.readLog(name).slice(-3_000)}\n`);
+    for (const name of hosts) process.stderr.write(`--- ${name}\n${this.readLog(name).slice(-3_000)}\n`);
   }
 
   async remove(): Promise<void> {
-    for (const name of nodes) await this.stop(name, 'SIGKILL');
-    rmSync(this.folder, { recursive: true, force: true });
+    for (const name of hosts) await this.#signal(name, 'SIGKILL');
+    rmSync(this.#folder, { recursive: true, force: true });
   }
 
-  readLog(name: Name): string {
-    return readFileSync(join(this.folder, `${name}.log`), 'utf8');
+  #startNode(name: Name, { command }: Release): void {
+    const args = nodeStart({
+      role: `gms,kv,chat,dfs${name === 'a' ? ',tracker' : ''}`,
+      join: hosts.map((one) => addressOf(one, 'base')).join(','),
+      expect: 3,
+      name,
+      bind: addressOf(name, 'base'),
+      'data-dir': name,
+      s3: addressOf(name, 's3'),
+      config: 'config.yaml',
+      'key-file': this.#key === undefined ? undefined : 'key',
+    });
+    this.#nodes.set(name, this.#run(name, [...command, ...args]));
+  }
+
+  /** Runs a copy of the program in a directory in which `@grp/…` names the packages of the release. */
+  #startProgram(name: Name, release: Release): void {
+    const project = join(this.#folder, release.name);
+    if (!existsSync(project)) {
+      mkdirSync(join(project, 'node_modules'), { recursive: true });
+      symlinkSync(join(release.checkout, 'packages'), join(project, 'node_modules/@grp'));
+      cpSync(programSource, join(project, 'program.mts'));
+    }
+    const all = (port: keyof typeof offsets): string[] => hosts.map((one) => addressOf(one, port));
+    const settings = {
+      id: name,
+      port: Number(addressOf(name, 'program').split(':')[1]),
+      dataDir: `${name}-program`,
+      key: this.#key,
+      raft: Object.fromEntries(hosts.map((one) => [one, addressOf(one, 'programRaft')])),
+      kv: all('http'),
+      dfs: all('dfs'),
+      chat: all('chat'),
+      tracker: addressOf('a', 'tracker'),
+    };
+    const command = [...release.node, join(project, 'program.mts'), JSON.stringify(settings)];
+    this.#programs.set(name, this.#run(name, command));
+  }
+
+  #run(name: Name, command: readonly string[]): ChildProcess {
+    return startProcess(command, { log: join(this.#folder, `${name}.log`), cwd: this.#folder });
+  }
+
+  /** Repeats `attempt` until it succeeds, unless the host's process ends first. */
+  async #until(processes: ReadonlyMap<Name, ChildProcess>, name: Name, attempt: () => Promise<unknown>): Promise<void> {
+    await eventually(() => {
+      assert.ok(isRunning(processes.get(name)), `a process of ${name} has ended`);
+      return attempt();
+    });
+  }
+
+  async #signal(name: Name, signal: NodeJS.Signals): Promise<void> {
+    await Promise.all([this.#programs, this.#nodes].map((processes) => stopProcess(processes.get(name), signal)));
   }
 }
 
-/** @throws Error unless the node leads the group already */
-export async function lead(name: Name, group: string): Promise<void> {
-  const { id, role, leader } = await ask(name, `/v1/raft/status?group=${group}`);
-  if (role === 'leader') return;
-  await ask(String(leader).charAt(0) as Name, '/v1/raft/transfer', { group, id });
-  throw new Error(`${name} does not lead ${group}`);
+/** Makes a host the leader of all Raft groups. */
+export async function lead(name: Name): Promise<void> {
+  const leadGroup = async (group: string): Promise<void> => {
+    const { id, role, leader } = await ask(name, `/v1/raft/status?group=${group}`);
+    if (role === 'leader') return;
+    await ask(String(leader).charAt(0) as Name, '/v1/raft/transfer', { group, id });
+    throw new Error(`${name} does not lead ${group}`);
+  };
+  const leadPrograms = async (): Promise<void> => {
+    const { role, leader } = await askProgram(name, 'status');
+    if (role === 'leader') return;
+    await askProgram(leader as Name, 'transfer', { to: name });
+    throw new Error(`${name} does not lead the programs`);
+  };
+  await Promise.all([...groups.map((group) => eventually(() => leadGroup(group))), eventually(leadPrograms)]);
+}
+
+/** Makes a host take a snapshot of all Raft groups. */
+export async function snapshot(name: Name): Promise<void> {
+  await askProgram(name, 'snapshot');
+  await Promise.all(groups.map((group) => eventually(() => ask(name, '/v1/raft/snapshot', { group }))));
 }

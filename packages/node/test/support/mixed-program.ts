@@ -12,7 +12,7 @@ import { openRaft } from '@grp/raft';
 import { openTrackerClient } from '@grp/tracker';
 
 /** The program's argument, as JSON. */
-export interface ProgramSettings {
+interface ProgramSettings {
   readonly id: string;
   readonly port: number;
   readonly dataDir: string;
@@ -47,6 +47,8 @@ interface Request {
   readonly note: string;
   /** The session in the chat. */
   readonly token: string;
+  /** The next leader. */
+  readonly to: string;
 }
 
 const calls: Readonly<Record<string, (request: Request) => Promise<object>>> = {
@@ -64,18 +66,15 @@ const calls: Readonly<Record<string, (request: Request) => Promise<object>>> = {
     const entries = await kv.list({ prefix: 'notes/' });
     const inKv = entries.map(({ value }) => value);
     const inFiles: string[] = [];
-    for await (const { name } of files.list({ prefix: 'notes/' })) {
-      inFiles.push(Buffer.from(await files.read(name)).toString());
-    }
-    return { raft: await server.read(undefined), kv: inKv, files: inFiles };
+    const listed = await files.list('notes/');
+    for (const { name } of listed.files) inFiles.push(Buffer.from(await files.read(name)).toString());
+    return { raft: await server.read('all'), kv: inKv, files: inFiles };
   },
   async status() {
     const { role, leader } = server.raft.status();
     return { role, leader, members: member.group('tea')?.view.members.map(({ nick }) => nick) };
   },
-  async transfer({ note }) {
-    return { isDone: await server.raft.transfer(note) };
-  },
+  transfer: async ({ to }) => ({ isDone: await server.raft.transfer(to) }),
   async snapshot() {
     server.raft.snapshot();
     return {};
