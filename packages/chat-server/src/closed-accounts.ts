@@ -2,13 +2,13 @@
 // when the account is closed. Any server may have closed it, so each node polls its own replica of the chat.
 import type { ChatView } from '@grp/chat';
 import { causeText, type Cancel } from '@grp/core';
-import type { RoleContext } from '@grp/host';
+import type { InternalRoleContext } from '@grp/host/internal';
 
 const checkIntervalMs = 1_000;
 
 /** Revokes the keys that the roles of this node have issued to closed accounts. */
 export class ClosedAccounts {
-  readonly #context: Pick<RoleContext, 'host' | 'clock' | 'logger'>;
+  readonly #context: Pick<InternalRoleContext, 'host' | 'clock' | 'logger'>;
   /** Returns this server's replica, or undefined while it cannot be read. */
   readonly #view: () => ChatView | undefined;
   /** The number of closed accounts when `endKeys` last succeeded. A higher count means that there is new work. */
@@ -16,7 +16,7 @@ export class ClosedAccounts {
   #hasFailed = false;
   #cancel: Cancel | undefined;
 
-  constructor(context: Pick<RoleContext, 'host' | 'clock' | 'logger'>, view: () => ChatView | undefined) {
+  constructor(context: Pick<InternalRoleContext, 'host' | 'clock' | 'logger'>, view: () => ChatView | undefined) {
     this.#context = context;
     this.#view = view;
   }

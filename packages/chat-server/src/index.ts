@@ -6,6 +6,7 @@
  * @module
  */
 import { defineRole } from '@grp/host';
+import type { InternalRoleContext } from '@grp/host/internal';
 import { chatHelp, type ChatRoleOptions } from './options.ts';
 
 export { chatLines, importChat, type ImportedChat } from './archive.ts';
@@ -22,5 +23,5 @@ export const chat = defineRole<ChatRoleOptions>({
   port: { offset: 5, protectedBy: 'tls', isOpenedByRole: true, isInClusterFile: true },
   replicated: { group: 'chat', offline: async () => (await import('./role.ts')).offlineChat() },
   module: import.meta.url,
-  open: async (context, options) => (await import('./role.ts')).openChatRole(context, options),
+  open: async (context: InternalRoleContext, options) => (await import('./role.ts')).openChatRole(context, options),
 });

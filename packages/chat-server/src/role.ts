@@ -8,8 +8,15 @@
 // - closed-accounts.ts revokes the S3 keys of closed accounts.
 import { chatError, ChatMachine, createChatServer, stateConfig, type ChatServer, type LocalChat } from '@grp/chat';
 import { defined, formatAddress } from '@grp/core';
-import type { Registry, RoleContext, RoleStop, Router, RunningRole } from '@grp/host';
-import { headerOf, isVouchedFor, ownStoreOf, servePerRequest, type OfflineState } from '@grp/host/internal';
+import type { Registry, RoleStop, Router, RunningRole } from '@grp/host';
+import {
+  headerOf,
+  isVouchedFor,
+  ownStoreOf,
+  servePerRequest,
+  type InternalRoleContext,
+  type OfflineState,
+} from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
 import { ClosedAccounts } from './closed-accounts.ts';
 import { admitForwarded, forwardingLog, takesForwarded } from './forwarding-log.ts';
@@ -33,7 +40,7 @@ const cacheBytesMax = 131_072;
 type RunningChat = RunningRole<undefined> & { readonly local: LocalChat };
 
 /** Connects the chat's state machine with its Raft group and the gRPC port. */
-export async function openChatRole(context: RoleContext, own: ChatRoleOptions): Promise<RunningChat> {
+export async function openChatRole(context: InternalRoleContext, own: ChatRoleOptions): Promise<RunningChat> {
   const machine = new ChatMachine();
   const leveled = { level: () => machine.view.version, raise: (level: number) => machine.raiseLevel(level) };
   const limits = new AgreedLimits(

@@ -38,6 +38,11 @@ const changes: readonly (readonly [Command['change'], string])[] = [
     '0a010910057a0b0a01091201611a01092004',
   ],
   [{ case: 'uninvite', value: { tokenHash, invitation: tokenHash } }, '0a010910058201060a0109120109'],
+  [{ case: 'send', value: { tokenHash, room, text: 'b', incarnation: '1' } }, '0a01091005420c0a01091201611a0162220131'],
+  [{ case: 'deleteRoom', value: { tokenHash, room } }, '0a010910058a01060a0109120161'],
+  [{ case: 'purgeRoom', value: { room, ifAbandoned: true } }, '0a010910059201050a01611001'],
+  [{ case: 'setRetention', value: { room, ageMs: 2, startMs: 3 } }, '0a010910059a01070a016110021803'],
+  [{ case: 'upkeep', value: { elapsedMs: 1, sessionsEndMs: 2, dropsDeleted: true } }, '0a01091005a20106080110021801'],
 ];
 
 const outcome = { error: '', index: 300, sequence: 0, room, atMs: 7 };
@@ -58,6 +63,15 @@ const records: readonly (readonly [SnapshotRecord['record'], string])[] = [
   [{ case: 'message', value: message }, '2a140a0161100218032201092a016232016338074001'],
   [{ case: 'membership', value: { room, name: 'b', read: 3 } }, '32080a01611201621803'],
   [{ case: 'request', value: { requestId, outcome } }, '3a0d0a0109120810ac022201612807'],
+  [
+    { case: 'request', value: { requestId, outcome: { ...outcome, error: 'e', sequence: 3 } } },
+    '3a120a0109120d0a016510ac0218032201612807',
+  ],
+  [{ case: 'deletedRoom', value: { name: 'a', lastSequence: 2, count: 3 } }, '4a070a016110021803'],
+  [{ case: 'forgotten', value: { room, sequence: 2 } }, '52050a01611002'],
+  [{ case: 'retention', value: { room, ageMs: 2 } }, '5a050a01611002'],
+  [{ case: 'retentionTime', value: { atMs: 1 } }, '62020801'],
+  [{ case: 'retentionFloor', value: { index: 1, atMs: 2 } }, '6a0408011002'],
 ];
 
 function written<Value>(shape: Shape<Value>, value: Value): { readonly hex: string; readonly read: Value | undefined } {

@@ -9,7 +9,7 @@ import { tryParseAddress } from '@grp/core';
 import { is, required } from '@grp/core/edge';
 import { defineRole } from '@grp/host';
 import { invalidOption, nodeError } from '@grp/host/api';
-import { isLoopback } from '@grp/host/internal';
+import { isLoopback, type InternalRoleContext } from '@grp/host/internal';
 import { webHelp, type WebPageOptions } from './options.ts';
 
 export type { WebPageOptions } from './options.ts';
@@ -31,5 +31,5 @@ export const webPage = defineRole<WebPageOptions>({
     }
   },
   module: import.meta.url,
-  open: async (context, options) => (await import('./role.ts')).openWebRole(context, options),
+  open: async (context: InternalRoleContext, options) => (await import('./role.ts')).openWebRole(context, options),
 });

@@ -12,9 +12,16 @@ import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { ChatClientOptions, LocalChat } from '@grp/chat';
 import { formatAddress, GrpError, parseAddress, tryParseAddress, type Logger } from '@grp/core';
-import type { ClientListener, Membership, RoleContext, RunningRole } from '@grp/host';
+import type { ClientListener, Membership, RunningRole } from '@grp/host';
 import { httpError, portOfRole } from '@grp/host/api';
-import { announcePort, parseTlsName, isWildcard, reachableHost, vouchFor } from '@grp/host/internal';
+import {
+  announcePort,
+  parseTlsName,
+  isWildcard,
+  reachableHost,
+  vouchFor,
+  type InternalRoleContext,
+} from '@grp/host/internal';
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
 import { createServer, isCrossSite, isLink, isLivenessProbe, isSameOrigin, listen } from '@grp/http-server/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
@@ -74,7 +81,7 @@ const othersMax = 16;
 type RunningPage = RunningRole<undefined> & { pageUrl(): string | undefined };
 
 /** Creates the HTTP server and returns the role's hooks. The port is opened later, by `listen`. */
-export function openWebRole(context: RoleContext, own: WebPageOptions): RunningPage {
+export function openWebRole(context: InternalRoleContext, own: WebPageOptions): RunningPage {
   const { options, clock, membership, host, report } = context;
   const { given, config, logger, tls } = options;
   const { behindProxy = false } = own;
@@ -145,7 +152,7 @@ export function openWebRole(context: RoleContext, own: WebPageOptions): RunningP
  * Returns the addresses of the chat servers. They come from the chat's Raft group if this node runs it and it lists
  * any, and otherwise from the tags of the other members.
  */
-function chatServers({ host, membership }: RoleContext): readonly string[] {
+function chatServers({ host, membership }: InternalRoleContext): readonly string[] {
   const known =
     host
       .groups()
@@ -166,7 +173,7 @@ function othersWith(membership: Membership | undefined, service: 'chat' | 'web')
   });
 }
 
-function chatAccessOptions(context: RoleContext): Parameters<typeof createChatAccess>[0] {
+function chatAccessOptions(context: InternalRoleContext): Parameters<typeof createChatAccess>[0] {
   return {
     servers: () => chatServers(context),
     local: () => (context.host.roles.get('chat') as { readonly local?: LocalChat } | undefined)?.local,
@@ -180,7 +187,7 @@ function chatAccessOptions(context: RoleContext): Parameters<typeof createChatAc
  * Returns the TLS options for connecting to other chat servers. If the option `tlsTrust` is not set and this node's
  * certificate is self-signed, the other nodes are expected to use the same certificate.
  */
-function chatTls({ clients, options }: RoleContext): ChatClientOptions['tls'] {
+function chatTls({ clients, options }: InternalRoleContext): ChatClientOptions['tls'] {
   const files = clients.tls();
   if (files === undefined) return undefined;
   const [cert, key] = [files.cert.toString(), files.key.toString()];
