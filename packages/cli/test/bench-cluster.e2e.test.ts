@@ -7,7 +7,7 @@ import {
   type News,
   type Plan,
   type SizeResult,
-} from '../src/commands/bench/swim-measure.ts';
+} from '../bench/swim-measure.ts';
 
 type Say = (observer: string, kind: 'down' | 'join' | 'leave', about: string) => void;
 

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, expect, test } from 'vitest';
-import { serfVersion } from '../src/commands/bench/swim-measure.ts';
+import { serfVersion } from '../bench/swim-measure.ts';
 import { isAlive } from '../src/client/cluster-state.ts';
-import { startGrp, type GrpProcess } from './support/process.ts';
+import { startProcess, type GrpProcess } from './support/process.ts';
 
 const run = {
   victims: [expect.stringMatching(/^n[2-5]$/)],
@@ -26,9 +26,12 @@ function folders(): readonly string[] {
 /** In the environment of the benchmark, which all its processes inherit. */
 const mark = `BENCH_TEST=${randomUUID()}`;
 
+const script = join(import.meta.dirname, '../bench/swim.ts');
+
 function startBench(...argv: readonly string[]): GrpProcess {
   const [name = '', value] = mark.split('=');
-  return startGrp(['bench', 'swim', '--quick', ...argv], { [name]: value, TMPDIR: scratch });
+  const program = [process.execPath, '--conditions=@grp/source', '--disable-warning=ExperimentalWarning', script];
+  return startProcess([...program, '--quick', ...argv], { [name]: value, TMPDIR: scratch });
 }
 
 /** Processes of this test's benchmarks. */
@@ -70,6 +73,16 @@ test.runIf(isLong)('beside serf: the same figures of both, and a table', async (
   expect(bench.stdout()).toMatch(/^PROMISED +MEASURED +WANTED$/m);
   expect(bench.stderr()).toMatch(/^serf, 5 members: kill 1\/1: first list \d/m);
   await expect.poll(leftovers).toEqual([]);
+});
+
+test.each([
+  ['--against consul', 'must be serf or none'],
+  ['--sizes 5,2', '"2" is not a whole number from 3'],
+  ['--runs 0', '"0" is not a whole number from 1'],
+])('%s is refused before anything is started', async (line, problem) => {
+  const bench = startBench(...line.split(' '));
+  expect([await bench.ended, bench.stderr()]).toEqual([1, expect.stringContaining(problem)]);
+  expect(folders()).toEqual([]);
 });
 
 test('interrupted, it prints the figures so far and leaves nothing behind', async () => {

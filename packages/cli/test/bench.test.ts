@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import {
   compare,
@@ -8,9 +7,7 @@ import {
   summarize,
   type DetectionRun,
   type SizeResult,
-} from '../src/commands/bench/swim-measure.ts';
-import { buildArguments, sourceBenches } from '../src/commands/bench/index.ts';
-import { grp } from './support/run.ts';
+} from '../bench/swim-measure.ts';
 
 const run = (firstMs: number | null, lastMs: number | null): DetectionRun => ({
   victims: ['n2'],
@@ -127,35 +124,4 @@ test('a plan is the whole or a quick look, with single figures set', () => {
     kills: 1,
     steadyMs: 0,
   });
-});
-
-describe('a benchmark of the sources', () => {
-  test('is told what the command was told', () => {
-    expect(buildArguments('gms', 'corosync', { sizes: ['3', '4'], runs: 5, quick: true })).toEqual(
-      '--against corosync --sizes 3,4 --runs 5 --quick'.split(' '),
-    );
-    expect(buildArguments('raft', 'none', { quick: false })).toEqual(['--over', 'native,grpc']);
-    expect(buildArguments('raft', undefined, {})).toEqual([]);
-    expect(buildArguments('swim', undefined, { steady: 5_000 })).toEqual(['--steady', '5000ms']);
-  });
-
-  test.each(Object.entries(sourceBenches))('%s is where the table says', (_name, { file }) => {
-    expect(existsSync(new URL(`../../${file}`, import.meta.url))).toBe(true);
-  });
-});
-
-test.each([
-  [['bench'], 'CLI_ARGUMENT'],
-  [['bench', 'nothing'], 'CLI_ARGUMENT'],
-  [['bench', 'swim', '--against', 'consul'], 'BENCH_PEER_UNKNOWN'],
-  [['bench', 'raft', '--against', 'serf'], 'BENCH_PEER_UNKNOWN'],
-  [['bench', 'dfs', '--sizes', '5'], 'BENCH_FLAG'],
-  [['bench', 'gms', '--steady', '5s'], 'BENCH_FLAG'],
-  [['bench', 'chat', '--sizes', '64'], 'BENCH_SIZE'],
-  [['bench', 'swim', '--sizes', '5,2'], 'BENCH_SIZE'],
-  [['bench', 'swim', '--runs', '0'], 'CLI_FLAG_VALUE'],
-])('grp %s is refused before anything is started', async (argv, code) => {
-  const outcome = await grp(...argv, '--json');
-  expect(outcome.lines).toMatchObject([{ error: { code } }]);
-  expect(outcome.code).toBe(2);
 });

@@ -120,10 +120,7 @@ test('node start shows the usual flags, and the others with --all', async () => 
   expect((await grp('node', 'start', '--help', '--all')).stdout).toContain('--log-level');
 });
 
-test('help leaves out what only stays for released scripts', async () => {
-  expect((await grp('help', 'commands')).stdout).not.toMatch(/bench|reset_time| del /);
-  expect((await grp('node', 'start', '--help', '--all')).stdout).not.toMatch(
-    /--keep-blocks|--raft-plaintext|--tls-ca /,
-  );
-  expect((await grp('kv', 'lock', '--help')).stdout).not.toContain('--once');
+test('help leaves out second names, and a flag without an effect', async () => {
+  expect((await grp('help', 'commands')).stdout).not.toMatch(/reset_time| del /);
+  expect((await grp('node', 'start', '--help', '--all')).stdout).not.toMatch(/--old-handshake|--tls-ca /);
 });

@@ -11,7 +11,6 @@ const starters = new Set([
   'node:start',
   'cluster:up',
   'demo',
-  'bench',
   'messenger',
   'sim:run',
   'doctor',

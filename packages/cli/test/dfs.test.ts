@@ -18,11 +18,11 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { dfsError } from '@grp/dfs';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { fetchFile, checkName, filePath, getBytes, openSource } from '../src/commands/dfs/files.ts';
 import { TransferProgress, openTarget } from '../src/frame/transfer.ts';
 import { parseRange } from '../src/commands/dfs/index.ts';
-import { parseDirectory, parsePath } from '../src/frame/values.ts';
+import { parseDirectory, parsePath } from '../src/frame/paths.ts';
 
 const folder = (): string => mkdtempSync(join(tmpdir(), 'grp-dfs-unit-'));
 
@@ -135,10 +135,8 @@ test('paths follow links before "..", as in the kernel', async () => {
   for (const path of ['../a', 'a..b/', `${at}/app/../a`]) expect(parsePath(path)).toBe(path);
 
   expect(parseDirectory(`${at}/app/current/../data`)).toBe(join(at, 'app/releases/data'));
-  mkdirSync(join(at, 'app/data/raft'), { recursive: true }); // as release 0.6.0 has written it
-  using stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  expect(parseDirectory(`${at}/app/current/../data`)).toBe(join(at, 'app/data'));
-  expect(stderr).toHaveBeenCalledWith(expect.stringContaining('has data, and is used instead'));
+  mkdirSync(join(at, 'app/data/raft'), { recursive: true });
+  expect(() => parseDirectory(`${at}/app/current/../data`)).toThrow(`${at}/app/data has data`);
 });
 
 test('a backup is private also if the file has a second name', async () => {

@@ -34,7 +34,6 @@ echo '{"src":"c1","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","n
 grp sim run swim --seed 1 --scenario kill --nodes 5 --duration 30s --trace run.ndjson # full
 grp sim explain run.ndjson # full
 grp gms workers --level gms1 --workers 2 --duration 1s
-grp bench swim --sizes 3 --runs 1 --steady 0 --against none # until: 3 members # signal: 130
 grp demo # until: 1. Starting # signal: 130
 grp node start --name alone --bind 127.0.0.1:0 --http 127.0.0.1:0 # until: is ready
 

@@ -71,7 +71,7 @@ describe('a pipe into the messenger', () => {
     const long = await say(`a\n${'x'.repeat(4_097)}\n`);
     expect(long).toMatchObject({ code: 2, said: [], stderr: expect.stringContaining('Line 2 of standard input') });
     const latin = await say(Buffer.from('a\nGröße\n', 'latin1'));
-    expect(latin).toMatchObject({ code: 2, said: [], stderr: expect.stringContaining('line 2 is not UTF-8') });
+    expect(latin).toMatchObject({ code: 2, said: [], stderr: expect.stringContaining('UTF-8') });
   }, 90_000);
 
   test('ends with an error when lines are left behind a !q', async () => {

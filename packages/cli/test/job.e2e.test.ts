@@ -158,13 +158,3 @@ test.runIf(isLong)('with --shutdown-wait, a command may finish after SIGTERM', a
   expect([await job.ended, job.stdout()]).toEqual([0, 'begun\ndone\n']);
   expect(await lastRun('deployed')).toMatchObject({ result: 'ok', attempt: 1 });
 });
-
-test.runIf(isLong)('a command of kv lock --once that ends with 0 at SIGTERM has not done the job', async () => {
-  const lock = ['kv', 'lock', 'nightly', '--once', '1h', '--node', http, '--', 'sh', '-c'];
-  const first = startGrp([...lock, 'trap "exit 0" TERM; echo begun; sleep 60 & wait']);
-  await first.line(/begun/);
-  first.child.kill('SIGTERM');
-  await first.ended;
-  expect(await runGrp(...lock, `touch ${dir}/again`)).toMatchObject({ code: 0 });
-  expect(existsSync(join(dir, 'again'))).toBe(true);
-});

@@ -33,6 +33,17 @@ test.each([
   expect(jobs).toMatchObject([{ command: ['/bin/sh', '-c', line], hook: line }]);
 });
 
+test.each(['\u00A0', '\u202F'])('the no-break space %j in an argument is kept', async (space) => {
+  const name = `Plan 10.00${space}AM.png`;
+  const jobs = await read(`a:\n  cron: '@daily'\n  command: [touch, "${name}"]\n  hook: touch '${name}'\n`);
+  expect(jobs).toMatchObject([{ command: ['touch', name], hook: `touch '${name}'` }]);
+});
+
+test('a file that is indented with no-break spaces is refused', async () => {
+  const text = 'a:\n\u00A0\u00A0cron: 0 2 * * *\n\u00A0\u00A0command: x\n';
+  await expect(read(text)).rejects.toMatchObject({ code: 'CLI_JOBS_INVALID' });
+});
+
 test('blocks, lists, aliases and comments of YAML keep their meaning', async () => {
   const jobs = await read(`a:
   cron: &nightly 0 2 * * *

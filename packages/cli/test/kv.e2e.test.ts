@@ -84,14 +84,6 @@ test.runIf(process.platform === 'linux').each([
   expect(lookUp(daemon) === undefined ? 'stops' : 'spares').toBe(effect);
 });
 
-test('with --once, a job that failed is run again, and one that ended well is not', async () => {
-  const job = (script: string) => kv('lock', 'report', '--once', '10m', '--', 'sh', '-c', script);
-  const runs = join(dir, 'runs');
-  expect(await job('exit 3')).toMatchObject({ code: 3 });
-  for (let at = 0; at < 2; at++) expect(await job(`echo ran >> ${runs}`)).toMatchObject({ code: 0 });
-  expect(readFileSync(runs, 'utf8')).toBe('ran\n');
-});
-
 const hasEtcdctl = spawnSync('etcdctl', ['version']).status === 0;
 
 describe.skipIf(!hasEtcdctl)("etcdctl of Debian's package etcd-client", () => {

@@ -15,6 +15,7 @@ const status = {
   http: 'http://127.0.0.1:7953',
   ports: { raft: 7_950 },
   ready: false,
+  notReady: [],
   faults: {},
 };
 
@@ -35,10 +36,6 @@ test('node status names the roles that are not ready, and the state of the disk'
   expect(code).toBe(0);
   expect(stdout).toMatch(/^ready +no, raft: there is no leader; gms: the group is blocked$/m);
   expect(stdout).toMatch(/^disk +low: \/data has 500 MB left \(500.0 MB of 10.0 GB free\)$/m);
-});
-
-test('node status reads the response of a node that does not know reasons yet', async () => {
-  expect((await grp('node', 'status', '--node', await nodeWith({}))).stdout).toMatch(/^ready +no$/m);
 });
 
 test.each([

@@ -44,8 +44,7 @@ describe('flags > GRP_* > config file > default', () => {
     ['a short flag counts', ['-n5'], { GRP_NODES: '3' }, {}, ['-n5']],
     ['lists', [], {}, { role: ['swim', 'gms'] }, ['--role=swim', '--role=gms']],
     ['switches on', [], { GRP_JSON: 'true' }, {}, ['--json']],
-    ['a switch as an env file leaves it', [], { GRP_JSON: ' "True" # for CI\r' }, {}, ['--json']],
-    ['empty quotes do not hide the file', [], { GRP_JSON: '""' }, { json: 'on' }, ['--json']],
+    ['a switch in capitals, with a line end', [], { GRP_JSON: ' True\r' }, {}, ['--json']],
     ['switches off', [], { GRP_LEAVE: '0' }, {}, ['--no-leave']],
     ['a switch without an opposite stays off', [], { GRP_JSON: '0' }, {}, []],
     ['an opposite is given too', ['--no-leave'], { GRP_LEAVE: '1' }, {}, ['--no-leave']],
@@ -124,11 +123,11 @@ describe('values that nobody has typed', () => {
     expect((await grp(...argv, '--timeout', '1s')).stderr).not.toContain('is a setting of a node');
   });
 
-  test('an unreadable switch is refused if it protects, and gives a warning otherwise', async () => {
-    vi.stubEnv('GRP_CHAT_INVITED_ONLY', 'ture');
-    vi.stubEnv('GRP_WATCH', 'sure');
-    expect((await grp('node', 'start')).stderr).toMatch(/neither true nor false.*GRP_CHAT_INVITED_ONLY/s);
-    expect((await grp('cluster', 'status', '--dir', folder)).stderr).toContain('GRP_WATCH is neither true nor false');
+  test('an unclear switch is refused, without showing its value', async () => {
+    vi.stubEnv('GRP_WATCH', 'disabled');
+    const { code, stderr } = await grp('cluster', 'status', '--dir', folder);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/neither true nor false.*GRP_WATCH/s)]);
+    expect(stderr).not.toContain('disabled');
   });
 
   test('a restore does not begin if it may be meant as a dry run', async () => {
@@ -151,6 +150,7 @@ describe('values that nobody has typed', () => {
     ['GRP_NODES', undefined],
     ['GRP_OLD', undefined],
     ['GRP_SERVICE_HOST', undefined],
+    ['GRP_NODE_PORT', undefined],
   ])('the variable %s is taken for a misspelling of %s', (name, meant) => {
     const own = ['token-file', 'data-dir', 'node', 'old-handshake'];
     const warnings = misspeltVariables({ [name]: '1' }, own, () => new Set(['nodes']));
@@ -223,11 +223,14 @@ web: { address: '127.0.0.1:80' }`;
     });
   });
 
+  test.each(['Büro\u00A02', '“a”', 'a // b'])('keeps the value %j, as YAML does', async (label) => {
+    expect((await readSettings(file('kept.yaml', `label: ${label}\n`), ['label'])).flags).toEqual({ label });
+  });
+
   test.each([
     ['UTF-16, as PowerShell writes it', Buffer.from('\uFEFFlabel: Büro 2\r\n', 'utf16le')],
     ['a byte-order mark', Buffer.from('\uFEFFlabel: Büro 2')],
     ['line ends of old editors', Buffer.from('# office\rlabel: Büro 2\r')],
-    ['no-break spaces', Buffer.from('label:\u00A0Büro\u00A02\n')],
     ['JSON with numbers in quotes', Buffer.from('{"label": "Büro 2", "swim": {"probePeriodMs": "500"}}')],
   ])('is read in %s', async (_, bytes) => {
     const saved = file('saved.yaml', '');
@@ -236,10 +239,8 @@ web: { address: '127.0.0.1:80' }`;
   });
 
   test.each([
-    ['an older code page', Buffer.from('role: a\nlabel: Büro\n', 'latin1'), 'line 2 is not UTF-8'],
-    ['a copied fence', Buffer.from('```yaml\nlabel: a\n```\n'), 'line 1 has the ```'],
-    ['typographic quotes', Buffer.from('label: “a”\n'), 'line 1 has typographic quotes'],
-    ['a comment of JavaScript', Buffer.from('{"label": 5 // five\n}'), 'line 1 has a comment after //'],
+    ['an older code page', Buffer.from('role: a\nlabel: Büro\n', 'latin1'), 'UTF-8'],
+    ['a copied fence', Buffer.from('```yaml\nlabel: a\n```\n'), 'at line 1'],
     ['nothing after a key', Buffer.from('label:\n'), 'label has no value'],
     ['null', Buffer.from('{"label": null}'), 'label has no value'],
     ['text for a number', Buffer.from('swim: { probePeriodMs: soon }'), 'swim.probePeriodMs must be a number'],
@@ -251,7 +252,9 @@ web: { address: '127.0.0.1:80' }`;
 
   test('a switch is on or off, and nothing else', () => {
     expect(completeArgv([], flags, {}, { leave: 'False' })).toEqual(['--no-leave']);
-    expect(() => completeArgv([], flags, {}, { leave: 'maybe' })).toThrow('"maybe" is neither true nor false');
+    for (const leave of ['maybe', 'disabled', '"true"', '']) {
+      expect(() => completeArgv([], flags, {}, { leave })).toThrow('neither true nor false');
+    }
   });
 
   test('names every problem at once, with suggestions', async () => {

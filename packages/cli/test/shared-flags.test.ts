@@ -72,8 +72,8 @@ test('no variable and no file makes a removal recursive', async () => {
   expect((await remove()).stderr).toMatch(/^grp: .* is not the URL/);
 });
 
-test('all flags of 0.4.0 take shared values', () => {
-  const later = [
+test('only these flags take no shared values', () => {
+  const unsharedFlags = [
     'dfs:ls --removed',
     'dfs:put --skip-unchanged',
     'dfs:restore --no-s3-keys',
@@ -86,5 +86,5 @@ test('all flags of 0.4.0 take shared values', () => {
     const unshared = Object.keys(flags).filter((flag) => sharedEffect({ flags, shared }, flag) === undefined);
     return unshared.map((flag) => `${id} --${flag}`);
   });
-  expect(undeclared.toSorted()).toEqual(later.toSorted());
+  expect(undeclared.toSorted()).toEqual(unsharedFlags.toSorted());
 });

@@ -4,16 +4,17 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { BackupEncoder, createNode, type Node, type NodeOptions } from '@grp/node';
 import { dfsApi, s3Api } from '@grp/node/api';
+import { restoreApi } from '@grp/dfs-server/api';
+import { backupParts, readChunks } from '@grp/host/recovery';
 import { isLong } from '@grp/testkit/long';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { TestClient } from '@grp/testkit/s3-client';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
-import { backUpByCopies, type StoreBackupOptions } from '../src/commands/dfs/backup-by-copies.ts';
-import { backUpStore, computeSha256 } from '../src/commands/dfs/backup.ts';
+import { backUpStore, computeSha256, openStoreBackup } from '../src/commands/dfs/backup.ts';
 import { filePath, getBytes, objectHeaders, putBytes, fetchRepair } from '../src/commands/dfs/files.ts';
-import { restoreStore } from '../src/commands/dfs/restore.ts';
+import { keyPrefix, restoreStore } from '../src/commands/dfs/restore.ts';
 import { grp } from './support/run.ts';
 
 const { signal } = new AbortController();
@@ -29,7 +30,7 @@ async function start(options: Partial<NodeOptions>): Promise<Node> {
   return node;
 }
 
-async function openStore(count: 1 | 3, options: Partial<NodeOptions> = {}, ofLast: Partial<NodeOptions> = {}) {
+async function openStore(count: 1 | 3, options: Partial<NodeOptions> = {}) {
   const dataDirs = await Promise.all(Array.from({ length: count }, () => temporaryFolder()));
   const head = await start({
     name: 'a',
@@ -40,9 +41,7 @@ async function openStore(count: 1 | 3, options: Partial<NodeOptions> = {}, ofLas
   const seeds = [`127.0.0.1:${head.status().ports['swim']}`];
   const others = ['b', 'c']
     .slice(0, count - 1)
-    .map((name, index) =>
-      start({ name, dataDir: dataDirs[index + 1], expect: 3, join: seeds, ...(name === 'c' && ofLast) }),
-    );
+    .map((name, index) => start({ name, dataDir: dataDirs[index + 1], expect: 3, join: seeds }));
   const nodes = [head, ...(await Promise.all(others))];
   await expect.poll(() => nodes.flatMap((node) => node.status().notReady)).toEqual([]);
 
@@ -62,26 +61,24 @@ async function openStore(count: 1 | 3, options: Partial<NodeOptions> = {}, ofLas
     },
     /** All facts of all versions, except their replication factor. */
     async inventory() {
-      const response = await client.download('/v1/dfs/inventory', { headers: objectHeaders });
-      const lines = Buffer.concat(await response.toArray())
-        .toString()
-        .replaceAll(/"replicas":\d+/g, '');
-      return lines.split('\n').slice(1).toSorted();
+      const pieces = await (await client.download('/v1/dfs/backup')).toArray();
+      const lines: string[] = [];
+      for await (const { file, facts, content } of (await openStoreBackup(await written(pieces))).versions) {
+        await computeSha256(content);
+        lines.push(JSON.stringify({ name: file.name, keep: file.keep, ...facts, replicas: undefined }));
+      }
+      return lines.toSorted();
     },
   };
 }
 
 /** Makes a backup, which waits after its first bytes until `meanwhile` has ended. */
-async function saved(
-  client: NodeClient,
-  meanwhile = async (): Promise<unknown> => undefined,
-  backUp: (options: StoreBackupOptions) => Promise<{ readonly missing: readonly unknown[] }> = backUpStore,
-): Promise<string> {
+async function saved(client: NodeClient, meanwhile = async (): Promise<unknown> => undefined): Promise<string> {
   const pieces: Uint8Array[] = [];
   const write = async (bytes: Uint8Array): Promise<void> => {
     if (pieces.push(Buffer.from(bytes)) === 1) await meanwhile();
   };
-  expect((await backUp({ clients: [client], signal, write, onHead() {} })).missing).toEqual([]);
+  expect((await backUpStore({ clients: [client], signal, write, onHead() {} })).missing).toEqual([]);
   return written(pieces);
 }
 
@@ -102,11 +99,13 @@ async function putInParts(s3: TestClient, path: string, content: Buffer, cutAt: 
   expect((await s3.send('POST', path, { query: { uploadId }, body })).status).toBe(200);
 }
 
-/** A backup with these records. A text is content. */
+/** A backup with these records. A text or a buffer is content. */
 function encoded(...records: readonly (object | string)[]): Uint8Array[] {
   const encoder = new BackupEncoder();
   const piecesOf = (one: object | string) =>
-    typeof one === 'string' ? [encoder.headOf(Buffer.from(one)), Buffer.from(one)] : [encoder.facts(one)];
+    typeof one === 'string' || Buffer.isBuffer(one)
+      ? [encoder.headOf(Buffer.from(one)), Buffer.from(one)]
+      : [encoder.facts(one)];
   return [encoder.begin(), ...records.flatMap(piecesOf), encoder.end()];
 }
 
@@ -212,26 +211,8 @@ test('a restore says which part it takes, and fails if a new store gets none of 
   expect(await fresh.dfs('restore', path, '--s3-keys', '--json')).toMatchObject({ code: 0, lines: [{ put: 1 }] });
 });
 
-test('a restore keeps a held format level, and says when it raises one', async () => {
-  const [dataDir, path] = [await temporaryFolder(), join(await temporaryFolder(), 'files.backup')];
-  const held = await openStore(1, { dataDir, raft: { formatLevelMax: 5 } });
-  await held.put('plan', 'text');
-  await held.dfs('backup', path);
-  await held.erase('plan');
-  expect(await held.dfs('restore', path)).toMatchObject({
-    code: 0,
-    stdout: expect.stringMatching(/NEW numbers.*formatLevelMax/),
-    stderr: '',
-  });
-  await held.nodes[0]?.stop({ leave: false });
-
-  const free = await openStore(1, { dataDir });
-  await free.erase('plan');
-  expect((await free.dfs('restore', path, '--json')).stderr).toContain('dfs-meta has risen from 5 to 6');
-});
-
 test('a restore with new numbers stores whole histories, and does not overwrite a concurrent write', async () => {
-  const store = await openStore(1, { raft: { formatLevelMax: 5 } });
+  const store = await openStore(1);
   const { s3 } = await store.withBucket('docs');
   const versioning = '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>';
   await s3.send('PUT', '/docs', { query: { versioning: '' }, body: versioning });
@@ -247,13 +228,17 @@ test('a restore with new numbers stores whole histories, and does not overwrite 
   await Promise.all(['busy', 'history', 'docs/object'].map((name) => store.erase(name)));
 
   const client = NodeClient.local((store.nodes[0] as Node).http, 60_000);
+  const post = client.post.bind(client);
+  vi.spyOn(client, 'post').mockImplementation(async (to, ...rest) =>
+    to === restoreApi.position.path ? { position: 0, problem: 'it cannot advance' } : post(to, ...rest),
+  );
   const upload = client.upload.bind(client);
   vi.spyOn(client, 'upload').mockImplementation(async (to, ...rest) => {
     if (to.includes('busy')) await store.put('busy', 'new');
     return upload(to, ...rest);
   });
   const result = await restoreStore({ path, clients: [client], signal, onHead() {}, onBytes() {} });
-  expect(result).toMatchObject({ conflicts: ['busy'] });
+  expect(result).toMatchObject({ conflicts: ['busy'], renumbered: 'it cannot advance' });
   expect([String(await store.get('busy')), String(await store.get('history'))]).toEqual(['new', 'last']);
   expect((await s3.send('GET', '/docs', { query: { versions: '' } })).all('VersionId')).toHaveLength(5);
   expect(await store.inventory()).toHaveLength(before.length);
@@ -279,24 +264,6 @@ test.runIf(isLong)('a restore continues at the next node, and a backup that lose
   expect(await restoreStore({ path, clients, signal, onHead() {}, onBytes })).toMatchObject({ conflicts: [] });
   expect(await fresh.inventory()).toEqual(before);
 });
-
-test.runIf(isLong)(
-  'while a server of an older store is down, a file returns with a new number, but an empty store waits for it',
-  async () => {
-    const store = await openStore(3, {}, { raft: { formatLevelMax: 5 } });
-    for (const name of ['a', 'b']) await store.put(name, 'old');
-    const path = await saved(store.client);
-    await store.erase('a');
-    await store.nodes[2]?.stop({ leave: false });
-
-    expect(await store.dfs('restore', path)).toMatchObject({ code: 0, stdout: expect.stringContaining('NEW numbers') });
-    expect(String(await store.get('a'))).toBe('old');
-
-    await Promise.all(['a', 'b'].map(store.erase));
-    expect((await store.dfs('restore', path)).stderr).toContain('format level 6');
-    expect(await store.inventory()).toEqual(['']);
-  },
-);
 
 test('a node ends the backup of a client that reads nothing', async () => {
   const logger = recordingLogger();
@@ -325,20 +292,6 @@ test('a backup names lost content, and has all other files, also one whose facts
   await Promise.all(['lost', 'long'].map(store.erase));
   expect(await store.dfs('restore', path, '--json')).toMatchObject({ code: 1, lines: [{ put: 75, conflicts: [] }] });
   expect(await store.inventory()).toEqual(before);
-});
-
-test('the backup for nodes of older releases has a file that is renamed meanwhile', async () => {
-  const store = await openStore(1);
-  await store.put('inbox', 'scan');
-  const path = await saved(
-    store.client,
-    () => store.put('done', 'scan').then(() => store.erase('inbox')),
-    backUpByCopies,
-  );
-
-  await store.erase('done');
-  expect(await store.dfs('restore', path)).toMatchObject({ code: 0 });
-  expect(String(await store.get('done'))).toBe('scan');
 });
 
 test('an interrupted restore of a backup without a position continues, and what the backup lacks is an error', async () => {
@@ -374,12 +327,26 @@ test('an interrupted restore of a backup without a position continues, and what 
   ]);
 });
 
+/** Rewrites a backup as one without `keysFirst`, in which other files lie between the S3 keys. */
+async function withLastKeyAtEnd(path: string): Promise<string> {
+  /** The head, and then the records and the content of each file. */
+  const groups: { readonly name: string; readonly records: (object | Buffer)[] }[] = [{ name: '', records: [] }];
+  for await (const part of backupParts(readChunks(path), path)) {
+    const facts = part.type === 'facts' ? (part.facts as { type?: string; name: string }) : undefined;
+    if (facts?.type === 'file') groups.push({ name: facts.name, records: [] });
+    groups.at(-1)?.records.push(part.type === 'bytes' ? Buffer.from(part.bytes) : { ...facts, keysFirst: undefined });
+  }
+  const lastKey = groups.findLastIndex(({ name }) => name.startsWith(keyPrefix));
+  groups.push(...groups.splice(lastKey, 1));
+  return written(encoded(...groups.flatMap(({ records }) => records)));
+}
+
 test('a restore that is interrupted and repeated brings all keys, wherever the backup has them', async () => {
   const old = await openStore(1);
   await old.withBucket('docs');
   await old.put('large', ballast.subarray(0, 5 * mebibyte));
   await old.client.ask(s3Api.key, { user: 'bob' });
-  const path = await saved(old.client, undefined, backUpByCopies);
+  const path = await withLastKeyAtEnd(await saved(old.client));
 
   const fresh = await openStore(1);
   const interruption = new AbortController();

@@ -48,18 +48,18 @@ describe('the first screen', () => {
 
   test('passes on every flag for security, and those that all servers need', () => {
     const security = Object.entries(NodeStart.flags).filter(
-      ([, { helpGroup }]) => helpGroup?.toLowerCase() === 'security',
+      ([, { helpGroup, hidden }]) => helpGroup?.toLowerCase() === 'security' && hidden !== true,
     );
     const names = [...security.map(([name]) => name), 'dfs-reads', 'kv-clock-revisions'];
-    expect(names).toContain('tls-ca');
+    expect(names).toContain('tls-client-ca');
     for (const name of names) {
       expect(commandsOf(statusOf('10.0.0.5:7946'), { [name]: 'x' })[0]).toContain(`--${name} x`);
     }
   });
 
-  test.each(['tls-client-ca', 'tls-ca'])('with --%s, the command to try has a certificate', (name) => {
+  test('with --tls-client-ca, the command to try has a certificate', () => {
     const status = statusOf('10.0.0.5:7946', { http: 'https://127.0.0.1:7953' });
-    expect(commandsOf(status, { [name]: 'ca.pem' })[1]).toContain('--tls-cert CERT_FILE --tls-key KEY_FILE');
+    expect(commandsOf(status, { 'tls-client-ca': 'ca.pem' })[1]).toContain('--tls-cert CERT_FILE --tls-key KEY_FILE');
   });
 
   test('on loopback, gives the next node a port that no member has, and a directory of its own', () => {

@@ -74,20 +74,6 @@ test('a node that was named is asked when the first one never responded', async 
   expect((await sample()).through?.name).toBe('bob');
 });
 
-test('an older release that cannot report on the others is shown, and the others are not called unreachable', async () => {
-  const old = await fakeNode();
-  onTestFinished(() => old.close());
-  const members = ['ann', 'bob'].map((name) => ({ name, status: 'alive' }));
-  old.respond('GET /v1/cluster/nodes', { status: 500, body: { error: { code: 'NODE_INTERNAL', message: 'Failed.' } } });
-  old.respond('GET /v1/node/status', { status: 200, body: { name: 'ann', state: 'running', ready: true, roles: [] } });
-  old.respond('GET /v1/swim/members', { status: 200, body: { members } });
-  const { nodes } = await clusterSource([NodeClient.local(old.url, 10_000)], undefined)();
-  expect(nodes).toMatchObject([
-    { name: 'ann', state: 'running', ready: true },
-    { name: 'bob', state: 'alive', unseen: 'unseen' },
-  ]);
-});
-
 test('--node takes several nodes', () => {
   expect(namedNodes('10.0.0.1:7953, http://b:7953,')).toEqual(['10.0.0.1:7953', 'http://b:7953']);
   expect(namedNodes(undefined)).toEqual([undefined]);

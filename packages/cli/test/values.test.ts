@@ -1,14 +1,6 @@
 import { GrpError } from '@grp/core';
 import { describe, expect, test } from 'vitest';
-import {
-  nearest,
-  parseDuration,
-  parseGroups,
-  parseNodeUrl,
-  parseShare,
-  parseTags,
-  parseWhole,
-} from '../src/frame/values.ts';
+import { parseDuration, parseGroups, parseNodeUrl, parseShare, parseTags, parseWhole } from '../src/frame/values.ts';
 import { jsonText } from '../src/frame/output.ts';
 import { bytesText, timeText } from '@grp/node/api';
 
@@ -87,17 +79,6 @@ describe('values on the command line', () => {
   test.each(['ftp://x', 'http://user@host', 'http://host/v1', 'http://', 'host/v1'])('%s names no node', (text) => {
     expect(() => parseNodeUrl(text)).toThrow(GrpError);
   });
-});
-
-test.each([
-  ['--wacth', ['--watch', '--node'], '--watch'],
-  ['stauts', ['status', 'start'], 'status'],
-  ['memb', ['members', 'join'], 'members'],
-  ['zzz', ['members', 'join'], undefined],
-  ['', ['members'], undefined],
-  ['x'.repeat(10_000), ['members'], undefined],
-])('nearest to %.20s', (text, candidates, expected) => {
-  expect(nearest(text, candidates)).toBe(expected);
 });
 
 test('JSON for a terminal hides nothing and obeys nothing', () => {

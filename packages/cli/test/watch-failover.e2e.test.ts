@@ -1,44 +1,38 @@
-// Watches of real servers that crash or are upgraded, directly and behind the nginx of the manual.
+// Watches of real servers that crash, directly and behind the nginx of the manual.
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { readFile, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connectKv, type Kv } from '@grp/kv';
 import { cert, key } from '@grp/testkit/certificate';
 import { killAll } from '@grp/testkit/etcd';
 import { freeAddress, freePorts } from '@grp/testkit/free-ports';
-import { isLong } from '@grp/testkit/long';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
-import { packRelease, releaseIn, type Release } from './soak/support/releases.ts';
+import { releaseIn } from './soak/support/releases.ts';
 
 const root = join(import.meta.dirname, '../../..');
-const today = releaseIn('today', root);
+const [program, ...args] = releaseIn('today', root).command;
 const nginx = ['nginx', '/usr/sbin/nginx'].find((program) => spawnSync(program, ['-v']).status === 0);
 const timeoutMs = 90_000;
 const soon = { timeout: timeoutMs, interval: 200 };
 
-async function startServers(first: Release) {
+async function startServers() {
   const folder = await temporaryFolder();
   const bases = await freePorts(3, 10);
   const binds = bases.map((base) => `127.0.0.1:${base}`);
   const addresses = bases.map((base) => `127.0.0.1:${base + 7}`);
-  const start = (at: number, { command: [program, ...args] }: Release): ChildProcess => {
+  const start = (at: number): ChildProcess => {
     const own = ['--name', `n${at}`, '--bind', binds[at] as string, '--data-dir', join(folder, `${at}`)];
     const group = ['--role', 'kv', '--join', binds.join(), '--expect', '3'];
     return spawn(program, [...args, 'node', 'start', ...own, ...group], { stdio: 'ignore' });
   };
-  const processes = bases.map((_, at) => start(at, first));
+  const processes = bases.map((_, at) => start(at));
   onTestFinished(() => killAll(processes));
 
-  const ready = async (): Promise<void> => {
-    for (const address of addresses) {
-      await expect.poll(async () => (await fetch(`http://${address}/readyz`)).status, soon).toBe(200);
-    }
-  };
-  await ready();
+  for (const address of addresses) {
+    await expect.poll(async () => (await fetch(`http://${address}/readyz`)).status, soon).toBe(200);
+  }
   return {
     addresses,
     processes,
@@ -50,13 +44,6 @@ async function startServers(first: Release) {
           return Number(/^grp_node_limit_used\{.*"streams".*\} (\d+)$/m.exec(metrics)?.[1]);
         }),
       ),
-    async upgrade(at: number) {
-      const old = processes[at] as ChildProcess;
-      old.kill('SIGTERM');
-      await once(old, 'exit');
-      processes[at] = start(at, today);
-      await ready();
-    },
   };
 }
 
@@ -125,7 +112,7 @@ const sum = (counts: readonly number[]): number => counts.reduce((all, one) => a
 test.skipIf(nginx === undefined)(
   'watches share streams, and miss and repeat nothing when the leader crashes, also behind nginx',
   async () => {
-    const servers = await startServers(today);
+    const servers = await startServers();
     await using proxied = await behindNginx(servers.addresses, 'on');
     const load = await underWrites(proxied);
     const leader = Number((await proxied.members()).find((member) => member.leader)?.name.slice(1) ?? 0);
@@ -142,29 +129,4 @@ test.skipIf(nginx === undefined)(
     await load.flowing();
     await load.check();
   },
-);
-
-test.runIf(isLong && nginx !== undefined)(
-  'watches miss and repeat nothing in a rolling upgrade from 0.3.0, and then share streams',
-  async () => {
-    const checkout = process.env['GRP_RELEASE'];
-    const servers = await startServers(
-      checkout === undefined
-        ? packRelease('a8d621eb', join(tmpdir(), 'grp-releases'))
-        : releaseIn('a8d621eb', checkout),
-    );
-    await using proxied = await behindNginx(servers.addresses, 'off');
-    await using direct = connectKv({ servers: servers.addresses, timeoutMs });
-    const load = await underWrites(direct);
-    for (const at of [0, 1, 2]) {
-      for (const kv of [proxied, direct]) load.watch(kv, 30);
-      await load.flowing();
-      await servers.upgrade(at);
-    }
-
-    await expect.poll(async () => sum(await servers.streams()), soon).toBeLessThanOrEqual(12);
-    await load.flowing();
-    await load.check();
-  },
-  900_000,
 );

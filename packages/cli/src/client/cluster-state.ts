@@ -13,7 +13,7 @@
 // state.json may be stale, because a node can crash and the system can reuse its process id. Check a node with
 // `isAlive` before relying on its entry.
 import { readFileSync } from 'node:fs';
-import { open, readFile, rm, writeFile, readdir } from 'node:fs/promises';
+import { open, readFile, rm, readdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -224,7 +224,7 @@ export async function updateState(
     const isNewCluster = before === undefined || nodes.every(({ pid }) => pid === 0);
     const startedAt = isNewCluster ? new Date().toISOString() : before.startedAt;
     const state: ClusterState = { schema, startedAt, nodes };
-    await writeAtomically(stateFile(dir), state);
+    await writeJsonFile(stateFile(dir), state);
     return state;
   } finally {
     await unlock();
@@ -246,11 +246,10 @@ export async function makeFolder(folder: string, options?: { readonly isPlain: b
   await (await import('@grp/storage/node')).makeFolder(folder, options);
 }
 
-/** Writes `value` as JSON through a temporary file, so that readers never see a partly written file. */
-export async function writeAtomically(file: string, value: unknown, mode = 0o666): Promise<void> {
-  const part = `${file}.${process.pid}.part`;
-  await writeFile(part, `${JSON.stringify(value, null, 2)}\n`, { mode });
-  await (await import('@grp/storage/node')).renameFile(part, file);
+/** Writes `value` as JSON. Readers never see a partly written file. */
+export async function writeJsonFile(file: string, value: unknown, mode = 0o666): Promise<void> {
+  const { replaceFile } = await import('@grp/storage/internal');
+  await replaceFile(file, `${JSON.stringify(value, null, 2)}\n`, mode);
 }
 
 /** Reads a JSON file that another process writes. Returns undefined if the file is missing or incomplete. */
@@ -375,7 +374,7 @@ export async function writeClusterConfig(dir: string, nodes: readonly ClusterNod
     const { host, port } = parseAddress(bind);
     return [id, { client: formatAddress(host, port + portOffsets.chat), peer: formatAddress(host, port + raftOffset) }];
   });
-  await writeAtomically(clusterConfigFile(dir), { servers: Object.fromEntries(servers) });
+  await writeJsonFile(clusterConfigFile(dir), { servers: Object.fromEntries(servers) });
 }
 
 /**

@@ -311,7 +311,7 @@ export const cliError = defineErrors({
   CONSOLE_NOT_SERVED: {
     kind: 'not-found',
     message: 'The node at $url runs without the console.',
-    hint: 'Name another node in --node, or add the role webConsole() to its program.',
+    hint: 'Name another node in --node, such as one that "grp node start" runs.',
   },
 
   // The file store. The "source" is the local file of an upload, and the "target" that of a download.

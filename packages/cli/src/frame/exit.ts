@@ -202,7 +202,8 @@ function unknownFlags(error: ParserError): GrpError {
   const typed = error.flags ?? [];
   const known = Object.keys(error.parse?.input?.flags ?? {});
   const [first = ''] = typed;
-  const similarFlag = nearestName(first.split('=')[0] as string, known);
+  // The command's own flags come last in `known`, but should win a tie: `--jion` means `--join`, not `--json`.
+  const similarFlag = nearestName(first.split('=')[0] as string, known.toReversed());
   // A word such as `->` or `--- hello` does not look like a flag, and was probably meant as an argument.
   const isText = !/^--?[a-z][\w-]*(?:=|$)/i.test(first);
   // A command that is not strict accepts any number of arguments, such as the command line of another program.

@@ -28,5 +28,5 @@ jobs.schedule('invoices', { cron: 'every 10 seconds', missed: 'all' }, async ({ 
   for (let invoice = 0; invoice < 20 && !signal.aborted; invoice++) await sleep(200);
   if (!signal.aborted) report(run, 'end');
 });
-process.once('SIGTERM', () => void jobs.close({ wait: 25 }).then(() => kv.close()));
-process.once('SIGINT', () => void jobs.close({ wait: 1 }).then(() => kv.close()));
+process.once('SIGTERM', () => void jobs.close({ waitMs: 25_000 }).then(() => kv.close()));
+process.once('SIGINT', () => void jobs.close({ waitMs: 1_000 }).then(() => kv.close()));

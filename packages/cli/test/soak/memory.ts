@@ -210,7 +210,7 @@ function keyLoad(kv: Kv): (turn: number) => Promise<unknown> {
   })().catch(() => {});
   return async (turn) => {
     const key = `key ${turn % 1_000}`;
-    if (turn % 50 === 0) return (await kv.lock(`lock ${turn % 7}`, { ttl: 5 })).release();
+    if (turn % 50 === 0) return (await kv.lock(`lock ${turn % 7}`, { ttlMs: 5_000 })).release();
     return turn % 3 === 0 ? kv.put(key, randomBytes(200).toString('hex')) : kv.get(key);
   };
 }

@@ -19,7 +19,12 @@ export interface GrpProcess {
 
 /** Starts one command line in a process of its own. */
 export function startGrp(argv: readonly string[], environment: NodeJS.ProcessEnv = {}, cwd?: string): GrpProcess {
-  const [command = '', ...args] = [...grpCommand, ...argv];
+  return startProcess([...grpCommand, ...argv], environment, cwd);
+}
+
+/** Like `startGrp`, for any program. */
+export function startProcess(words: readonly string[], environment: NodeJS.ProcessEnv = {}, cwd?: string): GrpProcess {
+  const [command = '', ...args] = words;
   const child = spawn(command, args, {
     cwd,
     env: { ...process.env, ...environment },

@@ -10,7 +10,7 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { defined, GrpError, isRecord, sanitizeText } from '@grp/core';
-import { makeFolder, userStateDir, writeAtomically } from '../../client/cluster-state.ts';
+import { makeFolder, userStateDir, writeJsonFile } from '../../client/cluster-state.ts';
 import { dirOf } from '../../frame/base.ts';
 import { readSecret } from '../../frame/input.ts';
 
@@ -125,8 +125,8 @@ export async function forgetLogins(dir: string, login: Login | undefined): Promi
 /** Saves a login in one directory, and makes it the default there. */
 export async function keepLogin(dir: string, login: Login): Promise<void> {
   await makeFolder(dir, { isPlain: true });
-  if (namePattern.test(login.name)) await writeAtomically(fileOf(dir, login.name), login, 0o600);
-  await writeAtomically(join(dir, lastFile), login, 0o600);
+  if (namePattern.test(login.name)) await writeJsonFile(fileOf(dir, login.name), login, 0o600);
+  await writeJsonFile(join(dir, lastFile), login, 0o600);
 }
 
 /** Updates a login's `learnt` servers if they have changed, unless the login has since been deleted or replaced. */
@@ -134,7 +134,7 @@ export async function keepLearnt(dir: string, { name, token }: Login, learnt: re
   for (const file of [...(namePattern.test(name) ? [fileOf(dir, name)] : []), join(dir, lastFile)]) {
     const kept = await readLoginFile(file);
     if (kept?.token === token && String(kept.learnt?.toSorted()) !== String(learnt.toSorted())) {
-      await writeAtomically(file, { ...kept, learnt }, 0o600);
+      await writeJsonFile(file, { ...kept, learnt }, 0o600);
     }
   }
 }

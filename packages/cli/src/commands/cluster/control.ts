@@ -38,7 +38,7 @@ import {
   sendSignal,
   updateNode,
   updateState,
-  writeAtomically,
+  writeJsonFile,
   type ClusterNode,
   type ClusterState,
   type ProcessMark,
@@ -135,7 +135,7 @@ export async function launch(dir: string, id: string, spec: NodeSpec): Promise<P
   await makeFolder(files.folder);
   await makeFolder(dirname(files.log));
   await Promise.all([rm(files.ready, { force: true }), rm(files.exit, { force: true })]);
-  await writeAtomically(files.options, spec, 0o600);
+  await writeJsonFile(files.options, spec, 0o600);
   const log = openSync(files.log, 'a', 0o600);
   try {
     const youngSpace = `--max-semi-space-size=${youngMiB[isBusy(spec.options.roles) ? 'busy' : 'other']}`;

@@ -13,7 +13,6 @@
 // A node's "roles" are the services that it runs: swim (membership), gms (a multicast group), and "replicated" roles
 // such as kv, which each keep a Raft group. A node "was a member before" if its data directory remembers other members
 // from an earlier run, so that it needs no seed.
-import { writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { type LogLevel, defined, systemClock } from '@grp/core';
@@ -317,7 +316,6 @@ function readyDocument(node: Node): ReadyDocument {
 async function writeReady(file: string, ready: ReadyDocument): Promise<void> {
   // `isPlain` gives the directory normal permissions, instead of the private ones of a data directory.
   await makeFolder(dirname(file), { isPlain: true });
-  const part = `${file}.${process.pid}.part`;
-  await writeFile(part, `${JSON.stringify(ready)}\n`);
-  await (await import('@grp/storage/node')).renameFile(part, file);
+  const { replaceFile } = await import('@grp/storage/internal');
+  await replaceFile(file, `${JSON.stringify(ready)}\n`, 0o666);
 }

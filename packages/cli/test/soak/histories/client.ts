@@ -23,7 +23,7 @@ const authorization: Record<string, string> = token === undefined ? {} : { autho
 const readMs = 1_000;
 const writeMs = 3_000;
 /** Shorter than most pauses. */
-const lockTtl = 2;
+const lockTtlMs = 2_000;
 
 function report(reported: ClientReport): void {
   writeSync(1, `${JSON.stringify(reported)}\n`);
@@ -101,7 +101,7 @@ async function lock(): Promise<never> {
   const kv = connectKv({ servers: urls.map((url) => url.replace('http://', '')), token });
   for (let number = 0; ; number++) {
     try {
-      const held = await kv.lock('job', { ttl: lockTtl });
+      const held = await kv.lock('job', { ttlMs: lockTtlMs });
       for (const until = now() + Math.random() * 3_000; now() < until;) {
         const at = now();
         if (!held.isHeld) break;

@@ -1,0 +1,76 @@
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { temporaryFolder } from '@grp/testkit/temporary-folder';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { completeArgv, type FileValues } from '../src/frame/values.ts';
+import { grp } from './support/run.ts';
+
+const flags = {
+  'data-dir': { type: 'option', helpValue: 'DIR' },
+  'key-file': { type: 'option', helpValue: 'FILE' },
+  after: { type: 'option', helpValue: 'FILE' },
+  value: { type: 'option', helpValue: 'TEXT' },
+} as const;
+
+function read(environment: NodeJS.ProcessEnv, file: FileValues = {}, argv: readonly string[] = []) {
+  return completeArgv(argv, flags, environment, file);
+}
+
+describe.skipIf(process.platform === 'win32')('a path from a variable or a config file', () => {
+  beforeEach(() => void vi.stubEnv('HOME', '/home/ann'));
+  afterEach(() => vi.unstubAllEnvs());
+
+  test.each([
+    ['~/data', '/home/ann/data'],
+    ['~', '/home/ann'],
+    ['~/link/../data', '/home/ann/link/../data'],
+    ...['my data', '/var/~/data', './~/data', '~bob/data', "ann's", '"a\'', '$HOMEWORK'].map((path) => [path, path]),
+  ])('%j means %j', (given, meant) => {
+    expect(read({ GRP_DATA_DIR: given })).toEqual([`--data-dir=${meant}`]);
+    expect(read({}, { 'key-file': given })).toEqual([`--key-file=${meant}`]);
+  });
+
+  test.each([
+    ['"~/my data"', 'has quotes around it'],
+    ["'data'", 'has quotes around it'],
+    ['""', 'has quotes around it'],
+    ['data\r', 'ends with a carriage return'],
+    ['data ', 'ends with a space'],
+    ['$HOME/data', 'needs a shell'],
+    ['${HOME}/data', 'needs a shell'],
+  ])('%j is refused, unless it is typed', (given, problem) => {
+    expect(() => read({ GRP_DATA_DIR: given })).toThrow(`GRP_DATA_DIR is ${JSON.stringify(given)}, which ${problem}`);
+    expect(() => read({}, { 'key-file': given })).toThrow(problem);
+    expect(read({ GRP_DATA_DIR: given }, {}, [`--data-dir=${given}`])).toEqual([`--data-dir=${given}`]);
+  });
+
+  test('a no-break space is refused in the file, where it may stand for an ordinary one', () => {
+    expect(() => read({}, { 'data-dir': 'my\u00A0data' })).toThrow('has a no-break space');
+    expect(read({ GRP_DATA_DIR: 'my\u00A0data' })).toEqual(['--data-dir=my\u00A0data']);
+  });
+
+  test('~/ is refused if a directory that is really named ~ has the data', async () => {
+    const before = process.cwd();
+    process.chdir(await temporaryFolder());
+    onTestFinished(() => process.chdir(before));
+    mkdirSync('~/data', { recursive: true });
+    expect(read({ GRP_DATA_DIR: '~/data' })).toEqual(['--data-dir=/home/ann/data']);
+    writeFileSync('~/data/log', '');
+    const hint = expect.stringContaining('literally this name has data');
+    expect(() => read({ GRP_DATA_DIR: '~/data' })).toThrow(expect.objectContaining({ code: 'CLI_VALUE', hint }));
+  });
+
+  test('typed paths, texts and names in the file store stay as they are', () => {
+    const argv = read({ GRP_AFTER: '~/a', GRP_VALUE: '"b"' }, {}, ['--data-dir=~/c']);
+    expect(argv).toEqual(['--after=~/a', '--value="b"', '--data-dir=~/c']);
+  });
+
+  test('GRP_CONFIG is such a path, and a command reports the refusal', async () => {
+    const home = await temporaryFolder();
+    writeFileSync(join(home, 'grp.yaml'), 'dir: $HOME/cluster\n');
+    vi.stubEnv('HOME', home);
+    vi.stubEnv('GRP_CONFIG', '~/grp.yaml');
+    const stderr = expect.stringContaining('grp: dir in the config file is "$HOME/cluster"');
+    expect(await grp('cluster', 'status')).toMatchObject({ code: 2, stderr });
+  });
+});
