@@ -68,9 +68,9 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
       minutes: 12,
     },
     deployments: { what: 'hosts replaced by empty ones, under writes', judges: stores, minutes: 40 },
-    upgrades: { what: 'up and down between releases', judges: stores, minutes: 30 },
+    upgrades: { what: 'up from the last release and back', judges: [...stores, 'gms', 'tracker'], minutes: 12 },
     release: {
-      what: 'packing, installing, programs of the last release',
+      what: 'packing, installing, the manual of the last release',
       judges: 'all',
       minutes: 60,
       readsPages: true,

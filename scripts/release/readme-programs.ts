@@ -4,12 +4,9 @@ import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 
-/**
- * Glob patterns for the guides whose programs must compile and exit without being stopped. `docs/packages` is included
- * because the release soak also runs the guides of an earlier release, and releases up to 0.2.0 keep them there.
- */
+/** Glob patterns for the guides whose programs must compile and exit without being stopped. */
 export const guides: readonly string[] = [
-  'docs/{systems,packages}/*.md',
+  'docs/systems/*.md',
   'docs/details/{groups,files,messenger}.md',
   'docs/{configuration,kv,parts,raft,simulator}.md',
 ];
@@ -86,12 +83,18 @@ export async function withFreePorts(code: string): Promise<string> {
 
 /**
  * Creates a temporary project in which to run programs, and returns its directory. Its `node_modules` has symlinks to
- * our packages and to their dependencies, including the development dependencies.
+ * our packages and to their dependencies, including the development dependencies. `npm run soak -- release` names a
+ * `node_modules` with the installed tarballs instead, in `TEST_MODULES`.
  */
 export function projectForPrograms(): string {
   const root = dirname(dirname(import.meta.dirname));
   const folder = mkdtempSync(join(tmpdir(), 'grp-programs-'));
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }\n');
+  const installed = process.env['TEST_MODULES'];
+  if (installed !== undefined) {
+    symlinkSync(installed, join(folder, 'node_modules'));
+    return folder;
+  }
   const link = (name: string, source: string): void => {
     const target = join(folder, 'node_modules', name);
     mkdirSync(dirname(target), { recursive: true });

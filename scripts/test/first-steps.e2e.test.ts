@@ -4,10 +4,10 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { manualRoot } from '../../packages/cli/test/released/last-release.ts';
 import { foreignOutput, installed } from '../../packages/cli/test/support/installed.ts';
 import { parseSteps, type Step } from '../../packages/cli/test/support/page-steps.ts';
 import { readPrograms, projectForPrograms } from '../release/readme-programs.ts';
-import { root } from '../site/pages.ts';
 import { startPage } from '../site/start.ts';
 
 /** All processes end with the shell. */
@@ -26,7 +26,7 @@ function scriptOf({ line, prints, isBackground }: Step, at: number): string {
 
 /** Saves the program of a page under the name that the page gives, and runs the steps in one shell. Returns what went wrong. */
 async function follow(page: string, steps: readonly Step[]): Promise<string> {
-  const [grp, cwd, file] = [await installed(), projectForPrograms(), join(root, page)];
+  const [grp, cwd, file] = [await installed(), projectForPrograms(), join(manualRoot, page)];
   onTestFinished(() => rmSync(cwd, { recursive: true, force: true }));
   const [, name = ''] = /[Ss]ave (?:it|this) as `(.*?)`/.exec(readFileSync(file, 'utf8')) ?? [];
   writeFileSync(join(cwd, name), readPrograms(file)[0]?.code ?? '');
@@ -43,7 +43,7 @@ async function follow(page: string, steps: readonly Step[]): Promise<string> {
 describe.skipIf(!hasNamespaces)('the first steps (need unshare, ip and curl)', { timeout: 600_000 }, () => {
   test("the README's value survives the crash of the node that received it", async () => {
     const [section = ''] =
-      /^## Install, run, test\n.*?^## /ms.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
+      /^## Install, run, test\n.*?^## /ms.exec(readFileSync(join(manualRoot, 'README.md'), 'utf8')) ?? [];
     // The command is installed already.
     const steps = parseSteps(section).filter(({ line }) => line.startsWith('grp '));
 
@@ -71,7 +71,7 @@ describe.skipIf(!hasNamespaces)('the first steps (need unshare, ip and curl)', {
 
   test("every command of the developer's tutorial does what the page says", async () => {
     const page = 'docs/tutorials/developer.md';
-    const steps = parseSteps(readFileSync(join(root, page), 'utf8'));
+    const steps = parseSteps(readFileSync(join(manualRoot, page), 'utf8'));
     const afterwards = [step('wait %2 %3'), step('cat *.log', 'the report is made')];
     const problem = await follow(page, [...steps, ...afterwards]);
     expect(problem).toBe('');

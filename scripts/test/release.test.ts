@@ -6,6 +6,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { publicPackages, readManifest } from '../workspace/packages.ts';
 import { writePages } from '../release/packed-pages.ts';
 import { root, resolveTarget } from '../site/pages.ts';
+import { applyException } from './soak/support/manual-exceptions.ts';
 import { deadLinks } from './support/markdown-links.ts';
 
 const packages = publicPackages(root);
@@ -64,5 +65,24 @@ describe('a packed package', () => {
     expect(
       linked.filter((file) => !patterns.some((one) => matchesGlob(file, one) || one.startsWith(`${file}/`))),
     ).toEqual([]);
+  });
+});
+
+describe('an exception to the manual of the last release', () => {
+  const step = 'Write `ttlMs` instead of `ttl`.';
+  const exception = { file: 'docs/kv.md', before: 'ttl: 1', after: 'ttlMs: 1_000', reason: 'One unit.', step };
+  const [page, notes] = ['put(key, { ttl: 1 })', 'Durations have one unit. Write `ttlMs`\ninstead of `ttl`.'];
+
+  test('edits its page', () => {
+    expect(applyException(exception, page, notes)).toBe('put(key, { ttlMs: 1_000 })');
+  });
+
+  test.each([
+    [{ reason: ' ' }, 'needs a reason'],
+    [{ step: '' }, 'needs a step'],
+    [{ step: 'Users are not told this.' }, 'needs a step'],
+    [{ before: 'wait: 1' }, 'matches nothing'],
+  ])('is refused with %o', (fields, message) => {
+    expect(() => applyException({ ...exception, ...fields }, page, notes)).toThrow(message);
   });
 });

@@ -6,17 +6,17 @@ import { clusterFileWarnings, parseClusterFile } from '@grp/core/cluster-file';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
+import { manualRoot } from './released/last-release.ts';
 import { requireBlock } from './support/operations-page.ts';
 import { runGrp, startGrp } from './support/process.ts';
 
-const root = join(import.meta.dirname, '../../..');
 const pages = globSync(['README.md', 'docs/**/*.md', '{packages,examples}/*/README.md'], {
-  cwd: root,
+  cwd: manualRoot,
   exclude: ['docs/reference/**'],
 });
 const blocks = pages.flatMap((page) =>
   Array.from(
-    readFileSync(join(root, page), 'utf8').matchAll(/^( *)```(\w*).*\n([^]*?)^\1```$/gm),
+    readFileSync(join(manualRoot, page), 'utf8').matchAll(/^( *)```(\w*).*\n([^]*?)^\1```$/gm),
     // A block in a list is indented, but a reader copies it without that indentation.
     ([, indent = '', language = '', text = '']) => ({
       page,

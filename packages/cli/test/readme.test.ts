@@ -1,7 +1,9 @@
 import { glob, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { COMMANDS } from '../src/commands.ts';
 import { globalFlags } from '../src/frame/flags.ts';
+import { manualRoot } from './released/last-release.ts';
 
 /** What a command line has after `grp`, up to its end in a shell. */
 function wordsOf(line: string): readonly string[] {
@@ -40,14 +42,13 @@ function problemOf(words: readonly string[]): string | undefined {
 }
 
 test('each command in a document exists, with its flags and arguments', async () => {
-  const root = new URL('../../..', import.meta.url).pathname;
   const wrong: string[] = [];
   let count = 0;
   for await (const page of glob(['{docs,examples,packages}/**/README.md', '*.md', 'docs/**/*.md'], {
-    cwd: root,
+    cwd: manualRoot,
     exclude: ['**/node_modules', 'docs/reference/commands.md'], // it is generated from the commands
   })) {
-    const text = (await readFile(root + page, 'utf8')).replaceAll(/ \\\n\s*/g, ' ');
+    const text = (await readFile(join(manualRoot, page), 'utf8')).replaceAll(/ \\\n\s*/g, ' ');
     const blocks = Array.from(text.matchAll(/^```.*\n([^]*?)^```/gm), ([, block = '']) => block);
     // After two spaces, a line explains its command.
     const lines = blocks.flatMap((block) => Array.from(block.matchAll(/^(?:\$ )?grp +(\S+(?: \S+)*)/gm)));

@@ -8,13 +8,14 @@ import { fileURLToPath } from 'node:url';
 import { isLong } from '@grp/testkit/long';
 import { until } from '@grp/testkit/until';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { manualRoot } from './released/last-release.ts';
 import { Machines } from './support/machines.ts';
 import { startCommand } from './support/operations-page.ts';
 import { Servers } from './support/servers.ts';
 
 const hasHosts =
   process.getuid?.() === 0 && ['ip', 'nft', 'unshare'].every((tool) => spawnSync(tool, ['-V']).error === undefined);
-const page = readFileSync(new URL('../../../docs/s3.md', import.meta.url), 'utf8');
+const page = readFileSync(join(manualRoot, 'docs/s3.md'), 'utf8');
 const sdkClient = fileURLToPath(new URL('support/s3-sdk-client.ts', import.meta.url));
 /** All hosts have this name in their /etc/hosts. */
 const endpoint = 'grp:9000';

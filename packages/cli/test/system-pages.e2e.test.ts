@@ -4,19 +4,22 @@ import { spawnSync, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { manualRoot } from './released/last-release.ts';
 import { foreignOutput, installed } from './support/installed.ts';
 import { Machines } from './support/machines.ts';
 import { hostCountOf, parseSteps, type Step } from './support/page-steps.ts';
 
-const root = new URL('../../../', import.meta.url);
 const tools = ['ip', 'nft', 'unshare'];
 const hasHosts = process.getuid?.() === 0 && tools.every((tool) => spawnSync(tool, ['-V']).error === undefined);
 const longWait = { timeout: 90_000, interval: 500 };
 
-const read = (file: string): string => readFileSync(new URL(file, root), 'utf8');
-const systems = readdirSync(new URL('docs/systems', root)).map((file) => [file, read(`docs/systems/${file}`)] as const);
+const read = (file: string): string => readFileSync(join(manualRoot, file), 'utf8');
+const systems = readdirSync(join(manualRoot, 'docs/systems')).map(
+  (file) => [file, read(`docs/systems/${file}`)] as const,
+);
 const readme = ['README.md', /^## Three hosts\n[\s\S]*?^## /m.exec(read('README.md'))?.[0] ?? ''] as const;
 
 /** A command on a host, and what it has printed so far. */

@@ -2,15 +2,13 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { manualRoot } from './released/last-release.ts';
 import { foreignOutput, installed, type Installed } from './support/installed.ts';
 
-const root = fileURLToPath(new URL('../../../', import.meta.url));
-
 function page(name: string): string {
-  return readFileSync(join(root, 'docs', `${name}.md`), 'utf8');
+  return readFileSync(join(manualRoot, 'docs', `${name}.md`), 'utf8');
 }
 
 /** The lines of all `sh` blocks. */

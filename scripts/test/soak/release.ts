@@ -2,14 +2,11 @@
 // empty home directory and no other tool of Node.js on the PATH. Then makes the next version in a copy of the repository,
 // and publishes it to a registry on loopback.
 //
-//   npm run soak -- release [--node VERSION,…] [--npm VERSION,…] [--only STEP,…] [--release COMMIT] [--tests NAME,…] [--keep]
+//   npm run soak -- release [--node VERSION,…] [--npm VERSION,…] [--only STEP,…] [--keep]
 //
-// STEP: links, clone, tarball, git, library, pnpm, examples, readmes, versions. Each Node runs with the first npm, and the first Node with each
-// further npm.
-// These steps try the last release (or COMMIT) against today's packages, once: old-settings accepts every setting that it accepted,
-// old-readmes runs the programs of its READMEs, old-tests its tests. --tests runs only that step, for these packages or files:
-//
-//   npm run soak -- release --tests swim,raft/test/paper.test.ts
+// STEP: links, clone, tarball, git, library, pnpm, examples, readmes, last-manual, versions. Each Node runs with the first
+// npm, and the first Node with each further npm. `last-manual` runs once. It follows the manual of the last release with
+// today's packages.
 //
 // One JSON document on stdout, progress on stderr. Exit code 0, or 8 when something does not work; 2: usage.
 import { execFileSync } from 'node:child_process';
@@ -27,13 +24,13 @@ import {
 } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
-import { basename, delimiter, dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { publicPackages, readManifest } from '../../workspace/packages.ts';
 import { guides, importsOf, installedBy, readPrograms, withFreePorts } from '../../release/readme-programs.ts';
 import { deadLinks } from '../support/markdown-links.ts';
-import { checkSettings, exportCommit, lastRelease } from './support/last-release.ts';
-import { checkTests } from './support/old-tests.ts';
+import { followLastManual } from './support/last-manual.ts';
+import { commandMs, plainMachine, type Machine } from './support/plain-machine.ts';
 import { runCommand } from './support/run-command.ts';
 import { openTrialRegistry } from './support/trial-registry.ts';
 
@@ -54,13 +51,11 @@ async function main(): Promise<number> {
       node: { type: 'string', default: '20.19.0,24.21.0' },
       npm: { type: 'string', default: '11.19.1,12.2.3' },
       only: { type: 'string' },
-      release: { type: 'string', default: lastRelease(resolve('.')) },
-      tests: { type: 'string' },
       keep: { type: 'boolean' },
     },
   });
   const steps = Object.keys(releaseSteps) as Step[];
-  const wanted = values.only?.split(',') ?? (values.tests === undefined ? steps : ['old-tests']);
+  const wanted = values.only?.split(',') ?? steps;
   const unknown = wanted.find((step) => !steps.includes(step as Step));
   if (unknown !== undefined) {
     process.stderr.write(`There is no step ${unknown}; there are ${steps.join(', ')}.\n`);
@@ -68,19 +63,17 @@ async function main(): Promise<number> {
   }
   const nodes = values.node.split(',');
   const npms = values.npm.split(',');
-  if (wanted.some((step) => !['old-tests', 'old-settings'].includes(step))) {
-    const { code, output } = await runCommand('node', ['scripts/run.mjs', 'pack'], { timeoutMs: commandMs });
-    if (code !== 0) throw new Error(`npm run pack ended with ${code ?? 'its time'}: ${output}`);
-  }
+  const { code, output } = await runCommand('node', ['scripts/run.mjs', 'pack'], { timeoutMs: commandMs });
+  if (code !== 0) throw new Error(`npm run pack ended with ${code ?? 'its time'}: ${output}`);
   const folder = mkdtempSync(join(tmpdir(), 'grp-release-'));
   const results: Result[] = [];
   try {
     for (const node of nodes) {
       for (const npm of node === nodes[0] ? npms : npms.slice(0, 1)) {
         for (const step of steps.filter((one) => wanted.includes(one))) {
-          if (/^(?:old-|links|clone|versions)/.test(step) && results.some((one) => one.step === step)) continue;
+          if (/^(?:last-manual|links|clone|versions)/.test(step) && results.some((one) => one.step === step)) continue;
           const machine = plainMachine(node, npm, join(folder, `${node}-${npm}-${step}`));
-          results.push(await runStep(step, machine, { commit: values.release, only: values.tests?.split(',') }));
+          results.push(await runStep(step, machine));
         }
       }
     }
@@ -93,16 +86,10 @@ async function main(): Promise<number> {
   return isOk ? 0 : 8;
 }
 
-/** The release that the steps `old-…` try, and which of its tests. */
-interface Earlier {
-  readonly commit: string;
-  readonly only: readonly string[] | undefined;
-}
-
-async function runStep(step: Step, machine: Machine, earlier: Earlier): Promise<Result> {
+async function runStep(step: Step, machine: Machine): Promise<Result> {
   const { node, npm } = machine;
   const startedAt = performance.now();
-  const outcome: Pick<Result, 'tried' | 'problem'> = await releaseSteps[step](machine, resolve('.'), earlier).then(
+  const outcome: Pick<Result, 'tried' | 'problem'> = await releaseSteps[step](machine, resolve('.')).then(
     (tried) => (typeof tried === 'string' ? { tried } : {}),
     (error: Error) => ({ problem: error.message }),
   );
@@ -166,20 +153,8 @@ const releaseSteps = {
       await machine.run('npm', ['test'], folder);
     }
   },
-  readmes: (machine: Machine, root: string) => runReadmes(machine, root, root),
-  async 'old-settings'({ work }: Machine, root: string, { commit }: Earlier) {
-    exportCommit(root, commit, work);
-    return checkSettings(root, work);
-  },
-  async 'old-readmes'(machine: Machine, root: string, { commit }: Earlier) {
-    const release = join(machine.work, '../release');
-    exportCommit(root, commit, release);
-    return runReadmes(machine, root, release);
-  },
-  async 'old-tests'({ work }: Machine, root: string, earlier: Earlier) {
-    exportCommit(root, earlier.commit, work);
-    return checkTests(root, work, earlier.only);
-  },
+  readmes: runReadmes,
+  'last-manual': followLastManual,
   async versions(machine: Machine, root: string) {
     const { work, run } = machine;
     await run('git', ['clone', '--quiet', root, '.']);
@@ -236,11 +211,11 @@ async function publishTrial({ work, home, run }: Machine, root: string): Promise
   return registry.published.length;
 }
 
-/** Runs the programs of all READMEs and guides below `source`, except that of the command line, with today's packed packages. */
-async function runReadmes(machine: Machine, root: string, source: string): Promise<string> {
+/** Runs the programs of all READMEs and guides, except that of the command line, with the packed packages. */
+async function runReadmes(machine: Machine, root: string): Promise<string> {
   writeFileSync(join(machine.work, 'package.json'), '{ "name": "app", "private": true, "type": "module" }\n');
-  const files = globSync(join(source, 'packages/*/README.md'));
-  const pages = globSync(guides.map((pattern) => join(source, pattern)));
+  const files = globSync(join(root, 'packages/*/README.md'));
+  const pages = globSync(guides.map((pattern) => join(root, pattern)));
   const others = [
     ...files.flatMap((file) => installedBy(readFileSync(file, 'utf8'))),
     ...pages.flatMap(readPrograms).flatMap(({ code }) => importsOf(code)),
@@ -289,71 +264,6 @@ await second.leave();
 await first.leave();
 `;
   writeFileSync(join(folder, 'app.js'), program);
-}
-
-/** An environment as on a machine with nothing but Node.js, npm and the tools of the system. */
-interface Machine {
-  readonly node: string;
-  readonly npm: string;
-  readonly home: string;
-  /** A directory for programs, apart from the home directory. */
-  readonly work: string;
-  /** Runs a command. @throws Error when its exit code is not 0 */
-  readonly run: (command: string, args: readonly string[], folder?: string) => Promise<string>;
-}
-
-/** An install from Git took 6 minutes on two busy cores with an empty cache of npm. */
-const commandMs = 1_800_000;
-/** Tools that bring another Node.js, or that a machine with Node.js and npm does not have. */
-const foreign = /^(node|nodejs|npm|npx|pnpm|pnpx|yarn|corepack|grp)$/;
-/** How this machine reaches the registry. */
-const kept = /^(https?_proxy|no_proxy|node_extra_ca_certs|ssl_cert_file|npm_config_registry|lang)$/i;
-
-function plainMachine(node: string, npm: string, folder: string): Machine {
-  const home = join(folder, 'home');
-  const work = join(folder, 'work');
-  const tools = join(folder, 'tools');
-  const prefix = join(folder, 'global');
-  for (const one of [home, work, prefix]) mkdirSync(one, { recursive: true });
-  const env = {
-    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => kept.test(name))),
-    HOME: home,
-    PATH: [join(prefix, 'bin'), tools].join(delimiter),
-    npm_config_prefix: prefix,
-    npm_config_update_notifier: 'false',
-  };
-  return {
-    node,
-    npm,
-    home,
-    work,
-    async run(command, args, cwd = work) {
-      if (!existsSync(tools)) linkTools(node, npm, tools);
-      const { code, stdout, output } = await runCommand(command, args, { cwd, env, timeoutMs: commandMs });
-      if (code === 0) return stdout;
-      const how = code === null ? `did not end within ${commandMs / 60_000} minutes` : `ended with exit code ${code}`;
-      throw new Error(`${command} ${args.join(' ')} ${how}. Its last output:\n${output.slice(-1_500)}`);
-    },
-  };
-}
-
-function linkTools(node: string, npm: string, tools: string): void {
-  mkdirSync(tools);
-  const own = {
-    node: brought(`node ${node}`),
-    npm: join(brought(`npm ${npm}`), 'bin', 'npm-cli.js'),
-    npx: join(brought(`npm ${npm}`), 'bin', 'npx-cli.js'),
-  };
-  for (const [name, file] of Object.entries(own)) symlinkSync(file, join(tools, name));
-  for (const name of readdirSync('/usr/bin').filter((one) => !foreign.test(one))) {
-    symlinkSync(join('/usr/bin', name), join(tools, name));
-  }
-}
-
-/** The path of a version that npm brings once: of the program `node`, or the directory of another package. */
-function brought(what: string): string {
-  const args = [resolve('scripts/bring.mjs'), ...what.split(' ')];
-  return execFileSync(process.execPath, args, { encoding: 'utf8' }).trim();
 }
 
 process.exitCode = await main();

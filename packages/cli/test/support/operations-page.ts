@@ -1,7 +1,9 @@
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
+import { manualRoot } from '../released/last-release.ts';
 
-const read = (name: string): string => readFileSync(new URL(`../../../../docs/${name}`, import.meta.url), 'utf8');
+const read = (name: string): string => readFileSync(join(manualRoot, 'docs', name), 'utf8');
 
 /** A command as a shell runs it, and what is in its environment. */
 export interface PageCommand {
