@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { labScenarios, labStudies, runLevelSync, type LabScenario } from '@grp/lab';
+import { labScenarios, labStudies, runLevel, type LabScenario } from '@grp/lab';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { labCommands } from '../src/commands/lab/index.ts';
 import {
@@ -138,7 +138,7 @@ describe('a check that must hold', () => {
       8,
       { error: expect.objectContaining({ code: 'LAB_HASH_DIFFERS' }) },
     ]);
-    expect(runLevelSync(plan, 'gms2', 5).traceHash).not.toBe(recording.traceHash);
+    expect((await runLevel(plan, 'gms2', 5)).traceHash).not.toBe(recording.traceHash);
   });
 });
 

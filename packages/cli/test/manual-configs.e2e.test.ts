@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { clusterFileWarnings, parseClusterFile } from '@grp/core/cluster-file';
+import { parseClusterFile } from '@grp/host/internal/cluster-file';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
@@ -115,7 +115,6 @@ test.each(findFiles('jobs'))('a node schedules the jobs of %s', async (_, text) 
 test.each(findFiles('cluster'))('the servers in the cluster file of %s become ready', async (_, text) => {
   const json = /'(.*)' > cluster_config\.json$/m.exec(text)?.[1] ?? '';
   const names = parseClusterFile(json).map(({ id }) => id);
-  expect(clusterFileWarnings(json)).toEqual([]);
 
   // All run on this host, so each needs ports of its own instead of a host name.
   const ports = await freePorts(2 * names.length);

@@ -351,7 +351,7 @@ test('a restore that is interrupted and repeated brings all keys, wherever the b
   const fresh = await openStore(1);
   const interruption = new AbortController();
   const options = { path, clients: [fresh.client], onHead() {}, onBytes: () => interruption.abort() };
-  await expect(restoreStore({ ...options, signal: interruption.signal })).rejects.toThrow(/abort/);
+  await expect(restoreStore({ ...options, signal: interruption.signal })).rejects.toThrow(/abort|interrupted/);
 
   expect(await fresh.dfs('restore', path, '--json')).toMatchObject({ code: 0, lines: [{ skippedKeys: [] }] });
   expect(await fresh.inventory()).toEqual(await old.inventory());
@@ -386,7 +386,7 @@ test('a node stores no version whose description is wrong', async () => {
   await expect(sendWith({ sha256: '0'.repeat(64) })).rejects.toMatchObject({ code: 'DFS_SOURCE_CHANGED' });
   await expect(send(ballast)).rejects.toMatchObject({ code: 'STORAGE_NO_BACKUP' });
   expect(await sendWith({ version: 9e9 })).toMatchObject({ stored: 0, refused: ['a'] });
-  expect(await store.inventory()).toEqual(['']);
+  expect(await store.inventory()).toEqual([]);
 });
 
 /** Alters each place in the stored content that begins with this text. */

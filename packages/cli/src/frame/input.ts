@@ -7,7 +7,7 @@ import { createReadStream } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stat } from 'node:fs/promises';
 import { decodeText, TextLines, type TextLine } from '@grp/core';
-import type { ClusterServer } from '@grp/core/cluster-file';
+import type { ClusterServer } from '@grp/host/internal/cluster-file';
 import { TokenFile } from '@grp/core/edge';
 import { readWhole, tooOpenMode } from '@grp/host/api';
 import { cliError, unreadable } from './errors.ts';
@@ -30,14 +30,12 @@ export async function readTextFile(file: string, bytesMax: number = textBytesMax
 }
 
 /**
- * Reads a cluster file, which lists the servers of a chat cluster. Calls `warn` for each likely mistake in it.
- * @throws GrpError the errors of `readTextFile`, and CHAT_CLUSTER_FILE
+ * Reads a cluster file, which lists the servers of a chat cluster.
+ * @throws GrpError the errors of `readTextFile` and `parseClusterFile`
  */
-export async function readClusterFile(file: string, warn: (line: string) => void): Promise<readonly ClusterServer[]> {
-  const { clusterFileWarnings, parseClusterFile } = await import('@grp/core/cluster-file');
-  const text = await readTextFile(file);
-  for (const problem of clusterFileWarnings(text)) warn(`grp: The cluster file ${file} may be wrong: ${problem}`);
-  return parseClusterFile(text);
+export async function readClusterFile(file: string): Promise<readonly ClusterServer[]> {
+  const { parseClusterFile } = await import('@grp/host/internal/cluster-file');
+  return parseClusterFile(await readTextFile(file));
 }
 
 /** Reads the whole standard input as text, at most 1 MiB. @throws GrpError CLI_FILE_UNREADABLE, TEXT_ENCODING */

@@ -300,7 +300,7 @@ async function namedServers(flags: ChatFlagValues): Promise<readonly string[] | 
   }
   const file = flags['cluster-config'];
   if (file !== undefined) {
-    const named = await readClusterFile(file, warn);
+    const named = await readClusterFile(file);
     const one = named.find(({ id }) => id === flags.node);
     return one === undefined ? named.map(({ client }) => client) : [one.client];
   }

@@ -210,8 +210,7 @@ type AddressFlags = { readonly [flag in 'bind' | 'name' | 'cluster-config']?: st
  */
 export async function bindOf({ bind, port, name, join = [], 'cluster-config': file }: AddressFlags) {
   if (port === undefined) return bind;
-  // Ignore warnings about the file here, because the node logs them when it reads the file itself.
-  const servers = file === undefined ? [] : await readClusterFile(file, () => {});
+  const servers = file === undefined ? [] : await readClusterFile(file);
   const clientAddress = servers.find(({ id }) => id === name)?.client;
   const address = parseAddress(clientAddress ?? bind ?? '127.0.0.1', port);
   if (address.port !== port) {

@@ -81,7 +81,6 @@ export const warningTexts: Readonly<Record<string, string>> = {
   'node.stop-slow': 'Stopping $what takes longer than $ms ms.',
   'node.unprotected': 'These ports are not encrypted: $ports.',
   'node.waits': 'The node cannot start yet: $message',
-  'raft.cluster-file-doubtful': 'The cluster file $file may be wrong: $problem',
   'raft.cluster-file-unreadable': 'The cluster file $file cannot be read: $problem',
   'raft.copy': 'This server of $group does not serve: $reason',
   'raft.damage': 'The data of $group on this disk is corrupt: $problem',
