@@ -30,7 +30,7 @@ import { Worker } from '@grp/gms/protocol';
 import { serve, type Registry, type RoleContext, type RoleStop, type Router, type RunningRole } from '@grp/host';
 import { byLabel, EventHub, streamEvents, type NodeEventBody } from '@grp/host/api';
 import { encrypted, inQuery, loadPeers, openPeersFile, type Peer, type PeersFile } from '@grp/host/internal';
-import { createLinks, sealTransport } from '@grp/link';
+import { createLinks, sealTransport } from '@grp/link/portable';
 import { swim } from '@grp/swim-server';
 import { gmsServerConfig } from './config.ts';
 import { FormerMembers } from './former-members.ts';
@@ -211,7 +211,7 @@ function followGroup(context: GmsContext, { group, worker, peers, counts, tail }
 
 /**
  * Reads the members that this node stored before its restart. If there are none, falls back to the peers file of swim,
- * because releases before 0.1.0 may have stored only that.
+ * because a data directory may have only that.
  */
 async function rememberedPeers(context: GmsContext) {
   const read = async (file: string): Promise<readonly Peer[]> =>

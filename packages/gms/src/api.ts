@@ -163,8 +163,8 @@ export interface GroupVerification {
   /** Whether all members have reported a digest, and all digests are equal. */
   readonly isEqual: boolean;
   /**
-   * The digest of each member's state, by member id. It is null if the member has no state yet, cannot capture it, does
-   * not respond, or runs release 0.1.0.
+   * The digest of each member's state, by member id. It is null if the member has no state yet, cannot capture it, or
+   * does not respond.
    */
   readonly digests: Readonly<Record<string, string | null>>;
 }

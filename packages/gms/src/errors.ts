@@ -77,15 +77,10 @@ export const gmsError = defineErrors({
     message: 'This member has left, and the others may lack $count of its messages.',
     hint: 'Wait for a last multicast before you leave, or leave with a longer timeout.',
   },
-  GMS_STATE_TOO_NEW: {
-    kind: 'conflict',
-    message: 'The state has a Map, a Set, a BigInt, NaN or Infinity, which the new member at $address cannot read.',
-    hint: 'That member has release 0.1.0 or an earlier one, and does not join. Upgrade it.',
-  },
   GMS_NOT_VERIFIED: {
     kind: 'failure',
     message: 'The states of the members were not compared: $problem.',
-    hint: 'Nothing was changed. The members need the option state, and the leader a release after 0.1.0.',
+    hint: 'Nothing was changed. The members need the option state.',
   },
   GMS_READER_BUSY: {
     kind: 'failure',

@@ -675,7 +675,7 @@ class GroupNode implements LocalGroup<unknown> {
         return this.#report(gmsError('GMS_TRANSFER_UNFINISHED'));
       // A donation is one transfer of this member's state to a new member. `draw` asks for its next chunk.
       case 'capture':
-        return this.#captures.capture(effect.donation, effect);
+        return this.#captures.capture(effect.donation);
       case 'draw':
         return this.#captures.draw(effect.donation);
       case 'end-capture':

@@ -75,30 +75,32 @@ describe('values', () => {
   );
 
   test.each([
-    ['old', Uint8Array.of(7), { 0: 7 }],
-    ['b', Object.create({ inherited: 1 }) as object, {}],
-  ])('the member %s gets %o as from 0.3.0, and has the same digest', async (name, value, arrived) => {
+    [Uint8Array.of(7), Uint8Array.of(7)],
+    [Object.create({ inherited: 1 }) as object, {}],
+  ])('a new member gets %o as %o, and has the same digest', async (value, arrived) => {
     const states: Record<string, unknown> = { a: value };
     const stateOf = (own: string) => valueState({ capture: () => states[own], restore: (all) => (states[own] = all) });
-    const { world, errors } = open(['a', name], (own) => ({ state: stateOf(own) }));
+    const { world, errors } = open(['a', 'b'], (own) => ({ state: stateOf(own) }));
     await joinAll(world);
-    expect([states[name], errors]).toEqual([arrived, []]);
+    expect([states['b'], errors]).toEqual([arrived, []]);
     const digestOf = (own: string) => (stateOf(own) as Required<DigestedState>)[stateDigest]();
-    expect(await digestOf(name)).toBe(await digestOf('a'));
+    expect(await digestOf('b')).toBe(await digestOf('a'));
   });
 
-  test.each([
-    ['an array', ['milk'], []],
-    ['a Set', new Set(['milk']), [{ code: 'GMS_STATE_TOO_NEW' }]],
-    ['an Error', new Error('no data'), [{ cause: { code: 'VALUE_NOT_JSON' } }]],
-  ])('a new member of 0.1.0 gets only a state that it can read: %s', async (_, value, reported) => {
+  test('a typed array has the digest of a plain object, as at members of 0.9.0', async () => {
+    const digestOf = (value: unknown) =>
+      (valueState({ capture: () => value, restore() {} }) as Required<DigestedState>)[stateDigest]();
+    expect(await digestOf(Uint8Array.of(7))).toBe(await digestOf({ 0: 7 }));
+  });
+
+  test('a state that cannot be encoded is reported, and reaches no new member', async () => {
     let restored: unknown;
-    const state = valueState({ capture: () => value, restore: (all) => (restored = all) });
-    const { world, node, errors } = open(['a', 'old'], () => ({ state }));
+    const state = valueState<unknown>({ capture: () => new Error('no data'), restore: (all) => (restored = all) });
+    const { world, node, errors } = open(['a', 'b'], () => ({ state }));
     await outcome(world, node('a').join());
-    await outcome(world, node('old').join([addressOf(world, 'a')], { timeoutMs: 1_000 }));
-    expect(restored).toEqual(reported.length === 0 ? value : undefined);
-    expect(errors).toMatchObject(reported);
+    await outcome(world, node('b').join([addressOf(world, 'a')], { timeoutMs: 1_000 }));
+    expect(restored).toBeUndefined();
+    expect(errors).toMatchObject([{ cause: { code: 'VALUE_NOT_JSON' } }]);
   });
 
   test('expect may be given as digits', async () => {

@@ -44,7 +44,7 @@ test.each([
   expect(ring.isWhole()).toBe(true);
 });
 
-test('a member returns to a leader of 0.3.0, which always adds it with an outdated request number', () => {
+test('a member returns to a leader that always adds it with an outdated request number', () => {
   const ring = new Ring({ seed: 1 });
   for (const name of [first, second]) {
     ring.start(name, [], { expect: 1, nodes: 2 });

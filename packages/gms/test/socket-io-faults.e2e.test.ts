@@ -1,5 +1,5 @@
 // Judges the ends: three server processes broadcast to real clients, while one of the servers has a fault.
-// With GRP_RELEASE=CHECKOUT, bob runs that release. He then gives no guarantee to his own client.
+// With GRP_RELEASE=CHECKOUT, bob runs that release.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
@@ -30,7 +30,7 @@ async function startHost(name: string, seeds: readonly string[]) {
   client.on('line', (id: string, value: unknown) => void lines.push({ id, value }));
   client.on('disconnect', (reason) => void disconnects.push(reason));
   const order = (given: Order): void => void child.send(given);
-  return { name, isOld, child, status, client, lines, disconnects, order, isEnded: false, excusedCount: 0 };
+  return { name, child, status, client, lines, disconnects, order, isEnded: false, excusedCount: 0 };
 }
 
 type Host = Awaited<ReturnType<typeof startHost>>;
@@ -71,7 +71,7 @@ const table: readonly Row[] = [
     fault: 'a pause',
     async cause({ child }) {
       child.kill('SIGSTOP');
-      await sleep(release === undefined ? 1_200 : 300); // members up to 0.3.0 suspect after 0.7 s
+      await sleep(1_200);
       child.kill('SIGCONT');
     },
     victim: [],
@@ -136,13 +136,7 @@ const rows = table.flatMap((row) => [
   { ...row, who: 'another member', rank: 2 },
 ]);
 
-test.for(rows)('after $fault at $who, each client has each message once, or has reconnected', async (row, { skip }) => {
-  const hasOldLeader = release !== undefined && row.rank === 0;
-  skip(
-    hasOldLeader && row.fault === 'a cut network',
-    'a leader up to 0.3.0 never orders the messages of the other side again',
-  );
-
+test.for(rows)('after $fault at $who, each client has each message once, or has reconnected', async (row) => {
   const { hosts, sent, nextId } = await startCluster();
   const victim = hosts[row.rank] as Host;
   const others = hosts.filter((host) => host !== victim);
@@ -155,10 +149,9 @@ test.for(rows)('after $fault at $who, each client has each message once, or has 
 
   await sleep(300);
   await row.cause(victim, others, nextId);
-  const judged = hosts.filter(({ isOld }) => !isOld);
   const reported = (): string[][] =>
-    judged.map(({ status, disconnects }) => [...new Set([...status.errors, ...disconnects])]);
-  const expected = judged.map((host) => (host === victim ? row.victim : row.others));
+    hosts.map(({ status, disconnects }) => [...new Set([...status.errors, ...disconnects])]);
+  const expected = hosts.map((host) => (host === victim ? row.victim : row.others));
   await expect.poll(reported).toEqual(expected);
   await untilWhole(running());
   await sleep(300);
@@ -168,9 +161,9 @@ test.for(rows)('after $fault at $who, each client has each message once, or has 
   const isOwed = (id: string): boolean => victim.child.signalCode === null || !id.startsWith(victim.name);
   for (const host of running()) {
     const ids = (): string[] => host.lines.map(({ id }) => id);
-    const owed = (): string[] => sent.slice(host.isOld ? -running().length : host.excusedCount).filter(isOwed);
+    const owed = (): string[] => sent.slice(host.excusedCount).filter(isOwed);
     await expect.poll(() => owed().filter((id) => !ids().includes(id)), { message: host.name }).toEqual([]);
-    expect(host.isOld ? [] : ids().filter((id, index, all) => all.indexOf(id) < index)).toEqual([]);
+    expect(ids().filter((id, index, all) => all.indexOf(id) < index)).toEqual([]);
   }
   expect(reported()).toEqual(expected);
 });
@@ -183,8 +176,8 @@ test('all clients get the same JSON, and a value that Socket.IO cannot write fai
   ann.order({ type: 'emit', id: 'bad', value: 1n });
   ann.order({ type: 'emit', id: 'good', value });
 
-  for (const { lines, isOld, disconnects } of hosts) {
-    const expected = [{ id: 'good', value: isOld ? { csv: text } : value }];
+  for (const { lines, disconnects } of hosts) {
+    const expected = [{ id: 'good', value }];
     await expect.poll(() => JSON.stringify(lines)).toBe(JSON.stringify(expected));
     expect(disconnects).toEqual([]);
   }

@@ -130,17 +130,16 @@ test('a bad value is no gap for the others, but a message that a full queue drop
   expect(bob.heard).toEqual(['sent', 'closed']);
 });
 
-test('a server of 0.3.0 counts no messages, so each return of it is a gap, until it is forgotten', () => {
+test('the count of a member that has left is remembered, until many others have left', () => {
   const gaps = new Gaps('ann' as NodeId);
-  const join = (name: string): string[] => {
+  const join = (name: string): string => {
     const members = ['ann', name].map((id) => ({ id }) as GroupMember);
     gaps.noteView({ view: { id: 1, members }, joined: members.slice(1), gone: [] });
-    return [gaps.check(name as NodeId, {}), gaps.check(name as NodeId, {})];
+    return gaps.check(name as NodeId, { position: [1, 0, 1] });
   };
-  expect(join('old')).toEqual(['next', 'next']);
-  expect(join('old')).toEqual(['gap', 'next']);
+  expect([join('bob'), join('eve'), join('bob')]).toEqual(['next', 'next', 'duplicate']);
   for (let number = 0; number <= 1_024; number++) join(`other ${number}`);
-  expect(join('old')).toEqual(['next', 'next']);
+  expect(join('bob')).toBe('next');
 });
 
 test.each(['none', 'majority'] as const)(

@@ -53,6 +53,10 @@ describe('a value that another server receives', () => {
     expect(JSON.stringify(copyOf({ data }))).toBe(JSON.stringify({ data }));
   });
 
+  test('is the exact copy, if a server of 0.9.0 sends two', () => {
+    expect(copyOf({ data: 'a', exact: { data: '\ufeffa' } })).toEqual({ data: '\ufeffa' });
+  });
+
   test('can have a thousand levels, and cannot contain itself', () => {
     const nested = (levels: number): unknown[] => (levels === 1 ? [] : [nested(levels - 1)]);
     expect(copyOf(nested(1_000))).toEqual(nested(1_000));

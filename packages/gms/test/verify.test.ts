@@ -98,17 +98,19 @@ test('of a state in chunks, the bytes count, and not where the chunks end', asyn
   expect([a === b, a === c, c]).toEqual([true, false, digest]);
 });
 
-test('a member of 0.1.0 is not compared, and as the leader it prevents the comparison', async () => {
+test('a member that does not respond is not compared, and as the leader it prevents the comparison', async () => {
   for (const names of [
-    ['a', 'old'],
-    ['old', 'a'],
+    ['a', 'deaf'],
+    ['deaf', 'a'],
   ]) {
     const { world, node, verify } = open(names, () => ({ state: valueState({ capture: () => 1, restore() {} }) }));
     await joinAll(world);
     expect(await verify('a')).toMatchObject(
-      names[0] === 'old' ? { code: 'GMS_NOT_VERIFIED' } : { isEqual: false, digests: { 'a#1': digest, 'old#1': null } },
+      names[0] === 'deaf'
+        ? { code: 'GMS_NOT_VERIFIED' }
+        : { isEqual: false, digests: { 'a#1': digest, 'deaf#1': null } },
     );
-    expect(await outcome(world, node('old').multicast('tea'))).toMatchObject({ sequence: 1, view: 2 });
+    expect(await outcome(world, node('deaf').multicast('tea'))).toMatchObject({ sequence: 1, view: 2 });
   }
 });
 

@@ -73,7 +73,7 @@ export class Reporter {
     }
   }
 
-  /** Warns about an ambiguous schedule. Without a logger, it does not repeat a warning that `checkJob` has emitted. */
+  /** Warns about an ambiguous schedule. Without a logger, each text is emitted only once. */
   unclear(job: string, warning: GrpError): void {
     const { message, hint = '' } = warning;
     if (this.#options.logger === undefined) warnOnce(warning, hint);

@@ -31,8 +31,8 @@ test('a wrong value is refused at the call, and no job is stored', async () => {
   const calls: readonly (() => unknown)[] = [
     () => openJobs(wrong(Promise.resolve(kv))),
     () => open({ ttlMs: Number.NaN }),
-    () => open({ ttl: 0 }),
-    () => open({ ttl: 5, ttlMs: 5_000 }),
+    () => open({ ttlMs: 0 }),
+    () => open(wrong({ ttl: 5 })),
     () => open({ blockLimitMs: -1 }),
     () => open({ tags: wrong(['gpu']) }),
     () => open({ onChange: wrong('mail') }),
@@ -42,11 +42,12 @@ test('a wrong value is refused at the call, and no job is stored', async () => {
     () => jobs.schedule('a', yearly, wrong(Promise.resolve())),
     () => jobs.schedule('a', { ...yearly, on: wrong('gpu') }, () => {}),
     () => jobs.schedule('a', { ...yearly, timeLimitMs: wrong('5s') }, () => {}),
-    () => jobs.schedule('a', { ...yearly, timeLimitMs: 5_000, timeLimit: 5 }, () => {}),
+    () => jobs.schedule('a', wrong({ ...yearly, timeLimit: 5 }), () => {}),
     () => jobs.once('a', yearly, wrong(undefined)),
     () => jobs.ready({ timeoutMs: Number.NaN }),
     () => jobs.on(wrong('done'), () => {}),
     () => jobs.close({ waitMs: -1 }),
+    () => jobs.close(wrong({ wait: 5 })),
     () => changeJob(kv, 'a', wrong('stop')),
     () => changeJob(kv, 'a', 'run', { now: wrong(new Date()) }),
     () => listJobs(wrong(jobs)),
@@ -96,8 +97,8 @@ test('ttlMs and blockLimitMs reach the lease', async () => {
   const { clock, kv, open, storeWith } = start();
   const given: number[] = [];
   const store = storeWith({
-    async lease(ttl) {
-      const lease = await kv.lease(ttl);
+    async lease({ ttlMs }) {
+      const lease = await kv.lease({ ttlMs });
       given.push(lease.ttlMs);
       lease.keepWhileBlocked = async ({ limitMs }) => (given.push(limitMs), () => {});
       return lease;

@@ -24,7 +24,7 @@ function withIdleJobs() {
   const machine = new JobsMachine('a');
   const seen = new Set<string>();
   const inputsOf = (name: string, cron: string): JobsInput[] => {
-    const job = { name, cron, timeZone: 'UTC', mayRun: true, ...resolvePolicy(name, { cron }) };
+    const job = { name, cron, timeZone: 'UTC', mayRun: true, ...resolvePolicy({ cron }) };
     if (name !== 'often') Object.defineProperty(job, 'mayRun', { get: () => seen.add(name).size > 0 });
     return [{ type: 'define', job }, viewOf(name, cron)];
   };

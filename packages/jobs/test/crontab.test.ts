@@ -140,12 +140,19 @@ describe('when the clocks skip 02:30', () => {
   const schedule = { cron: '30 2,3 * * *', timeZone: berlin };
   const before = earlierRecord(schedule.cron, berlin, '2027-03-27T02:30Z');
 
-  test('the run begins at 03:00, hosts of an earlier release find 03:30 done, and that of 03:30 is not lost', () => {
+  test('the run begins at 03:00, and that of 03:30 is not lost', () => {
     const job = new Job(before);
     expect(job.run(schedule, Date.parse('2027-03-28T01:00Z'))).toEqual(['03-28T01:00']);
-    expect(job.record?.through).toBe(Date.parse('2027-03-28T01:30Z'));
     expect(job.run(schedule, Date.parse('2027-03-28T01:10Z'))).toEqual([]);
     expect(job.run(schedule, Date.parse('2027-03-28T01:30Z'))).toEqual(['03-28T01:30']);
+    expect(job.run(schedule, Date.parse('2027-03-28T01:40Z'))).toEqual([]);
+  });
+
+  test('a stored record that is shifted to 03:30 neither repeats the run of 03:00 nor loses that of 03:30', () => {
+    const [exact, stored] = [Date.parse('2027-03-28T01:00Z'), Date.parse('2027-03-28T01:30Z')];
+    const job = new Job({ ...before, through: stored, shifted: { stored, exact } });
+    expect(job.run(schedule, Date.parse('2027-03-28T01:10Z'))).toEqual([]);
+    expect(job.run(schedule, stored)).toEqual(['03-28T01:30']);
     expect(job.run(schedule, Date.parse('2027-03-28T01:40Z'))).toEqual([]);
   });
 

@@ -188,8 +188,8 @@ test('a lease that the store grants while the jobs are closed is given back', as
   const store: JobStore = {
     txn: (...given) => kv.txn(...given),
     watch: (...given) => kv.watch(...given),
-    async lease(ttl) {
-      const lease = await kv.lease(ttl);
+    async lease({ ttlMs }) {
+      const lease = await kv.lease({ ttlMs });
       await response.promise;
       return lease;
     },
@@ -207,7 +207,7 @@ const codesOf = (errors: readonly unknown[]) => errors.map((error) => (error as 
 const never = (): Promise<never> => new Promise(() => {});
 
 describe('a job that sends 20 invoices, one a second, and returns when its signal aborts', () => {
-  async function begin(options: { readonly timeLimit?: number } = {}) {
+  async function begin(options: { readonly timeLimitMs?: number } = {}) {
     const store = start();
     const { clock, open } = store;
     const sent: string[] = [];
@@ -228,8 +228,8 @@ describe('a job that sends 20 invoices, one a second, and returns when its signa
 
   test.each([
     ['is repeated elsewhere after close', undefined, [4, 20], 2],
-    ['is repeated elsewhere after a wait that is too short', { wait: 5 }, [9, 20], 2],
-    ['may finish within the wait of close', { wait: 25 }, [20, 0], 1],
+    ['is repeated elsewhere after a wait that is too short', { waitMs: 5_000 }, [9, 20], 2],
+    ['may finish within the wait of close', { waitMs: 25_000 }, [20, 0], 1],
   ])('%s', async (_, options, counts, attempt) => {
     const { clock, kv, old, countOf, errors } = await begin();
     await Promise.all([old.close(options), clock.advance(60_000)]);
@@ -240,12 +240,12 @@ describe('a job that sends 20 invoices, one a second, and returns when its signa
 
   test('is stopped at once by a second close without a wait', async () => {
     const { clock, old, countOf } = await begin();
-    await Promise.all([old.close({ wait: 25 }), old.close(), clock.advance(60_000)]);
+    await Promise.all([old.close({ waitMs: 25_000 }), old.close(), clock.advance(60_000)]);
     expect(countOf('old')).toBe(4);
   });
 
   test('has failed at its time limit', async () => {
-    const { clock, kv, errors, news } = await begin({ timeLimit: 5 });
+    const { clock, kv, errors, news } = await begin({ timeLimitMs: 5_000 });
     await clock.advance(60_000);
     expect(await listRuns(kv, 'invoices')).toMatchObject([{ result: 'timeout' }]);
     expect([codesOf(errors), news]).toEqual([['JOB_TIMEOUT'], [expect.stringMatching(/^failing .* time limit/)]]);
@@ -259,7 +259,7 @@ test('a function that never takes its signal and finishes during close is not re
   jobs.schedule('other', { cron: 'every 1 second' }, () => {});
   await clock.advance(6_500);
   const { length } = await listRuns(kv, 'other');
-  await Promise.all([jobs.close({ wait: 2 }), clock.advance(60_000)]);
+  await Promise.all([jobs.close({ waitMs: 2_000 }), clock.advance(60_000)]);
   expect(await listRuns(kv, 'report')).toMatchObject([{ result: 'ok', attempt: 1 }]);
   expect(await listRuns(kv, 'other')).toHaveLength(length);
 });
@@ -284,7 +284,7 @@ describe('a job that has stopped working is reported:', () => {
     const { clock, kv, errors, news, open } = start();
     let began = 0;
     const work = () => (++began === 1 ? sleep(clock, 100_000) : undefined);
-    for (const host of ['a', 'b']) open(host).schedule('sync', { cron: 'every 2 seconds', timeLimit: 2 }, work);
+    for (const host of ['a', 'b']) open(host).schedule('sync', { cron: 'every 2 seconds', timeLimitMs: 2_000 }, work);
     await clock.advance(20_000);
     expect([began, codesOf(errors), news]).toEqual([
       1,

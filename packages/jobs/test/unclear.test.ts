@@ -2,7 +2,7 @@ import { ManualClock } from '@grp/testkit/manual-clock';
 import { memoryKv } from '@grp/testkit/memory-kv';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { checkJob, openJobs, type JobsOptions } from '../src/index.ts';
+import { openJobs, type JobsOptions } from '../src/index.ts';
 
 function processWarnings(): () => readonly string[] {
   const spy = vi.spyOn(process, 'emitWarning').mockReturnValue();
@@ -23,7 +23,7 @@ test.each([
   [{ cron: '@daily', timeZone: 'ast' }, 'reads it as America/Anchorage'],
 ])('%j is accepted with one warning', (options, reading) => {
   const warnings = processWarnings();
-  checkJob('report', options);
+  open().schedule('report', options, () => {});
   expect(warnings()).toEqual([expect.stringContaining(reading)]);
   open().schedule('report', options, () => {});
   expect(warnings()).toHaveLength(1);
@@ -35,7 +35,7 @@ test.each([
   { cron: 'every 10 minutes', timeZone: 'BST' },
 ])('%j gives no warning', (options) => {
   const warnings = processWarnings();
-  checkJob('report', options);
+  open().schedule('report', options, () => {});
   expect(warnings()).toEqual([]);
 });
 

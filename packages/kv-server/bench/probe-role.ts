@@ -1,7 +1,8 @@
 // A role that gives a benchmark the raft group of its store. They talk over a channel, because the server may be on a thread.
 import { once } from 'node:events';
 import type { Clock } from '@grp/core';
-import { defineRole, type RoleContext } from '@grp/host';
+import { defineRole } from '@grp/host';
+import type { InternalRoleContext } from '@grp/host/internal';
 import type { HostedGroup } from '@grp/host/raft';
 import type { Raft } from '@grp/raft';
 import type { Status } from './embedding-group.ts';
@@ -37,7 +38,7 @@ function scrubbingOnDemand(clock: Clock): () => Promise<void> {
     });
 }
 
-function deedsOf({ clock, host }: RoleContext) {
+function deedsOf({ clock, host }: InternalRoleContext) {
   const scrub = scrubbingOnDemand(clock);
   const group = () => host.groups()[0] as HostedGroup;
   return {
@@ -59,7 +60,7 @@ export const probe = defineRole({
   name: 'probe',
   summary: 'Gives the benchmark the raft group of the store',
   module: import.meta.url,
-  open(context) {
+  open(context: InternalRoleContext) {
     for (const [deed, act] of Object.entries(deedsOf(context))) {
       const channel = channelOf(deed);
       // A failure ends the program.

@@ -1,5 +1,6 @@
 // Declares the role kv. The implementation (role.ts) is imported lazily, so a node without this role does not load it.
 import { defineRole } from '@grp/host';
+import type { InternalRoleContext } from '@grp/host/internal';
 import type { Kv } from '@grp/kv';
 import { kvHelp, type KvRoleOptions } from './options.ts';
 
@@ -17,5 +18,5 @@ export const kv = defineRole<KvRoleOptions, Kv>({
   // This port is for etcd clients. `connectKv` uses the node's HTTP API instead.
   port: { offset: 8, protectedBy: 'tls', isOpenedByRole: true },
   replicated: { group: 'kv', offline: async () => (await import('./role.ts')).offlineStore() },
-  open: async (context, options) => (await import('./role.ts')).openKvRole(context, options),
+  open: async (context: InternalRoleContext, options) => (await import('./role.ts')).openKvRole(context, options),
 });

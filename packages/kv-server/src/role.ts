@@ -11,7 +11,7 @@ import { sleep, type Millis } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { Registry, RoleContext, RoleStop, RunningRole } from '@grp/host';
 import { nodeError } from '@grp/host/api';
-import { encrypted, ownStoreOf, type OfflineState } from '@grp/host/internal';
+import { encrypted, type OfflineState, type InternalRoleContext } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, type HostedGroup } from '@grp/host/raft';
 import { Kv, kvConfig, KvMachine, KvService, skipLostRevisions, type LeaseRoute } from '@grp/kv';
 import { etcdServer } from './etcd.ts';
@@ -47,7 +47,7 @@ function leaseTarget(group: HostedGroup, { keyring }: RoleContext['options']): L
     servers: others.map(({ peer }) => peer),
     group: group.wireName,
     label: group.label,
-    storeId: ownStoreOf(group.server).expected(),
+    storeId: group.server.ownStore.expected(),
     keys: keyring?.keys(),
   };
 }
@@ -90,7 +90,7 @@ const finishMs: Millis = 1_000;
  * expire.
  */
 function createClient(
-  { clock, report, host }: RoleContext,
+  { clock, report, host }: InternalRoleContext,
   { service, group, log }: { readonly service: KvService; readonly group: HostedGroup; readonly log: KvLog },
 ) {
   let isLeaving = false;
@@ -126,7 +126,7 @@ function closeAndThrow(parts: readonly { close(): void }[], cause: unknown): nev
  * Assembles a server of the store and opens its etcd port. The Raft group starts later, when the host calls `start`.
  */
 export async function openKvRole(
-  context: RoleContext,
+  context: InternalRoleContext,
   { limits: given, config = {}, clockRevisions }: KvRoleOptions,
 ): Promise<RunningRole<Kv>> {
   const { clock, random, options } = context;

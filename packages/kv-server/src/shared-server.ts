@@ -30,7 +30,7 @@ import {
 } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { HttpStreams, readWhole } from '@grp/host/api';
-import { readOwnText, writeAtomically } from '@grp/host/internal';
+import { readOwnText } from '@grp/host/internal';
 import {
   answerKvRequest,
   connectKv,
@@ -41,6 +41,7 @@ import {
   type KvTransport,
   type LeaseRoute,
 } from '@grp/kv';
+import { replaceFile } from '@grp/storage/internal';
 import type { SharedTarget } from './lease-shared.ts';
 import { positionOf } from './position-header.ts';
 import { serveWatches } from './watch-route.ts';
@@ -273,7 +274,7 @@ class SharedServer {
     try {
       await once(server.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
       this.#endpoint = { port: (server.address() as AddressInfo).port, secret, settings };
-      await writeAtomically(this.#file, JSON.stringify(this.#endpoint));
+      await replaceFile(this.#file, JSON.stringify(this.#endpoint));
       this.#ownRoute = await own.service.leaseRoute();
       await own.start();
     } catch (cause) {

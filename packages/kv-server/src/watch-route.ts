@@ -25,7 +25,7 @@ export async function serveWatches(
     await stream.send(watchLines(service, body, { ...options, signal: stream.signal, inPieces: true }));
   } catch (cause) {
     if (!(cause instanceof GrpError) || cause.code !== 'NODE_EVENTS_FULL') throw cause;
-    // Use KV_WATCHERS_FULL, because that code makes clients of every release try a different server.
+    // Use KV_WATCHERS_FULL, because that code makes clients try a different server.
     throw kvError('KV_WATCHERS_FULL', { context: cause.context, hint: cause.hint });
   }
 }

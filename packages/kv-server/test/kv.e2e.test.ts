@@ -31,8 +31,8 @@ test('three processes open one store, each can write, and a lock continues when 
     .poll(members)
     .toMatchObject(ports.map((port, at) => ({ name: `k${at}`, address: `127.0.0.1:${port}`, alive: true })));
 
-  const lock = await a.lock('report', { ttl: 10 });
-  const next = b.lock('report', { ttl: 10 });
+  const lock = await a.lock('report', { ttlMs: 10_000 });
+  const next = b.lock('report', { ttlMs: 10_000 });
   const watched = c.watch('result');
   const change = watched.next();
   await a.close();

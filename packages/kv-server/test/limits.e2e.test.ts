@@ -49,7 +49,7 @@ test('a server with other limits uses those of the log, and says so', async () =
   expect((await host.service(kv)?.get('long', { local: true }))?.value).toBe(long);
 });
 
-/** A store as release 0.1.0 leaves it: without limits in its log, and without the file. It would have refused the put. */
+/** A store that has its limits neither in its log nor in the file. It would have refused the put. */
 async function releasedStore() {
   const at = await place();
   {
@@ -65,14 +65,13 @@ const limits = { valueBytesMax: 10 };
 const firstFile = ({ dataDir }: { dataDir: string }): string => join(dataDir, 'raft', 'kv', 'first-limits.json');
 const readLevel = ({ dataDir }: { dataDir: string }): number => levelMark(join(dataDir, 'raft', 'kv')).read();
 
-test('a store of release 0.1.0 keeps its limits and its format level, also with a new server', async () => {
+test('a store without stored limits keeps its own, also with a new server', async () => {
   const [first, second] = [await releasedStore(), await place()];
   await using old = await openKv({ ...first, limits });
   await old.put('short', 'x');
   await using added = await openKv({ ...second, join: [first.bind] });
   await expect.poll(async () => (await added.get('short', { local: true }))?.value, longWait).toBe('x');
   expect([await old.get('refused'), await added.get('refused', { local: true })]).toEqual([undefined, undefined]);
-  expect([readLevel(first), readLevel(second)]).toEqual([1, 1]);
 });
 
 test('the limits enter the log if a server has applied entries with other ones, and that server starts again', async () => {

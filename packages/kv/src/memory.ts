@@ -26,11 +26,9 @@ const historyShare = 1 / 9;
 const keptShare = 3 / 4;
 /** The prefix of the keys of `@grp/jobs`. */
 const jobsPrefix = 'grp.jobs/';
-/** Matches the keys in which `runCoordinator` and `once` record the runs of a task. */
-const runKey = /^cron\/|\.done$/;
-/** A put to the key of a lock or a run is vital only up to this value size. A larger value is application data. */
+/** A put to the key of a lock is vital only up to this value size. A larger value is application data. */
 const vitalBytesMax = 16_384;
-/** A placeholder for a refused command. Every release answers it with the refusal `unknownKind` and changes nothing. */
+/** A placeholder for a refused command. Every server answers it with the refusal `unknownKind` and changes nothing. */
 const emptyCommand = new Uint8Array(0);
 
 /** The arguments are functions because restoring a snapshot replaces both objects. */
@@ -154,8 +152,8 @@ function growthOfPut(store: Store, { key, value, lease, ignoreValue }: PutReques
   addMemory(growth, { key: name, content: value }, 1);
   if (before !== undefined) addMemory(growth, before, -1);
   // Locks, elections and barriers use keys of the form `NAME/LEASE_ID`.
-  const isLockOrRunKey = lease !== 0n && (name.endsWith(`/${leaseText(lease)}`) || runKey.test(name));
-  return { ...growth, isVital: name.startsWith(jobsPrefix) || (isLockOrRunKey && value.length <= vitalBytesMax) };
+  const isLockKey = lease !== 0n && name.endsWith(`/${leaseText(lease)}`);
+  return { ...growth, isVital: name.startsWith(jobsPrefix) || (isLockKey && value.length <= vitalBytesMax) };
 }
 
 /** Returns the growth of the larger branch, because commands that are applied first may change which branch runs. */

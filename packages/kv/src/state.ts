@@ -53,7 +53,7 @@ type Request = Command['request'];
 /** The response to a command. */
 export type ResultBody = Answer['answer'];
 
-/** The reason that every release gives for refusing a command of a missing or unknown kind. memory.ts looks for it. */
+/** The reason for refusing a command of a missing or unknown kind. memory.ts looks for it. */
 export const unknownKind = 'its kind is unknown';
 
 const noBytes = new Uint8Array(0);

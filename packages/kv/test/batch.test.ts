@@ -1,15 +1,21 @@
 // Commands that come at about the same time share one entry of the log.
-import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
+import { create, toBinary } from '@bufbuild/protobuf';
 import { systemClock } from '@grp/core';
 import { encodeShape } from '@grp/core/wire';
 import { expect, test } from 'vitest';
 import { kvCalls, type UnaryCall } from '../src/etcd/calls.ts';
 import type { Response } from '../src/etcd/responses.ts';
-import { decodeBatchResults, commandsOfBatch, encodeBatch, encodeCommand, wantsPrevious } from '../src/codec.ts';
+import {
+  decodeBatchResults,
+  decodeResult,
+  commandsOfBatch,
+  encodeBatch,
+  encodeCommand,
+  wantsPrevious,
+} from '../src/codec.ts';
 import { utf8 } from '../src/bytes.ts';
 import { Command } from '../src/log-messages.ts';
 import { PutRequestSchema, TxnRequestSchema } from './gen/grp/kv/v1/kv_pb.ts';
-import { AnswerSchema, CommandSchema } from './gen/grp/kv/v1/log_pb.ts';
 import { KvMachine, KvService, type KvServiceConfig } from '../src/index.ts';
 import { aloneInCluster, localService } from './local-log.ts';
 import { del, grant, op, put, range, snapshotBytes, txn } from './support.ts';
@@ -190,7 +196,7 @@ function putsOf(keys: readonly string[]) {
   );
 }
 
-test('batches and their responses are as the schema has them', () => {
+test('a batch holds its commands as the table encodes them, and its response holds their responses', () => {
   for (const count of [0, 1, 3, 200]) {
     const requests = Array.from({ length: count }, (_, index) => put(`key ${index}`, 'x'.repeat(index)));
     const requestId = new Uint8Array(16).fill(1);
@@ -202,14 +208,10 @@ test('batches and their responses are as the schema has them', () => {
       const general = encodeShape(Command, { requestId: new Uint8Array(0), request });
       expect(Buffer.from(encodeCommand(request))).toEqual(Buffer.from(general));
     }
-    const commands = requests.map((request) => fromBinary(CommandSchema, encodeCommand(request)));
-    const value = { $typeName: 'grp.kv.v1.Batch', commands } as const;
-    const expected = create(CommandSchema, { requestId, request: { case: 'batch', value } });
-    expect(fromBinary(CommandSchema, bytes)).toEqual(expected);
-    const { answer } = fromBinary(AnswerSchema, new KvMachine().apply(bytes));
-    expect(answer.case === 'batch' && answer.value.answers.map(({ revision }) => Number(revision))).toEqual(
-      requests.map((_, index) => index + 2),
-    );
+    expect(commandsOfBatch(bytes)).toEqual(requests.map((request) => Buffer.from(encodeCommand(request))));
+    expect(
+      decodeBatchResults(new KvMachine().apply(bytes))?.map((result) => Number(decodeResult(result).revision)),
+    ).toEqual(requests.map((_, index) => index + 2));
   }
 });
 

@@ -1,5 +1,5 @@
 // Revisions, and with them fencing tokens, grow also when a store has lost its newest entries or all of them.
-import { sleep, type Clock } from '@grp/core';
+import type { Clock } from '@grp/core';
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { Kv, KvMachine, KvService, skipLostRevisions } from '../src/index.ts';
@@ -47,7 +47,7 @@ test('the revisions of a backup can be read after a restore, but neither watched
   expect(Buffer.from(snapshotBytes(local.machine)).includes('lost/'), 'the note ends with the history').toBe(false);
 });
 
-test('a command of the log that reads a lost revision takes effect, as on a server of 0.1.0', () => {
+test('a command of the log that reads a lost revision takes effect, as it did when it was stored', () => {
   const machine = new KvMachine();
   apply(machine, put('a', '1'));
   skipLostRevisions(machine.state.store, today);
@@ -56,8 +56,11 @@ test('a command of the log that reads a lost revision takes effect, as on a serv
 });
 
 /** One server with the option, or one that has dropped writes. Its clock shows `wallMs` at first. */
-function open(wallMs: number, machine = new KvMachine(), { hasDropped = false } = {}) {
-  const group: { leading: boolean; refusal: string | undefined } = { leading: true, refusal: undefined };
+function open(wallMs: number, machine = new KvMachine(), { hasDropped = false, isDoubted = false } = {}) {
+  const group: { leading: boolean; refusal: string | undefined } = {
+    leading: true,
+    refusal: isDoubted ? 'the clocks differ' : undefined,
+  };
   const world = createWorld<Kv>({
     seed: 1,
     start: ({ clock: simulated, random }) => {
@@ -69,7 +72,7 @@ function open(wallMs: number, machine = new KvMachine(), { hasDropped = false } 
       const log = {
         propose: async (command: Uint8Array) => machine.apply(command),
         readBarrier: async () => {},
-        raiseLevel: () => sleep(clock, 50).then(() => group.refusal),
+        clockDoubt: () => group.refusal,
         get leading() {
           return group.leading;
         },
@@ -100,29 +103,24 @@ test('a store that begins anew takes its first revision from the clock, once', a
 });
 
 test('a new store takes no write before that, and says why', async () => {
-  const { group, put } = open(today);
-  group.refusal = 'b has an older release';
-  expect(await put()).toMatch(/b has an older release/);
+  const { group, put } = open(today, new KvMachine(), { isDoubted: true });
+  expect(await put()).toMatch(/the clocks differ/);
   group.refusal = undefined;
   expect(await put()).toBeGreaterThan(today * 1_000);
   expect(await open(0).put()).toMatch(/clock is not set/);
 });
 
-test('a server that has dropped its last writes skips their revisions once, and waits for no other server', async () => {
+test('a server that has dropped its last writes skips their revisions once', async () => {
   const machine = new KvMachine();
   apply(machine, put('a', ''));
   const server = open(today, machine, { hasDropped: true });
   expect([await server.put(), await server.put()]).toEqual([1_000_003, 1_000_004]);
-  const refused = open(today, new KvMachine(), { hasDropped: true });
-  refused.group.refusal = 'b does not answer';
-  expect(await refused.put()).toBe(2);
 });
 
 test('a store that has counted from 1 continues while its servers get the option', async () => {
   const machine = new KvMachine();
   apply(machine, put('a', ''));
-  const server = open(today, machine);
-  server.group.refusal = 'b has an older release';
+  const server = open(today, machine, { isDoubted: true });
   expect(await server.put()).toBe(3);
   server.group.refusal = undefined;
   await server.put();

@@ -33,15 +33,10 @@ test('a token with several lines is named as the cause, and is not shown', async
   await expect(kv.leases()).rejects.toMatchObject({ code: 'KV_OPTION_INVALID', context: { option: 'token' }, message });
 });
 
-test.each([
-  ['/store', ['kv.path-ignored']],
-  ['/', []],
-])('a URL with the path %s works, and logs %j', async (path, events) => {
+test('a URL may end with a slash', async () => {
   const { address } = await listen();
-  const logger = recordingLogger();
-  await using kv = connectKv({ servers: [`http://${address}${path}`], logger });
+  await using kv = connectKv({ servers: [`http://${address}/`] });
   expect(await kv.leases()).toEqual([]);
-  expect(logger.events()).toEqual(events);
 });
 
 test('requests without progress give one warning, which names the server and its problem', async () => {

@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm';
 import type { GrpError } from '@grp/core';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { connectEtcd } from '../src/etcd-client/index.ts';
 import { connectKv, Kv, kvError, KvMachine, KvService, type KvOptions, type ReadOptions } from '../src/index.ts';
 
@@ -40,12 +40,7 @@ function start(options: KvOptions = {}) {
   return { clock, kv, service, state, errors, after };
 }
 
-function spyOnWarnings() {
-  const warnings = vi.spyOn(process, 'emitWarning').mockReturnValue();
-  onTestFinished(() => warnings.mockRestore());
-  return () => warnings.mock.calls.map(([text]) => String(text));
-}
-
+const unknown = (meant: string) => ({ code: 'OPTION_UNKNOWN', context: { suggestion: meant } });
 const wrong = (value: unknown): never => value as never;
 
 test('of two writers that have found no entry, one wins', async () => {
@@ -64,7 +59,7 @@ test('a wrong value is refused at the call, and nothing is stored', async () => 
   const step = { put: 'a', value: '' };
   const calls: readonly (() => unknown)[] = [
     () => kv.txn({ if: [{ key: 'a' }], do: [step] }),
-    () => kv.txn({ if: [{ key: 'a', exists: wrong('false') }], do: [step] }),
+    () => kv.txn({ if: [{ key: 'a', exists: wrong('no') }], do: [step] }),
     () => kv.txn(wrong({ when: [{ key: 'a', exists: true }], do: [step] })),
     () => kv.txn({ if: wrong({ key: 'a', exists: true }), do: [step] }),
     () => kv.txn({ do: [step, wrong({ set: 'a' })] }),
@@ -84,24 +79,25 @@ test('a wrong value is refused at the call, and nothing is stored', async () => 
     () => kv.watch(wrong(['a'])).next(),
     () => kv.observe('a', { signal: wrong(new AbortController()) }).next(),
     () => kv.lease(wrong({})),
-    () => kv.grantLease(wrong(true)),
+    () => kv.grantLease(wrong(60)),
     () => kv.lock(wrong(undefined)),
     () =>
       kv.lock(
         'a',
         wrong(async () => {}),
       ),
-    () => kv.lock('a', { wait: Number.NaN }),
-    () => kv.lock('a', { ttl: 5, ttlMs: 5_000 }),
+    () => kv.lock('a', { waitMs: Number.NaN }),
+    () => kv.lock('a', { ttlMs: Infinity }),
     () => kv.lock('a', { value: wrong({}) }),
     () => kv.barrier(wrong({}), 1),
     () => kv.election(wrong(null)),
     () => kv.election('a').lead('', wrong(undefined)),
-    () => kv.once('a', wrong({}), async () => expect.unreachable()),
     () => kv.on(wrong('change'), () => {}),
     () => connectKv(wrong(undefined)),
     () => connectKv({ servers: wrong('a:1') }),
     () => connectKv(wrong({ servers: ['a:1'], tokenFile: 'token' })),
+    () => connectKv({ servers: ['http://a:1/store'] }),
+    () => connectKv({ servers: ['a:1'], token: 'secret', transport: wrong({ get() {}, post() {} }) }),
     () => connectEtcd({ endpoints: [wrong(2379)] }),
     () => connectEtcd({ endpoints: ['a:1'], tls: wrong({ caFile: 'ca.pem' }) }),
   ];
@@ -131,12 +127,31 @@ test('bytes arrive as they were given, and neither the writer nor a reader can c
   expect(values).toEqual(Array.from({ length: 5 }, () => '\u0007'.repeat(1_000)));
 });
 
-test('an unknown option gives a warning with the nearest name', async () => {
-  const warnings = spyOnWarnings();
+test('an unknown option is refused with the nearest name', async () => {
   const { kv } = start();
-  await kv.lock('a', wrong({ timeout: 5 }));
-  await kv.txn({ do: [wrong({ put: 'a', value: '', ttl: 5 })] });
-  expect(warnings()).toEqual([expect.stringMatching(/Did you mean timeoutMs/), expect.stringMatching(/no option ttl/)]);
+  await expect(kv.lock('a', wrong({ timeout: 5 }))).rejects.toMatchObject(unknown('timeoutMs'));
+  await expect(kv.lock('a', wrong({ wait: 0 }))).rejects.toMatchObject(unknown('waitMs'));
+  await expect(kv.put('a', '', wrong({ ttl: 5 }))).rejects.toMatchObject(unknown('ttlMs'));
+  expect(await kv.list({ prefix: '' })).toEqual([]);
+});
+
+test('a write with an unknown condition is refused, and the key keeps its value', async () => {
+  const { kv } = start();
+  await kv.put('a', 'kept');
+  const writes = [
+    () => kv.put('a', 'other', wrong({ ifAbsent: true })),
+    () => kv.delete('a', wrong({ revision: 1 })),
+    () => kv.txn({ do: [wrong({ put: 'a', value: 'other', ifAbsent: true })] }),
+    () => kv.txn(wrong({ unless: { key: 'a', exists: true }, do: [{ delete: 'a' }] })),
+    () => kv.txn({ if: [wrong({ key: 'a', exists: true, modRevision: 1 })], do: [{ delete: 'a' }] }),
+  ];
+  for (const write of writes) {
+    await expect(write(), `at ${write.toString()}`).rejects.toMatchObject({ code: 'OPTION_UNKNOWN' });
+  }
+  expect(await kv.get('a')).toMatchObject({ value: 'kept', version: 1 });
+
+  await kv.put('a', 'new', { ttlMs: 60_000, signal: undefined });
+  expect(await kv.get('a')).toMatchObject({ value: 'new' });
 });
 
 test('half of an emoji in a value is stored as Buffer does it, and refused in a key', async () => {
@@ -174,11 +189,8 @@ test('the options of reads and watches take effect', async () => {
 
 test('a key or a lease ends after its time to live', async () => {
   const { kv, clock } = start();
-  const warnings = spyOnWarnings();
   await kv.put('ms', '', { ttlMs: 1_500 });
-  await kv.put('seconds', '', { ttl: 4 });
-  await kv.put('seconds', '', { ttl: 4 });
-  expect(warnings()).toEqual([expect.stringContaining('the key will be deleted')]);
+  await kv.put('seconds', '', { ttlMs: 4_000 });
   await kv.put('lease', '', { lease: (await kv.grantLease({ ttlMs: 6_000 })).id });
   const lease = await kv.lease({ ttlMs: 3_000 });
   const lock = await kv.lock('l', { ttlMs: 30_000, value: 'me' });
@@ -191,7 +203,7 @@ test('a key or a lease ends after its time to live', async () => {
   expect(counts).toEqual([4, 3, 2, 1]);
   expect([lease.ttlMs, lease.isLost, entry?.value]).toEqual([3_000, false, 'me']);
   expect(await kv.renewLease(entry?.lease ?? 0n)).toBe(30);
-  await kv.put('permanent', '', { ttl: 0 });
+  await kv.put('permanent', '', { ttlMs: undefined });
   await clock.advance(2_000);
   expect(await kv.get('permanent')).toBeDefined();
 });
@@ -226,7 +238,7 @@ test('without a majority, each request ends with its timeoutMs or its signal', a
     (options) => kv.delete('a', options),
     (options) => kv.txn({}, options),
     (options) => kv.lease({ ...options, ttlMs: 1 }),
-    (options) => kv.grantLease(1, options),
+    (options) => kv.grantLease({ ...options, ttlMs: 1 }),
     (options) => kv.renewLease(1n, options),
     (options) => kv.revokeLease(1n, options),
     (options) => kv.leases(options),
@@ -318,13 +330,10 @@ test('a process whose key at a barrier is deleted does not wait for ever', async
   expect(await after(10, waiting)).toBe('KV_LEASE_LOST');
 });
 
-test('an opener throws the reason of its signal, and warns of a token that its transport replaces', () => {
-  const warnings = spyOnWarnings();
+test('an opener throws the reason of its signal', () => {
   const signal = AbortSignal.abort(new Error('enough'));
   expect(() => connectKv({ servers: ['127.0.0.1:1'], signal })).toThrow('enough');
   expect(() => connectEtcd({ endpoints: ['127.0.0.1:1'], signal })).toThrow('enough');
-  connectKv({ servers: ['127.0.0.1:1'], token: 'secret', transport: wrong({ post() {} }) });
-  expect(warnings()).toEqual([expect.stringContaining('option token')]);
 });
 
 test('releases that fail give one warning, and are repeated until the store responds', async () => {
@@ -345,7 +354,7 @@ test('releases that fail give one warning, and are repeated until the store resp
 test('the release of a lease that is gone is no failure, and close ends the repetitions', async () => {
   const logger = recordingLogger();
   const { kv, state, after, clock } = start({ logger });
-  const [gone, held] = [await kv.lease(600), await kv.lease(600)];
+  const [gone, held] = [await kv.lease({ ttlMs: 600_000 }), await kv.lease({ ttlMs: 600_000 })];
   await kv.revokeLease(gone.id);
   await gone.close();
   expect(logger.lines).toEqual([]);

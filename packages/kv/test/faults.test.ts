@@ -58,7 +58,7 @@ async function run({ seed, mistakes = {}, fastLeader = 1, resumesBehind = 1 }: R
   const work = async ({ kv, host }: Process, random: Random): Promise<void> => {
     for (;;) {
       try {
-        const lock = await kv.lock('job', { ttl: 2 });
+        const lock = await kv.lock('job', { ttlMs: 2_000 });
         count('locked');
         const until = host.clock.now() + below(random, 1_500);
         while (lock.isHeld && host.clock.now() < until) {

@@ -116,7 +116,7 @@ test('a release that keeps failing is reported, and lets the process end', async
   // The last timer lets the repetitions begin.
   const program = `
     import { connectKv } from '${new URL('../src/index.ts', import.meta.url).href}';
-    const lease = await connectKv({ servers: ['127.0.0.1:${(server.address() as AddressInfo).port}'] }).lease(600);
+    const lease = await connectKv({ servers: ['127.0.0.1:${(server.address() as AddressInfo).port}'] }).lease({ ttlMs: 600_000 });
     await lease.close();
     setTimeout(() => {}, 500);`;
   const args = ['--conditions=@grp/source', '--input-type=module', '--eval', program];

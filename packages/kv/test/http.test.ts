@@ -120,22 +120,6 @@ test('writes that come together stay below 1 MiB, the default limit of nginx', a
   expect(Math.max(...lengths)).toBeLessThanOrEqual(2 ** 20);
 });
 
-test('servers of earlier versions get each write alone', async () => {
-  const { service, machine } = oneServer();
-  const transport: KvTransport = {
-    async post(_server, path, body, { signal }) {
-      const name = path.slice('/v1/kv/'.length);
-      if (name === 'batch') throw new GrpError({ code: 'NODE_ROUTE_UNKNOWN', kind: 'not-found', message: 'no route' });
-      const json = JSON.parse(JSON.stringify(body)) as Parameters<typeof watchLines>[1];
-      return one(JSON.stringify(await answerKvRequest(service, { name, body: json }, { signal })));
-    },
-    get: async () => one('{}'),
-  };
-  await using kv = connectKv({ servers: ['old:1'], transport });
-  await Promise.all(['a', 'b', 'c'].map((key) => kv.put(key, 'x')));
-  expect(machine.state.store.revision).toBe(4);
-});
-
 test('a client cannot end leases, or hide a command in another one', async () => {
   const { service } = oneServer();
   const id = new Uint8Array(16).fill(1);
@@ -187,45 +171,39 @@ test('a watch continues without a gap or a double when its connection breaks', a
   expect(connections).toBeGreaterThan(1);
 });
 
-test.each([
-  ['this version', '{"signOfLifeMs":1500}', 3_500, 5_100],
-  ['an earlier version', '{}', 7_000, 14_100],
-])(
-  'a watch leaves a frozen server of %s, but neither a slow one nor a slow reader',
-  async (_, sign, slowMs, leftMs) => {
-    const world = createWorld<{ readonly clock: Clock }>({ seed: 1, start: ({ clock }) => ({ clock }) });
-    world.addNode('a');
-    const { clock } = world.node('a');
-    const asked: string[] = [];
-    let signEveryMs = slowMs;
-    const transport: KvTransport = {
-      async post(server, _path, _body, { signal }) {
-        asked.push(server);
-        return (async function* signs() {
-          for (let line = '{"revision":0,"events":[]}'; ; line = sign) {
-            yield `${line}\n`;
-            await sleep(clock, signEveryMs, signal);
-            signal.throwIfAborted();
-          }
-        })();
-      },
-      get: async () => one('{}'),
-    };
-    await using kv = connectKv({ servers: ['one:1', 'two:1'], transport, clock });
-    const watching = (async () => {
-      const changes = kv.watch({ prefix: '' }, { fromRevision: 1 });
-      while ((await changes.next()).done !== true) await sleep(clock, 30_000);
-    })();
-    await world.run(120_000);
-    expect(asked).toHaveLength(1);
-    signEveryMs = 3_600_000;
-    await world.run(slowMs + leftMs);
-    expect(new Set(asked)).toEqual(new Set(['one:1', 'two:1']));
-    await kv.close();
-    await world.run(100);
-    await watching;
-  },
-);
+test('a watch leaves a frozen server, but neither a slow one nor a slow reader', async () => {
+  const world = createWorld<{ readonly clock: Clock }>({ seed: 1, start: ({ clock }) => ({ clock }) });
+  world.addNode('a');
+  const { clock } = world.node('a');
+  const asked: string[] = [];
+  let signEveryMs = 3_500;
+  const transport: KvTransport = {
+    async post(server, _path, _body, { signal }) {
+      asked.push(server);
+      return (async function* signs() {
+        for (let line = '{"revision":0,"events":[]}'; ; line = '{"signOfLifeMs":1500}') {
+          yield `${line}\n`;
+          await sleep(clock, signEveryMs, signal);
+          signal.throwIfAborted();
+        }
+      })();
+    },
+    get: async () => one('{}'),
+  };
+  await using kv = connectKv({ servers: ['one:1', 'two:1'], transport, clock });
+  const watching = (async () => {
+    const changes = kv.watch({ prefix: '' }, { fromRevision: 1 });
+    while ((await changes.next()).done !== true) await sleep(clock, 30_000);
+  })();
+  await world.run(120_000);
+  expect(asked).toHaveLength(1);
+  signEveryMs = 3_600_000;
+  await world.run(3_500 + 5_100);
+  expect(new Set(asked)).toEqual(new Set(['one:1', 'two:1']));
+  await kv.close();
+  await world.run(100);
+  await watching;
+});
 
 test('close lets writes finish that have begun, but waits only 3 seconds for servers that are gone', async () => {
   const { service, machine } = oneServer();

@@ -10,7 +10,7 @@ import { memoryKv } from '../src/testing.ts';
 
 const tenant = new AsyncLocalStorage<string>();
 
-/** `kv` reaches the store with a latency of 10 ms, and `other` directly. */
+/** `kv` reaches the store with a latency of 10 ms (1 s for `leases`), and `other` directly. */
 function remoteStore() {
   const clock = new ManualClock();
   const other = memoryKv({ clock });
@@ -38,7 +38,7 @@ function remoteStore() {
       return server.watch(range, options);
     },
     timeToLive: (request) => server.timeToLive(request),
-    leases: () => server.leases(),
+    leases: () => sleep(clock, 1_000).then(() => server.leases()),
     closed: closed.signal,
     close: () => closed.abort(kvError('KV_CLOSED')),
   };
@@ -73,7 +73,6 @@ describe('close', () => {
     semaphore: (kv) => kv.semaphore('a', 2),
     campaign: (kv) => kv.election('a').campaign(''),
     lead: (kv) => kv.election('a').lead('', async () => expect.unreachable()),
-    once: (kv) => kv.once('a', { every: 60 }, async () => expect.unreachable()),
     barrier: (kv) => kv.barrier('a', 9),
   };
 
@@ -111,8 +110,8 @@ describe('close', () => {
   test('ends `lead` without an error if it refuses a call of the leader', async () => {
     const { kv, clock, after, keys } = remoteStore();
     const leading = kv.election('e').lead('', () => sleep(clock, 500).then(() => kv.put('late', '')));
-    const job = kv.once('a', { every: 60 }, () => sleep(clock, 1_000).then(() => false));
-    await after(100, Promise.all([leading, job]));
+    const slowCall = kv.leases();
+    await after(100, Promise.all([leading, slowCall]));
     expect(await after(1_000, Promise.all([kv.close(), leading]))).toEqual([undefined, undefined]);
     expect(await keys()).toEqual([]);
   });
@@ -128,24 +127,11 @@ describe('close', () => {
       await sleep(clock, 500);
       for (; !signal.aborted && refusals < 20_000; refusals++) await call(kv).catch(() => {});
     });
-    const job = kv.once('a', { every: 60 }, () => sleep(clock, 1_000).then(() => false));
-    await after(100, Promise.all([leading, job]));
+    const slowCall = kv.leases();
+    await after(100, Promise.all([leading, slowCall]));
     expect(await after(1_000, Promise.all([kv.close(), leading]))).toEqual([undefined, undefined]);
     expect(refusals).toBeLessThan(20_000);
     await expect(kv.get('late')).rejects.toMatchObject({ code: 'KV_CLOSED' }); // without a timer
-  });
-
-  test('gives a running job 3 seconds', async () => {
-    for (const [jobMs, outcome] of [
-      [1_000, true],
-      [60_000, 'KV_LOCK_LOST'],
-    ] as const) {
-      const { kv, clock, after } = remoteStore();
-      const job = kv.once('a', { every: 60 }, ({ signal }) => sleep(clock, jobMs, signal));
-      await after(100, job);
-      expect(await after(3_000, kv.close())).toBeUndefined();
-      expect(await after(0, job)).toBe(outcome);
-    }
   });
 });
 
@@ -186,7 +172,11 @@ describe('JSON.stringify', () => {
 
   test('writes each result, with the id of a lease as a string that the store accepts', async () => {
     await using kv = memoryKv();
-    const [granted, lease, lock] = [await kv.grantLease(60), await kv.lease(60), await kv.lock('e')];
+    const [granted, lease, lock] = [
+      await kv.grantLease({ ttlMs: 60_000 }),
+      await kv.lease({ ttlMs: 60_000 }),
+      await kv.lock('e'),
+    ];
     const id = String(granted.id);
     const fromRevision = await kv.put('a', 'b', { lease: granted.id });
     const entry = { key: 'a', value: 'b', lease: id };
@@ -243,7 +233,9 @@ describe('the async context', () => {
     const seen: Record<string, string | undefined> = {};
     const note = (name: string) => async () => void (seen[name] = tenant.getStore());
     const first = await kv.lock('job');
-    const job = tenant.run('a', () => kv.once('job', { every: 60 }, note('job')));
+    const stop = new AbortController();
+    const work = () => note('job')().then(() => stop.abort());
+    const job = tenant.run('a', () => kv.election('job').lead('', work, { signal: stop.signal }));
     await tenant.run('a', async () => {
       const lock = await kv.lock('held');
       lock.on('lost', note('listener'));
@@ -286,7 +278,6 @@ test('each call is traced once, without its inner requests', async () => {
   await kv.put('a', 'b', { ttlMs: 1_000 });
   await kv.get('a');
   await (await kv.lock('l')).close();
-  await kv.once('job', { every: 60 }, async () => {});
   await kv.barrier('b', 1);
-  expect(names).toEqual(['kv.put', 'kv.get', 'kv.lock', 'kv.lock.release', 'kv.once', 'kv.barrier']);
+  expect(names).toEqual(['kv.put', 'kv.get', 'kv.lock', 'kv.lock.release', 'kv.barrier']);
 });

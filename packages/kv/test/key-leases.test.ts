@@ -8,10 +8,9 @@ import { apply, clone, put } from './support.ts';
 
 const hour = { ttlMs: 3_600_000 };
 
-/** A store at format level 6, in which the key `session` has left one lease behind. By default, leases are scarce. */
+/** A store in which the key `session` has left one lease behind. By default, leases are scarce. */
 async function withFormerLease(leasesMax = 4) {
   const server = oneServer({ leasesMax });
-  server.servers.level = 6;
   await server.kv.put('session', 'ann', hour);
   const former = (await server.kv.get('session'))?.lease ?? 0n;
   await server.kv.put('session', 'ann', hour);
@@ -19,7 +18,7 @@ async function withFormerLease(leasesMax = 4) {
 }
 
 test('keys that are refreshed, replaced or deleted never use up the leases', async () => {
-  const { kv, clock, servers } = oneServer({ leasesMax: 20 });
+  const { kv, clock } = oneServer({ leasesMax: 20 });
   for (let round = 0; round < 30; round++) {
     await kv.put('session', 'ann', { ttlMs: 3_600_000 - 1_000 * round });
     await kv.put(`other/${round}`, 'bob', hour);
@@ -27,7 +26,6 @@ test('keys that are refreshed, replaced or deleted never use up the leases', asy
     await clock.advance(1);
   }
   await clock.advance(2_000);
-  expect(servers.level).toBe(6);
   expect(await kv.leases()).toContain((await kv.get('session'))?.lease);
   expect((await kv.leases()).length).toBeLessThan(10);
 });
@@ -41,36 +39,15 @@ test('a refreshed key ends at the time of its last put', async () => {
   expect([await kv.get('session'), await kv.leases()]).toEqual([undefined, []]);
 });
 
-test('the format level rises only when the leases are almost used up', async () => {
-  const { kv, clock, servers } = oneServer({ leasesMax: 100 });
-  for (let round = 0; round < 89; round++) await kv.put('session', 'ann', hour);
+test('leases are released only when half of them are in use', async () => {
+  const { kv, clock } = oneServer({ leasesMax: 100 });
+  for (let round = 0; round < 49; round++) await kv.put('session', 'ann', hour);
   await clock.advance(3_000);
-  expect([servers.level, (await kv.leases()).length]).toEqual([5, 89]);
+  expect(await kv.leases()).toHaveLength(49);
 
   await kv.put('session', 'ann', hour);
   await clock.advance(1);
-  expect(servers.level).toBe(6);
-});
-
-test('leases stay while a server cannot read the release, and go when it can', async () => {
-  const { kv, clock, servers } = oneServer({ leasesMax: 10 });
-  servers.areAllUpgraded = false;
-  for (let round = 0; round < 10; round++) await kv.put('session', 'ann', hour);
-  await clock.advance(1_000);
-  await expect(kv.put('session', 'ann', hour)).rejects.toMatchObject({ code: 'KV_LEASES_FULL' });
-  servers.areAllUpgraded = true;
-  await clock.advance(5_000);
-  expect((await kv.leases()).length).toBeLessThan(5);
-});
-
-test('a log without format levels keeps its leases, and its server does not spin', async () => {
-  const { kv, clock, log } = oneServer({ leasesMax: 10 });
-  Object.assign(log, { levels: undefined });
-  for (let round = 0; round < 10; round++) await kv.put('session', 'ann', hour);
-  const timers = clock.setCount;
-  await clock.advance(2_000);
-  expect(clock.setCount - timers).toBeLessThan(30);
-  expect(await kv.leases()).toHaveLength(10);
+  expect((await kv.leases()).length).toBeLessThan(49);
 });
 
 test('a key that gets a former lease while its release is on the way stays', async () => {
@@ -94,7 +71,7 @@ test('leases that a program has asked for, or has renewed, stay without keys', a
   expect(await kv.leases()).toEqual(expect.arrayContaining([id, former]));
 });
 
-test('while there are enough leases, a program can use a former one, also at level 6', async () => {
+test('while there are enough leases, a program can use a former one', async () => {
   const { kv, clock, former } = await withFormerLease(100);
   await clock.advance(60_000);
   await kv.put('other', 'bob', { lease: former });
@@ -104,7 +81,6 @@ test('while there are enough leases, a program can use a former one, also at lev
 test('a server that becomes the leader releases the leases of its snapshot', async () => {
   const { machine } = await withFormerLease();
   const next = oneServer({ leasesMax: 4 });
-  next.servers.level = 6;
   next.log.leading = false;
   clone(machine, next.machine);
   await next.clock.advance(3_000);
@@ -115,8 +91,7 @@ test('a server that becomes the leader releases the leases of its snapshot', asy
 });
 
 test('a put whose lease was released before its key came gets another one', async () => {
-  const { kv, log, machine, clock, servers } = oneServer({ leasesMax: 2 });
-  servers.level = 6;
+  const { kv, log, machine, clock } = oneServer({ leasesMax: 2 });
   let proposals = 0;
   log.propose = async (command) => {
     if (++proposals === 2) {

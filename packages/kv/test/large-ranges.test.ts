@@ -78,17 +78,14 @@ test('observe reads pages, too', async () => {
 test.each([{ limit: 1n }, { limit: 8n, keysOnly: true }, { minModRevision: 40n }, { limit: 2n, sortOrder: 2 }])(
   'a transaction counts only what its read returns, with %o',
   async (options) => {
-    const { service, servers } = filled();
+    const { service } = filled();
     const alone = await service.range(range('q/', { rangeEnd: utf8('q0'), ...options }));
     const reading = await service.execute(txn([], [queue(options)]));
-    expect([reading.value.responses[0]?.response.value, servers.level]).toEqual([alone.value, 5]);
+    expect(reading.value.responses[0]?.response.value).toEqual(alone.value);
 
     const writing = txn([], [queue(options), op(put('other', ''))]);
-    servers.areAllUpgraded = false;
-    await expect(service.execute(writing)).rejects.toMatchObject(tooLarge);
-    servers.areAllUpgraded = true;
     const { value } = await service.execute(writing, { timeoutMs: 1_000 });
-    expect([value.responses[0]?.response.value, servers.level]).toMatchObject([{ count: 40n }, 6]);
+    expect(value.responses[0]?.response.value).toMatchObject({ count: 40n });
   },
 );
 
@@ -99,23 +96,19 @@ test('a transaction of an etcd client counts only what its read returns', async 
   expect(machine.state.store.keyCount).toBe(39);
 });
 
-test('the format level rises only for a transaction that needs it', async () => {
-  const { service, servers } = filled();
-  const first = (limit: bigint, end: string) => txn([], [queue({ limit, rangeEnd: utf8(end) }), op(put('other', ''))]);
-  await service.execute(first(1n, 'q/02'), { timeoutMs: 1_000 });
-  await expect(service.execute(first(30n, 'q0'), { timeoutMs: 1_000 })).rejects.toMatchObject(tooLarge);
-  expect(servers.level).toBe(5);
+test('a transaction whose read returns too much is refused, although the read has a limit', async () => {
+  const request = txn([], [queue({ limit: 30n }), op(put('other', ''))]);
+  await expect(filled().service.execute(request, { timeoutMs: 1_000 })).rejects.toMatchObject(tooLarge);
 });
 
 test('a transaction counts the large entry that moves up after its deletion', async () => {
-  const { service, servers, machine } = filled();
-  servers.level = 6;
+  const { service, machine } = filled();
   apply(machine, put('q/01', 'x'.repeat(3_000)));
   await expect(service.execute(txn([], [op(del('q/00')), queue({ limit: 1n })]))).rejects.toMatchObject(tooLarge);
   expect(machine.state.store.keyCount).toBe(40);
 });
 
-test('a log entry without the mark counts its whole range, as earlier releases do', () => {
+test('a log entry without the mark counts its whole range', () => {
   const request = txn([], [queue({ limit: 1n }), op(put('other', ''))]);
   expect(() => apply(filled().machine, request)).toThrow(expect.objectContaining(tooLarge));
 });

@@ -6,10 +6,10 @@ import { expect, test } from 'vitest';
 
 test('a store forgets ended leases, also those that have lived through a garbage collection', async () => {
   const { kv, service } = memoryKv(new ManualClock());
-  const kept = await kv.lease(10);
+  const kept = await kv.lease({ ttlMs: 10_000 });
   const before = getEventListeners(service.closed, 'abort').length;
 
-  const leases = await Promise.all(Array.from({ length: 20 }, () => kv.lease(10)));
+  const leases = await Promise.all(Array.from({ length: 20 }, () => kv.lease({ ttlMs: 10_000 })));
   await collectGarbage();
   for (const lease of leases.slice(0, 10)) await lease.close();
   for (const lease of leases.slice(10)) lease.lose();

@@ -5,11 +5,9 @@ import { seededRandom } from '@grp/sim';
 import { expect, test } from 'vitest';
 import * as etcd from '../src/etcd/messages.ts';
 import { jsonOf, messageOfJson } from '../src/http/documents.ts';
-import * as log from '../src/log-messages.ts';
 import * as kv from '../src/messages.ts';
 import * as etcdSchemas from './gen/grp/kv/v1/etcd_pb.ts';
 import * as kvSchemas from './gen/grp/kv/v1/kv_pb.ts';
-import * as logSchemas from './gen/grp/kv/v1/log_pb.ts';
 
 const random = seededRandom('messages');
 const numbers = [0n, 1n, 127n, 128n, 2n ** 49n - 1n, 2n ** 49n, 2n ** 53n, 2n ** 63n - 1n];
@@ -43,8 +41,8 @@ function randomContent({ shape, empty }: Field<unknown>, depth: number): unknown
   return typeof empty === 'boolean' ? true : pick(['', 'Grüße']);
 }
 
-const tables = Object.entries({ ...kv, ...etcd, ...log }) as [string, Shape<object>][];
-const schemas = { ...kvSchemas, ...etcdSchemas, ...logSchemas } as unknown as Readonly<Record<string, DescMessage>>;
+const tables = Object.entries({ ...kv, ...etcd }) as [string, Shape<object>][];
+const schemas = { ...kvSchemas, ...etcdSchemas } as unknown as Readonly<Record<string, DescMessage>>;
 
 test.each(tables)('%s', (name, shape) => {
   const schema = schemas[`${name}Schema`] as DescMessage;

@@ -40,7 +40,7 @@ function open() {
 
 test('after a time without a leader, a lease has its whole time again', async () => {
   const { kv, world, leader } = open();
-  await kv.grantLease(10);
+  await kv.grantLease({ ttlMs: 10_000 });
   await world.run(1_000);
   leader.term = undefined;
   await world.run(30_000);
@@ -58,7 +58,7 @@ test('a lease has its whole time again after its leader was frozen, but ends if 
     await world.run(12_000);
     world.resume('a');
   };
-  await kv.grantLease(10);
+  await kv.grantLease({ ttlMs: 10_000 });
   await world.run(7_000);
   await freeze();
   await world.run(5_000);
@@ -118,7 +118,7 @@ test('who observes keys is told at the beginning that no majority runs, and ends
 
 test('a closed store renews no leases', async () => {
   const { kv, world } = open();
-  const lease = await kv.lease(60);
+  const lease = await kv.lease({ ttlMs: 60_000 });
   await kv.close();
   expect(lease.signal.reason).toMatchObject({ code: 'KV_CLOSED' });
   await world.run(1_000);

@@ -1,10 +1,10 @@
 import { once } from 'node:events';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { sleep } from '@grp/core';
-import { kvError, runCoordinator, type Kv, type KvLock, type LeaderContext } from '../src/index.ts';
+import { kvError, type Kv, type KvLock, type LeaderContext } from '../src/index.ts';
 import { Group } from './group.ts';
 
-const ttl = 5;
+const ttlMs = 5_000;
 
 function start(seed: number): { readonly group: Group; readonly kvs: readonly Kv[] } {
   const group = new Group({ seed });
@@ -29,10 +29,10 @@ function lostAt({ world }: Group, lock: KvLock): { at: number } {
 test('a holder that is cut off hears that the lock is lost before another has it', async () => {
   const { group, kvs } = start(1);
   const [a, b] = kvs as [Kv, Kv];
-  const lock = await settled(group, a.lock('job', { ttl }));
+  const lock = await settled(group, a.lock('job', { ttlMs }));
   const lost = lostAt(group, lock);
   group.cut('a');
-  const next = await settled(group, b.lock('job', { ttl }));
+  const next = await settled(group, b.lock('job', { ttlMs }));
   expect(lost.at).toBeLessThan(group.world.now);
   expect(lock.isHeld).toBe(false);
   expect(next.token).toBeGreaterThan(lock.token);
@@ -41,10 +41,10 @@ test('a holder that is cut off hears that the lock is lost before another has it
 test('a holder that stood still longer than its lease knows at once, and what it still writes is refused', async () => {
   const { group, kvs } = start(2);
   const [a, b] = kvs as [Kv, Kv];
-  const lock = await settled(group, a.lock('job', { ttl }));
+  const lock = await settled(group, a.lock('job', { ttlMs }));
   group.world.pause('a');
   group.elect();
-  const next = await settled(group, b.lock('job', { ttl }));
+  const next = await settled(group, b.lock('job', { ttlMs }));
   const steps = [{ put: 'result', value: 'late' }];
   group.world.resume('a');
   expect(lock.isHeld).toBe(false);
@@ -63,7 +63,7 @@ test('a holder counts the time of its lease from the request for it, also if the
     return result;
   };
   const openedAt = group.world.now;
-  const lock = await settled(group, kv.lock('job', { ttl: 10 }));
+  const lock = await settled(group, kv.lock('job', { ttlMs: 10_000 }));
   await group.world.run(6_500); // the first renewal began after 3.3 s, and its response came after 6.3 s
   group.cut('a');
   await group.world.runUntil(() => !lock.isHeld, { withinMs: 60_000 });
@@ -73,24 +73,24 @@ test('a holder counts the time of its lease from the request for it, also if the
 test('a clock that jumps by an hour neither ends a lock nor keeps one', async () => {
   const { group, kvs } = start(3);
   const [a, b] = kvs as [Kv, Kv];
-  const lock = await settled(group, a.lock('job', { ttl }));
-  const next = b.lock('job', { ttl });
+  const lock = await settled(group, a.lock('job', { ttlMs }));
+  const next = b.lock('job', { ttlMs });
   for (const jumpMs of [3_600_000, -7_200_000]) {
     for (const name of group.names) group.world.setClock(name, { jumpMs });
-    await group.world.run(3 * ttl * 1_000);
+    await group.world.run(3 * ttlMs);
     expect(lock.isHeld).toBe(true);
   }
   group.world.crash('a');
   group.elect();
   const startedAt = group.world.now;
   await settled(group, next);
-  expect(group.world.now - startedAt).toBeLessThan((ttl + 2) * 1_000);
+  expect(group.world.now - startedAt).toBeLessThan(ttlMs + 2_000);
 });
 
 test('whoever revokes the lease of a lock ends the lock', async () => {
   const { group, kvs } = start(4);
   const [a, b] = kvs as [Kv, Kv];
-  const lock = await settled(group, a.lock('job', { ttl: 60 }));
+  const lock = await settled(group, a.lock('job', { ttlMs: 60_000 }));
   await settled(group, b.delete(lock.key));
   await group.world.run(500);
   expect(lock.signal.aborted).toBe(true);
@@ -100,15 +100,15 @@ test('locks, elections and barriers do not mind other keys below their names', a
   const { group, kvs } = start(16);
   const [a, b] = kvs as [Kv, Kv];
   for (const key of ['orders/limit', 'orders/beef']) await settled(group, a.put(key, '10'));
-  await settled(group, a.lock('orders/7', { ttl }));
-  const outer = await settled(group, a.lock('orders', { ttl, wait: 0 }));
-  await expect(settled(group, b.lock('orders', { ttl, wait: 0 }))).rejects.toMatchObject({ code: 'KV_LOCK_TAKEN' });
-  const next = b.semaphore('orders', 2, { ttl, wait: 0 });
+  await settled(group, a.lock('orders/7', { ttlMs }));
+  const outer = await settled(group, a.lock('orders', { ttlMs, waitMs: 0 }));
+  await expect(settled(group, b.lock('orders', { ttlMs, waitMs: 0 }))).rejects.toMatchObject({ code: 'KV_LOCK_TAKEN' });
+  const next = b.semaphore('orders', 2, { ttlMs, waitMs: 0 });
   expect((await settled(group, next)).isHeld).toBe(true);
   expect((await settled(group, b.election('orders').leader()))?.key).toBe(outer.key);
   let passed = 0;
-  void a.barrier('gate', 2, { ttl }).then(() => passed++);
-  await settled(group, a.lock('gate/1', { ttl }));
+  void a.barrier('gate', 2, { ttlMs }).then(() => passed++);
+  await settled(group, a.lock('gate/1', { ttlMs }));
   await group.world.run(500);
   expect(passed).toBe(0);
 });
@@ -127,8 +127,8 @@ test('who waits for a lock or follows an election continues after missing many c
   void (async () => {
     for await (const leader of b.election('job').observe()) seen.push(leader?.value);
   })();
-  const first = await settled(group, a.election('job').campaign('a', { ttl }));
-  const next = b.election('job').campaign('b', { ttl });
+  const first = await settled(group, a.election('job').campaign('a', { ttlMs }));
+  const next = b.election('job').campaign('b', { ttlMs });
   await group.world.run(500);
   await settled(group, first.release());
   expect((await settled(group, next)).isHeld).toBe(true);
@@ -174,8 +174,8 @@ test('who observes keys gets their state at once and after each change, also aft
 test('nobody holds a lock after all its keys were deleted', async () => {
   const { group, kvs } = start(17);
   const [a, b, c] = kvs as [Kv, Kv, Kv];
-  const lock = await settled(group, a.lock('job', { ttl }));
-  const waiting = Promise.allSettled([b, c].map((kv) => kv.lock('job', { ttl })));
+  const lock = await settled(group, a.lock('job', { ttlMs }));
+  const waiting = Promise.allSettled([b, c].map((kv) => kv.lock('job', { ttlMs })));
   await group.world.run(500);
   await settled(group, a.delete({ prefix: 'job/' }));
   for (const result of await settled(group, waiting)) {
@@ -187,14 +187,14 @@ test('nobody holds a lock after all its keys were deleted', async () => {
 test('a lock that is waited for can be given up, by a signal or after a time', async () => {
   const { group, kvs } = start(5);
   const [a, b] = kvs as [Kv, Kv];
-  const lock = await settled(group, a.lock('job', { ttl }));
-  for (const wait of [0, 3]) {
+  const lock = await settled(group, a.lock('job', { ttlMs }));
+  for (const waitMs of [0, 3_000]) {
     const startedAt = group.world.now;
-    await expect(settled(group, b.lock('job', { ttl, wait }))).rejects.toMatchObject({ code: 'KV_LOCK_TAKEN' });
-    expect(group.world.now - startedAt).toBeLessThan((wait + 1) * 1_000);
+    await expect(settled(group, b.lock('job', { ttlMs, waitMs }))).rejects.toMatchObject({ code: 'KV_LOCK_TAKEN' });
+    expect(group.world.now - startedAt).toBeLessThan(waitMs + 1_000);
   }
   const waiting = new AbortController();
-  const given = b.lock('job', { ttl, signal: waiting.signal });
+  const given = b.lock('job', { ttlMs, signal: waiting.signal });
   await group.world.run(500);
   waiting.abort(new Error('enough'));
   await expect(settled(group, given)).rejects.toThrow('enough');
@@ -206,7 +206,7 @@ test('a semaphore has as many holders as it has permits', async () => {
   const { group, kvs } = start(6);
   const held = new Set<KvLock>();
   const taken = kvs.map(async (kv) => {
-    const lock = await kv.semaphore('downloads', 2, { ttl });
+    const lock = await kv.semaphore('downloads', 2, { ttlMs });
     held.add(lock);
     return lock;
   });
@@ -224,7 +224,6 @@ test('numbers that are none, and values that are neither text nor bytes, are ref
   const wrong: readonly Promise<unknown>[] = [
     kv.semaphore('downloads', 0),
     kv.barrier('begin', Number.NaN),
-    kv.lock('job', { ttl: Infinity }),
     kv.get('a', { revision: 1.5 }),
     kv.put('a', 5 as never),
     kv.txn({ do: [{ put: 'a', value: { b: 1 } as never }] }),
@@ -241,8 +240,8 @@ test('an election has one leader, everybody sees it, and the next one leads afte
   void (async () => {
     for await (const leader of c.election('worker').observe()) seen.push(leader?.value);
   })();
-  const first = await settled(group, a.election('worker').campaign('a', { ttl }));
-  const second = b.election('worker').campaign('b', { ttl });
+  const first = await settled(group, a.election('worker').campaign('a', { ttlMs }));
+  const second = b.election('worker').campaign('b', { ttlMs });
   await settled(group, first.setValue('a, busy'));
   await group.world.run(500);
   await settled(group, first.release());
@@ -258,7 +257,7 @@ test('a process leads again after it was cut off, and stops when it is told to o
   const led: string[] = [];
   const until = ({ signal }: LeaderContext): Promise<unknown> => once(signal, 'abort');
   const lead = (kv: Kv, name: string, signal?: AbortSignal): Promise<void> =>
-    kv.election('worker').lead(name, (context) => (led.push(name), until(context)), { ttl, signal });
+    kv.election('worker').lead(name, (context) => (led.push(name), until(context)), { ttlMs, signal });
   const stop = new AbortController();
   const ofA = lead(a, 'a', stop.signal);
   await group.world.run(2_000);
@@ -280,102 +279,11 @@ test('a process leads again after it was cut off, and stops when it is told to o
   await expect(settled(group, failing)).rejects.toThrow('no mail server');
 });
 
-test('a job that three processes want to run is run once, by another one if it fails', async () => {
-  const { group, kvs } = start(8);
-  const runs: string[] = [];
-  const runAll = () =>
-    Promise.allSettled(
-      kvs.map((kv, at) =>
-        kv.once('report', { every: 60, ttl }, async () => {
-          runs.push(`${at}`);
-          if (runs.length === 1) throw new Error('the first one fails');
-        }),
-      ),
-    );
-  const results = await settled(group, runAll());
-  expect(runs).toHaveLength(2);
-  expect(results.filter(({ status }) => status === 'rejected')).toHaveLength(1);
-  await settled(group, runAll());
-  expect(runs).toHaveLength(2);
-  await group.world.run(65_000);
-  await settled(group, runAll());
-  expect(runs).toHaveLength(3);
-});
-
-/** Calls the job on all processes at once, every minute, and returns the minutes in which it ran. */
-async function minutesOf(group: Group, jobMs: number, between: () => void = () => {}): Promise<readonly number[]> {
-  const runs: number[] = [];
-  const begin = group.world.now;
-  for (let minute = 0; minute < 3; minute++) {
-    for (const name of group.names) {
-      const { host, kv } = group.world.node(name);
-      const job = async (): Promise<void> => {
-        runs.push(minute);
-        await sleep(host.clock, jobMs);
-      };
-      kv.once('report', { every: 50, ttl }, job).catch(() => {});
-    }
-    await group.world.run(begin + minute * 60_000 + 45_000 - group.world.now);
-    between();
-    await group.world.run(begin + (minute + 1) * 60_000 - group.world.now);
-  }
-  return runs;
-}
-
-test('a job runs each time, however long it takes', async () => {
-  expect(await minutesOf(start(11).group, 15_000)).toEqual([0, 1, 2]);
-  expect(await minutesOf(start(12).group, 55_000)).toEqual([0, 1, 2]);
-});
-
-test('a job that is still running when it is due again leaves out this time', async () => {
-  expect(await minutesOf(start(13).group, 70_000)).toEqual([0, 2]);
-});
-
-test('a job runs each time, also if all servers restart in between', async () => {
-  const { group } = start(14);
-  const restartAll = (): void => {
-    for (const name of group.names) group.world.restart(name);
-  };
-  expect(await minutesOf(group, 1_000, restartAll)).toEqual([0, 1, 2]);
-});
-
-test('a job waits for a lock or a term of its own process, and warns if that takes long', async () => {
-  const { group, kvs } = start(15);
-  const [a] = kvs as [Kv];
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
-  const job = async (): Promise<void> => {};
-  for (const take of [() => a.lock('report', { ttl }), () => a.election('report').campaign('a', { ttl })]) {
-    const held = await settled(group, take());
-    await expect(settled(group, a.once('report', { every: 60, ttl, wait: 1 }, job))).rejects.toMatchObject({
-      code: 'KV_LOCK_TAKEN',
-    });
-    const waiting = a.once('report', { every: 1, ttl }, job);
-    await group.world.run(9_000);
-    expect(warn).not.toHaveBeenCalled();
-    await group.world.run(2_000);
-    expect(warn).toHaveBeenCalledExactlyOnceWith(expect.any(String), { type: 'GrpWarning', code: 'KV_NAME_HELD' });
-    await settled(group, held.release());
-    expect(await settled(group, waiting)).toBe(true);
-    await group.world.run(5_000);
-    warn.mockClear();
-  }
-});
-
-test('a job says at once that its own process leads an election of its name', async () => {
-  const { group, kvs } = start(15);
-  const [a] = kvs as [Kv];
-  const stop = new AbortController();
-  const work = () => a.once('report', { every: 60, ttl }, async () => {});
-  const leading = a.election('report').lead('a', work, { ttl, signal: stop.signal });
-  await expect(settled(group, leading)).rejects.toMatchObject({ code: 'KV_NAME_HELD' });
-});
-
 test('numbers can be given as text or bigint', async () => {
   const { group, kvs } = start(16);
   const [a] = kvs as [Kv];
   const calls = async (as: (value: number | bigint) => never): Promise<void> => {
-    const { id } = await a.grantLease(as(60));
+    const { id } = await a.grantLease({ ttlMs: as(60_000) });
     const revision = await a.put('n/1', 'one', { lease: as(id) });
     await a.txn({ do: [{ put: 'n/2', value: '', lease: as(id) }] });
     expect(await a.list({ prefix: 'n/' }, { limit: as(1) })).toMatchObject([{ key: 'n/1', lease: id }]);
@@ -383,7 +291,7 @@ test('numbers can be given as text or bigint', async () => {
     expect(await a.txn({ if: [{ key: 'n/1', revision: as(revision) }] })).toMatchObject({ succeeded: true });
     for await (const { changes } of a.watch('n/1', { fromRevision: as(revision) })) if (changes.length > 0) break;
     const permits = [await a.semaphore('s', as(2)), await a.semaphore('s', as(2))];
-    await expect(a.semaphore('s', as(2), { wait: 0 })).rejects.toMatchObject({ code: 'KV_LOCK_TAKEN' });
+    await expect(a.semaphore('s', as(2), { waitMs: 0 })).rejects.toMatchObject({ code: 'KV_LOCK_TAKEN' });
     for (const permit of permits) await permit.release();
     await a.barrier('b', as(1));
     expect(await a.renewLease(as(id))).toBe(60);
@@ -398,7 +306,7 @@ test('a barrier opens when all are there, also for those who hear late that it d
   const { group, kvs } = start(9);
   const [a, b, c] = kvs as [Kv, Kv, Kv];
   let passed = 0;
-  const wait = (kv: Kv) => kv.barrier('begin', 3, { ttl: 60 }).then(() => passed++);
+  const wait = (kv: Kv) => kv.barrier('begin', 3, { ttlMs: 60_000 }).then(() => passed++);
   const first = [wait(a), wait(b)];
   await group.world.run(5_000);
   expect(passed).toBe(0);
@@ -409,16 +317,4 @@ test('a barrier opens when all are there, also for those who hear late that it d
   await settled(group, Promise.all(first));
   expect(passed).toBe(3);
   expect(await settled(group, a.list({ prefix: 'begin/' }))).toEqual([]);
-});
-
-test('node-cron gets true from one process for each run of a task, although clocks differ', async () => {
-  const { group, kvs } = start(10);
-  for (const run of ['backup@1', 'backup@2']) {
-    const asked = Promise.all(kvs.map((kv) => runCoordinator(kv).shouldRun(run, 30_000)));
-    expect((await settled(group, asked)).filter(Boolean)).toHaveLength(1);
-    const { now } = group.world;
-    await group.world.runUntil(() => group.world.now >= now + 60_000, { withinMs: 61_000 });
-    const late = runCoordinator(kvs[2] as Kv).shouldRun(run, 30_000);
-    expect(await settled(group, late), 'the clock of this host is a minute slow').toBe(false);
-  }
 });

@@ -10,7 +10,6 @@ import {
   answerKvRequest,
   connectKv,
   Kv,
-  kvError,
   KvMachine,
   KvService,
   linesOf,
@@ -30,9 +29,6 @@ function connected(config: Partial<KvServiceConfig> = {}) {
   const service = new KvService({ machine, clock, log, config });
   const net = {
     streams: new Set<AbortController>(),
-    isOld: false,
-    /** The whole response to the next watch. */
-    nextResponse: '',
     delayMs: () => 0,
     bytesPerSecond: Infinity,
     watchRequests: 0,
@@ -52,13 +48,6 @@ function connected(config: Partial<KvServiceConfig> = {}) {
     signal.throwIfAborted();
     if (name !== 'watch') {
       yield JSON.stringify(name === 'status' ? {} : await answerKvRequest(service, { name, body }, {}));
-      return;
-    }
-    if (net.isOld && 'watches' in body) throw kvError('KV_REQUEST_INVALID');
-    const { nextResponse } = net;
-    net.nextResponse = '';
-    if (nextResponse !== '') {
-      yield nextResponse;
       return;
     }
 
@@ -112,7 +101,7 @@ function revisionsOf({ changes }: KvChanges): number[] {
 }
 
 test.each(Array.from({ length: scaled(12) }, (_, at) => at + 1))(
-  'watches miss and repeat nothing while others come and go, streams break, and servers change their release (seed %i)',
+  'watches miss and repeat nothing while others come and go, and streams break (seed %i)',
   async (seed) => {
     const world = createWorld<{ readonly clock: Clock; readonly random: Random }>({
       seed,
@@ -134,7 +123,6 @@ test.each(Array.from({ length: scaled(12) }, (_, at) => at + 1))(
       }
       if (draw(10) === 0) watches.splice(draw(watches.length + 1), 1)[0]?.end();
       if (draw(30) === 0) [...net.streams][draw(net.streams.size + 1)]?.abort();
-      net.isOld = seed % 3 === 0 && step > 400 && step < 450;
       await clock.advance(draw(20));
     }
     await clock.advance(8_000);
@@ -159,18 +147,6 @@ test('1,000 watches that begin one by one share a few streams, and a change is s
   await settle();
   expect(watches.map(({ seen }) => seen)).toEqual(watches.map(() => [revision]));
   expect(net.bytes).toBeLessThan(30_000);
-});
-
-test('watches that had a stream each at an older server share one after its upgrade', async () => {
-  const { clock, net, follow } = connected();
-  net.isOld = true;
-  for (let count = 0; count < 10; count++) follow(`${count}`);
-  await settle();
-  expect(net.streams.size).toBe(10);
-
-  net.isOld = false;
-  await clock.advance(61_000);
-  expect(net.streams.size).toBe(1);
 });
 
 test('a watch that nobody reads leaves its stream, holds up no other, and continues without a gap', async () => {
@@ -322,21 +298,6 @@ test.each([[[]], [[null]], ['a'], [Array.from({ length: 20_001 }, () => ({}))]])
   },
 );
 
-test('watchLines also serves a backend without a replica, until that is closed', async () => {
-  const { clock, kv, put } = connected();
-  const lines = watchLines(kv.backend, { key: 'YQ==' }, { clock });
-  expect((await lines.next()).value).toBe('{"revision":1,"events":[]}\n');
-  await put('a');
-  expect(JSON.parse((await lines.next()).value ?? '')).toMatchObject({
-    revision: 2,
-    events: [{ kv: { key: 'YQ==' } }],
-  });
-
-  const last = lines.next();
-  await kv.close();
-  expect((await last).done).toBe(true);
-});
-
 test('quiet watches take no more memory after 10,000 heartbeats', async () => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
@@ -423,16 +384,6 @@ test('a write whose timeout passes in the queue is never sent, but the release o
     undefined,
     undefined,
   ]);
-});
-
-test('a watch gets no old changes if an older server loses its leader before the watch has begun', async () => {
-  const { clock, net, kv, put } = connected();
-  await put('a');
-  net.nextResponse = '{"signOfLifeMs":1500}\n';
-  const first = kv.watch('a').next();
-  await clock.advance(1_000);
-  const revision = await put('a');
-  expect((await first).value?.revision).toBe(revision);
 });
 
 test('a stream on which bytes arrive is not silent, however long one change takes', async () => {

@@ -8,7 +8,7 @@
  */
 export type { RunReport } from './engine/run.ts';
 export { simProtocols, type ScenarioOptions, type SimProtocol } from './protocols.ts';
-export { levels, runLevel, runLevelSync, type Level } from './gms/levels/index.ts';
+export { levels, runLevel, type Level } from './gms/levels/index.ts';
 export type { Divergence, LabReport, WorkerReport } from './gms/levels/divergence.ts';
 export { parsePlan, type Plan, type Step } from './engine/plan.ts';
 export {
@@ -54,8 +54,6 @@ export {
   /** @deprecated Import it from `@grp/lab/runs`. */
   DfsRun,
   /** @deprecated Import it from `@grp/lab/runs`. */
-  dfsScenarios,
-  /** @deprecated Import it from `@grp/lab/runs`. */
   flappingRun,
   /** @deprecated Import it from `@grp/lab/runs`. */
   gmsChaosKinds,
@@ -67,10 +65,6 @@ export {
   gmsPort,
   /** @deprecated Import it from `@grp/lab/runs`. */
   GmsRun,
-  /** @deprecated Import it from `@grp/lab/runs`. */
-  gmsScenarios,
-  /** @deprecated Import it from `@grp/lab/runs`. */
-  hintRun,
   /** @deprecated Import it from `@grp/lab/runs`. */
   Incarnations,
   /** @deprecated Import it from `@grp/lab/runs`. */
@@ -86,8 +80,6 @@ export {
   /** @deprecated Import it from `@grp/lab/runs`. */
   liveNames,
   /** @deprecated Import it from `@grp/lab/runs`. */
-  massKillRun,
-  /** @deprecated Import it from `@grp/lab/runs`. */
   partitionRaftRun,
   /** @deprecated Import it from `@grp/lab/runs`. */
   partitionRun,
@@ -102,20 +94,6 @@ export {
   /** @deprecated Import it from `@grp/lab/runs`. */
   RaftRun,
   /** @deprecated Import it from `@grp/lab/runs`. */
-  raftScenarios,
-  /** @deprecated Import it from `@grp/lab/runs`. */
-  restartRun,
-  /** @deprecated Import it from `@grp/lab/runs`. */
-  runDfsScenario,
-  /** @deprecated Import it from `@grp/lab/runs`. */
-  runGmsScenario,
-  /** @deprecated Import it from `@grp/lab/runs`. */
-  runRaftScenario,
-  /** @deprecated Import it from `@grp/lab/runs`. */
-  runSwimScenario,
-  /** @deprecated Import it from `@grp/lab/runs`. */
-  skewRun,
-  /** @deprecated Import it from `@grp/lab/runs`. */
   smallLimits,
   /** @deprecated Import it from `@grp/lab/runs`. */
   steadyRaftRun,
@@ -125,8 +103,6 @@ export {
   swimPort,
   /** @deprecated Import it from `@grp/lab/runs`. */
   SwimRun,
-  /** @deprecated Import it from `@grp/lab/runs`. */
-  swimScenarios,
   /** @deprecated Import it from `@grp/lab/runs`. */
   transferRun,
   /** @deprecated Import it from `@grp/lab/runs`. */
@@ -146,8 +122,6 @@ export {
   /** @deprecated Import it from `@grp/lab/runs`. */
   type DfsRunReport,
   /** @deprecated Import it from `@grp/lab/runs`. */
-  type DfsScenario,
-  /** @deprecated Import it from `@grp/lab/runs`. */
   type DfsScenarioOptions,
   /** @deprecated Import it from `@grp/lab/runs`. */
   type FlappingOptions,
@@ -157,8 +131,6 @@ export {
   type GmsClusterOptions,
   /** @deprecated Import it from `@grp/lab/runs`. */
   type GmsRunOptions,
-  /** @deprecated Import it from `@grp/lab/runs`. */
-  type GmsScenario,
   /** @deprecated Import it from `@grp/lab/runs`. */
   type Observation,
   /** @deprecated Import it from `@grp/lab/runs`. */
@@ -170,8 +142,6 @@ export {
   /** @deprecated Import it from `@grp/lab/runs`. */
   type RaftRunReport,
   /** @deprecated Import it from `@grp/lab/runs`. */
-  type RaftScenario,
-  /** @deprecated Import it from `@grp/lab/runs`. */
   type RaftScenarioOptions,
   /** @deprecated Import it from `@grp/lab/runs`. */
   type SwimChecker,
@@ -181,8 +151,6 @@ export {
   type SwimRunOptions,
   /** @deprecated Import it from `@grp/lab/runs`. */
   type SwimRunReport,
-  /** @deprecated Import it from `@grp/lab/runs`. */
-  type SwimScenario,
   /** @deprecated Import it from `@grp/lab/runs`. */
   type Violation,
 } from './runs.ts';

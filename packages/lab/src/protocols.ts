@@ -6,6 +6,7 @@
 //
 // To add a scenario, add it to its table. The first one in a table is the default.
 import type { Millis } from '@grp/core';
+import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
 import type { TraceOptions } from '@grp/sim';
 import { chooseLayout, dfsChaosRun, dfsReadsRun, type DfsChaosKind } from './dfs/chaos.ts';
 import type { RunOptions, RunReport } from './engine/run.ts';
@@ -41,14 +42,14 @@ export interface SimProtocol {
 }
 
 type TimedRunOptions = RunOptions & Pick<ScenarioOptions, 'seed' | 'durationMs'>;
-type Scenarios<Name extends string = string> = Readonly<Record<Name, (options: TimedRunOptions) => RunReport>>;
+type Scenarios = Readonly<Record<string, (options: TimedRunOptions) => RunReport>>;
 
 /** Returns how many rounds of `eachMs` fit into `durationMs`, rounded and at least 1. */
 const timesIn = (durationMs: Millis, eachMs: Millis): number => Math.max(1, Math.round(durationMs / eachMs));
 
 const ofSwim = {
   chaos: swim.chaosRun,
-  kill: (options) => swim.killRun({ ...options, kills: timesIn(options.durationMs, 10_000) }),
+  kill: ({ durationMs, ...options }) => swim.killRun({ ...options, kills: timesIn(durationMs, 10_000) }),
   flap(options) {
     const illCount = Math.max(1, Math.floor(options.nodeCount * 0.3));
     return swim.flappingRun({ ...options, illCount, stoppedMs: 8_000, runningMs: 500 });
@@ -136,46 +137,31 @@ const ofDfs = {
   repair: (options) => dfsWith({ ...manyFiles, ...options }, 'wipe', 'rot', 'disk', 'crash', 'master'),
 } satisfies Scenarios;
 
-/** The name of a scenario of SWIM. */
-export type SwimScenario = keyof typeof ofSwim;
-/** The name of a scenario of the multicast group (gms). */
-export type GmsScenario = keyof typeof ofGms;
-export type OrderingScenario = keyof typeof ofOrdering;
-/** The name of a scenario of Raft. */
-export type RaftScenario = keyof typeof ofRaft;
-/** The name of a scenario of the file store. */
-export type DfsScenario = keyof typeof ofDfs;
+const scenarioChecks: OptionChecks<ScenarioOptions> = {
+  seed: required(is.number()),
+  nodeCount: required(is.whole({ min: 1 })),
+  loss: is.number({ min: 0, max: 1 }),
+  durationMs: required(is.duration),
+  trace: is.anything, // `createWorld` checks it
+};
 
-/** Returns a function that runs a scenario from this table by name. */
-function runner<Name extends string>(
-  scenarios: Scenarios<Name>,
-): (scenario: Name, options: ScenarioOptions) => RunReport {
-  return (scenario, { loss = 0, ...options }) => scenarios[scenario]({ ...options, network: { loss } });
+function protocolOf(scenarios: Scenarios): SimProtocol {
+  const names = Object.keys(scenarios);
+  return {
+    scenarios: names,
+    run(name, given) {
+      checkValue('protocol.run', 'scenario', name, is.oneOf(...names));
+      const { loss = 0, ...options } = checkOptions('protocol.run', given, scenarioChecks);
+      return (scenarios[name] as Scenarios[string])({ ...options, network: { loss } });
+    },
+  };
 }
 
-/** Runs a scenario of SWIM under all checkers. The same options give the same report, including the trace hash. */
-export const runSwimScenario = runner(ofSwim);
-/** Like `runSwimScenario`, but for the multicast group (gms). */
-export const runGmsScenario = runner(ofGms);
-/** Like `runSwimScenario`, but for a group of `@grp/ordering`. */
-export const runOrderingScenario = runner(ofOrdering);
-/** Like `runSwimScenario`, but for Raft. */
-export const runRaftScenario = runner(ofRaft);
-/** Like `runSwimScenario`, but for the file store. */
-export const runDfsScenario = runner(ofDfs);
-
-/** The scenarios of SWIM, in the order in which help lists them. */
-export const swimScenarios = Object.keys(ofSwim) as readonly SwimScenario[];
-/** The scenarios of the multicast group (gms), in the order in which help lists them. */
-export const gmsScenarios = Object.keys(ofGms) as readonly GmsScenario[];
-/** The scenarios of Raft, in the order in which help lists them. */
-export const raftScenarios = Object.keys(ofRaft) as readonly RaftScenario[];
-/** The scenarios of the file store, in the order in which help lists them. */
-export const dfsScenarios = Object.keys(ofDfs) as readonly DfsScenario[];
-
 /** Every protocol that can be simulated, by the name that `grp sim run` takes. */
-export const simProtocols: Readonly<Record<string, SimProtocol>> = Object.fromEntries(
-  Object.entries({ swim: ofSwim, gms: ofGms, ordering: ofOrdering, raft: ofRaft, dfs: ofDfs }).map(
-    ([name, scenarios]) => [name, { scenarios: Object.keys(scenarios), run: runner(scenarios as Scenarios) }],
-  ),
-);
+export const simProtocols: Readonly<Record<string, SimProtocol>> = {
+  swim: protocolOf(ofSwim),
+  gms: protocolOf(ofGms),
+  ordering: protocolOf(ofOrdering),
+  raft: protocolOf(ofRaft),
+  dfs: protocolOf(ofDfs),
+};

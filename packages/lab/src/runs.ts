@@ -8,8 +8,8 @@ export { Accuracy, Agreement, Completeness, Incarnations, LeaveIsNotDeath, Quiet
 export { crashBounds, turbulentBounds } from './swim/checkers.ts';
 export type { CompletenessBounds, SwimChecker, Violation } from './swim/checkers.ts';
 export { SwimRun, type SwimRunOptions, type SwimRunReport } from './swim/run.ts';
-export { chaosKinds, chaosRun, flappingRun, hintRun, killRun, leaveRun, massKillRun } from './swim/scenarios.ts';
-export { partitionRun, restartRun, skewRun, steadyRun } from './swim/scenarios.ts';
+export { chaosKinds, chaosRun, flappingRun, killRun, leaveRun } from './swim/scenarios.ts';
+export { partitionRun, steadyRun } from './swim/scenarios.ts';
 export type { ChaosKind, ChaosRunOptions, FlappingOptions } from './swim/scenarios.ts';
 export {
   createSwimCluster,
@@ -26,8 +26,4 @@ export { createGmsCluster, gmsPort, GmsMember, type GmsClusterOptions } from './
 export { gmsChaosKinds, gmsChaosRun, GmsRun, type GmsChaosKind, type GmsRunOptions } from './gms/run.ts';
 export { dfsChaosKinds, dfsChaosRun, type DfsChaosKind, type DfsChaosOptions } from './dfs/chaos.ts';
 export { DfsRun, type DfsRunOptions, type DfsRunReport } from './dfs/run.ts';
-export { runSwimScenario, swimScenarios, type SwimScenario } from './protocols.ts';
-export { gmsScenarios, runGmsScenario, type GmsScenario } from './protocols.ts';
-export { raftScenarios, runRaftScenario, type RaftScenario } from './protocols.ts';
-export { dfsScenarios, runDfsScenario, type DfsScenario } from './protocols.ts';
 export type { ScenarioOptions as DfsScenarioOptions, ScenarioOptions as RaftScenarioOptions } from './protocols.ts';

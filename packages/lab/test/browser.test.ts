@@ -7,12 +7,12 @@ import { promisify } from 'node:util';
 import { createContext, runInContext } from 'node:vm';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { runSwimScenario } from '../src/runs.ts';
+import { swim } from './support/protocols.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-lab-'));
 const run = { seed: 42, nodeCount: 5, loss: 0.1, durationMs: 20_000 };
 const scenarios = ['chaos', 'kill'] as const;
-const wanted = scenarios.map((scenario) => runSwimScenario(scenario, run).traceHash);
+const wanted = scenarios.map((scenario) => swim.run(scenario, run).traceHash);
 const browser = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome'].find(
   (command) => spawnSync(command, ['--version']).status === 0,
 );
@@ -23,8 +23,8 @@ beforeAll(async () => {
   const entry = join(folder, 'page.ts');
   writeFileSync(
     entry,
-    `import { runSwimScenario } from ${JSON.stringify(source)};
-globalThis.hashes = ${JSON.stringify(scenarios)}.map((scenario) => runSwimScenario(scenario, ${JSON.stringify(run)}).traceHash);`,
+    `import { simProtocols } from ${JSON.stringify(source)};
+globalThis.hashes = ${JSON.stringify(scenarios)}.map((scenario) => simProtocols.swim.run(scenario, ${JSON.stringify(run)}).traceHash);`,
   );
   await build({
     entryPoints: [entry],

@@ -1,15 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import {
-  hintRun,
-  killRun,
-  leaveRun,
-  massKillRun,
-  partitionRun,
-  restartRun,
-  skewRun,
-  steadyRun,
-  SwimRun,
-} from '../src/runs.ts';
+import { killRun, leaveRun, partitionRun, steadyRun, SwimRun } from '../src/runs.ts';
+import { hintRun, massKillRun, restartRun, skewRun } from './support/swim-scenarios.ts';
 
 describe.each([5, 10, 30])('a member of %i is killed', (nodeCount) => {
   test.each([0, 0.25])('loss %d: in the first list within 5 s, in all within 6 s', (loss) => {

@@ -2,7 +2,8 @@ import { WriteAttempts } from '@grp/dfs/protocol';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { classicRun } from './support/classic-store.ts';
 import { dfsChaosRun, type DfsChaosKind } from '../src/dfs/chaos.ts';
-import { runDfsScenario, simProtocols } from '../src/protocols.ts';
+import { simProtocols } from '../src/protocols.ts';
+import { dfs } from './support/protocols.ts';
 
 const durationMs = 3_000;
 
@@ -26,7 +27,7 @@ test('late copies of writes outlast tiny tables, and take effect twice only with
 
 test('the same seed gives the same run', () => {
   const options = { seed: 7, nodeCount: 6, durationMs };
-  expect(runDfsScenario('chaos', options).traceHash).toBe(runDfsScenario('chaos', options).traceHash);
+  expect(dfs.run('chaos', options).traceHash).toBe(dfs.run('chaos', options).traceHash);
 });
 
 type Options = Omit<Parameters<typeof dfsChaosRun>[0], 'seed' | 'durationMs'> & {
@@ -84,7 +85,7 @@ test('a drop may commit late, although all replicas have become corrupt since it
 });
 
 test('a small file is repaired from the log if its only replica is corrupt', () => {
-  expect(runDfsScenario('repair', { seed: 412, nodeCount: 6, durationMs: 15_000 }).violations).toEqual([]);
+  expect(dfs.run('repair', { seed: 412, nodeCount: 6, durationMs: 15_000 }).violations).toEqual([]);
 });
 
 test('the faults destroy all replicas of some versions, and the store reports just these', () => {

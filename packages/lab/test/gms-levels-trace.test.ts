@@ -4,7 +4,7 @@ import {
   levels,
   parsePlan,
   parseRecording,
-  runLevelSync,
+  runLevel,
   type LabRecording,
   type LabScenario,
   type Plan,
@@ -22,8 +22,8 @@ function draw(events: readonly SpaceTimeEvent[], options: Parameters<typeof draw
   );
 }
 
-describe('the space-time diagram', () => {
-  const { events } = runLevelSync(crash.plan, 'gms2', crash.seed);
+describe('the space-time diagram', async () => {
+  const { events } = await runLevel(crash.plan, 'gms2', crash.seed);
 
   test('gms2-crash under gms2, until the survivors have their view', () => {
     const lines = draw(events.filter(({ at }) => at < 150));
@@ -53,9 +53,9 @@ describe('the space-time diagram', () => {
     expect(spaceTimeLegend(false)).toMatch(/lost/);
   });
 
-  test('shows lost messages, and leaves acknowledgements out', () => {
+  test('shows lost messages, and leaves acknowledgements out', async () => {
     const loss = labScenarios.find(({ name }) => name === 'gms4-takeover') as LabScenario;
-    const text = draw(runLevelSync(loss.plan, 'gms4', loss.seed).events).join('\n');
+    const text = draw((await runLevel(loss.plan, 'gms4', loss.seed)).events).join('\n');
     expect(text).toContain('●─n1-3──────────✕───────────────✕───────────────▶');
     expect(text).toContain('── loss 25 %');
     expect(text).not.toContain('ack');
@@ -73,15 +73,15 @@ describe('the space-time diagram', () => {
   });
 });
 
-describe('recordings', () => {
+describe('recordings', async () => {
   const { plan, seed, name: scenario } = crash;
-  const { traceHash } = runLevelSync(plan, 'gms2', seed);
+  const { traceHash } = await runLevel(plan, 'gms2', seed);
   const recording: LabRecording = { schema: 'grp.lab.recording/1', scenario, level: 'gms2', seed, plan, traceHash };
 
-  test('survive JSON, and give the same hash again', () => {
+  test('survive JSON, and give the same hash again', async () => {
     const read = parseRecording(JSON.parse(JSON.stringify(recording))) as LabRecording;
     expect(read).toEqual(recording);
-    expect(runLevelSync(read.plan, read.level, read.seed).traceHash).toBe(traceHash);
+    expect((await runLevel(read.plan, read.level, read.seed)).traceHash).toBe(traceHash);
   });
 
   test('every plan of the table is one', () => {
@@ -110,7 +110,7 @@ describe('recordings', () => {
     expect(parseRecording(value)).toEqual(expect.stringContaining(problem));
   });
 
-  test('steps about nodes that are not there do nothing', () => {
+  test('steps about nodes that are not there do nothing', async () => {
     const steps = [
       { type: 'crash', at: 1, node: 'n9' },
       { type: 'multicast', at: 1, node: 'n9', count: 1, everyMs: 1 },
@@ -121,11 +121,11 @@ describe('recordings', () => {
       { type: 'crash-after-sends', at: 1, node: 'n9', sends: 1 },
     ];
     const strange = parsePlan({ ...plan, steps }) as Plan;
-    expect(runLevelSync(strange, 'gms3', 1).violations).toEqual([]);
+    expect((await runLevel(strange, 'gms3', 1)).violations).toEqual([]);
   });
 });
 
-test('partitions, pauses and their ends are steps too', () => {
+test('partitions, pauses and their ends are steps too', async () => {
   const plan = parsePlan({
     founders: 3,
     settleMs: 500,
@@ -139,7 +139,7 @@ test('partitions, pauses and their ends are steps too', () => {
       { type: 'heal', at: 150 },
     ],
   }) as Plan;
-  const { violations, divergence } = runLevelSync(plan, 'gms3', 1);
+  const { violations, divergence } = await runLevel(plan, 'gms3', 1);
   expect(divergence?.sentence).toContain('lost');
   expect(violations.length).toBeGreaterThan(0);
 });

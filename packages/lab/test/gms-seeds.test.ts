@@ -3,7 +3,8 @@ import { scaled } from '@grp/testkit/long';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { GmsMember } from '../src/gms/cluster.ts';
 import { GmsRun } from '../src/gms/run.ts';
-import { gmsChaosRun, gmsScenarios, runGmsScenario } from '../src/runs.ts';
+import { gmsChaosRun } from '../src/runs.ts';
+import { gms } from './support/protocols.ts';
 
 // Ring 2: whole members over @grp/link and the simulated network, at 10 % loss with duplication and reordering.
 const network = { loss: 0.1, duplication: 0.05, reorder: 0.1 };
@@ -33,23 +34,23 @@ test.each(['agreed', 'safe'] as const)('%s: chaos breaks no property of group co
 
 test('groups of one to four members empty full queues, and keep a member that pauses just below the timeout', () => {
   for (let seed = 1; seed <= scaled(8); seed++) {
-    const { violations } = runGmsScenario('limits', { seed, nodeCount: 4, durationMs: 4_000 });
+    const { violations } = gms.run('limits', { seed, nodeCount: 4, durationMs: 4_000 });
     expect(violations, `seed ${seed}`).toEqual([]);
   }
 });
 
-test.each(gmsScenarios)('the scenario %s runs by name, and twice the same', (scenario) => {
+test.each(gms.scenarios)('the scenario %s runs by name, and twice the same', (scenario) => {
   const options = { seed: 7, nodeCount: 5, durationMs: 3_000, loss: 0.02 };
-  const first = runGmsScenario(scenario, options);
+  const first = gms.run(scenario, options);
   expect(first.violations).toEqual([]);
-  expect(runGmsScenario(scenario, options).traceHash).toBe(first.traceHash);
+  expect(gms.run(scenario, options).traceHash).toBe(first.traceHash);
 });
 
 test.each([
   { seed: 2_043, who: 'leader' },
   { seed: 190, who: 'follower' },
 ])('the others serve in time beside a slow $who, although all lines lose packets', ({ seed }) => {
-  expect(runGmsScenario('slow', { seed, nodeCount: 5, durationMs: 10_000, loss: 0.1 }).violations).toEqual([]);
+  expect(gms.run('slow', { seed, nodeCount: 5, durationMs: 10_000, loss: 0.1 }).violations).toEqual([]);
 });
 
 test.each([
@@ -59,7 +60,7 @@ test.each([
 ] as const)('in the scenario %s, a group of three loses a member and recovers', (scenario, fault) => {
   let count = 0;
   for (let seed = 1; seed <= scaled(4); seed++) {
-    const { violations, faults } = runGmsScenario(scenario, { seed, nodeCount: 3, durationMs: 6_000 });
+    const { violations, faults } = gms.run(scenario, { seed, nodeCount: 3, durationMs: 6_000 });
     expect(violations, `seed ${seed}`).toEqual([]);
     count += faults?.[fault] ?? 0;
   }
@@ -78,7 +79,7 @@ test('a group of three can spare no member while its view changes', () => {
 test('a group of three recovers if one member is excluded while the leave of another stays unconfirmed', () => {
   // In this seed, n2 begins to leave, and n3 is excluded. Then n1 accepts a view that adds n3 again, and loses its link
   // to n2 before that view is installed.
-  const report = runGmsScenario('chaos', { seed: 184, nodeCount: 3, durationMs: 20_000 });
+  const report = gms.run('chaos', { seed: 184, nodeCount: 3, durationMs: 20_000 });
   expect(report).toMatchObject({ violations: [], counts: { 'declared-dead': 1 } });
 });
 

@@ -24,7 +24,7 @@ class KvRun extends Run<Process, RaftEvent | LeaseEvent> implements LeaseTarget 
   readonly servers = nodeNames(3);
   readonly #group: RaftGroup;
   readonly #history: OperationHistory;
-  protected readonly checkers = [leaseExcludesOthers()];
+  protected override readonly checkers = [leaseExcludesOthers()];
 
   constructor(seed: number) {
     super();

@@ -6,11 +6,11 @@ import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { dfsReadsRun } from '../src/dfs/chaos.ts';
 import { leaseExcludesOthers, type LeaseEvent } from '../src/raft/lease-checker.ts';
-import { runDfsScenario, runRaftScenario } from '../src/runs.ts';
+import { dfs, raft } from './support/protocols.ts';
 
 test('while a server of a raft group believes in its lease, no other one leads, and its copy is complete', () => {
   const broken = Array.from({ length: scaled(30) }, (_, index) => {
-    const { violations } = runRaftScenario('lease', { seed: index + 1, nodeCount: 3, durationMs: 5_000 });
+    const { violations } = raft.run('lease', { seed: index + 1, nodeCount: 3, durationMs: 5_000 });
     return violations.map((violation) => ({ seed: index + 1, ...violation }));
   });
   expect(broken.flat()).toEqual([]);
@@ -18,7 +18,7 @@ test('while a server of a raft group believes in its lease, no other one leads, 
 
 test('a read of a file contains every write that was acknowledged before it', () => {
   for (const seed of [1, 2]) {
-    const { violations, counts } = runDfsScenario('lease', { seed, nodeCount: 4, durationMs: 3_000 });
+    const { violations, counts } = dfs.run('lease', { seed, nodeCount: 4, durationMs: 3_000 });
     expect({ seed, violations }).toEqual({ seed, violations: [] });
     expect(counts['leader-changes']).toBeGreaterThan(2);
   }

@@ -3,14 +3,14 @@ import type { GroupEvent } from '@grp/sim/checkers';
 import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { orderingSteps, sequencerSteps } from '../src/ordering/scenarios.ts';
-import { runOrderingScenario, type OrderingScenario } from '../src/protocols.ts';
 import { runTextbookIsis } from './support/textbook-isis.ts';
 import { deliveredOrReported, uniformViews } from '../src/ordering/run.ts';
+import { ordering } from './support/protocols.ts';
 
 const faults = ['crash', 'leave', 'join', 'exclude.false', 'pause', 'partition', 'drop.loss', 'duplicate', 'reorder'];
 
 // The soak has ten thousand seeds of each; `npm run soak -- seeds ordering`.
-test.each<[OrderingScenario, number, readonly string[]]>([
+test.each<[string, number, readonly string[]]>([
   ['chaos', 60, [...faults, 'flush', 'resend', 'gap']],
   ['crash', 30, ['crash', 'exit', 'flush']],
   ['join', 30, ['join', 'flush']],
@@ -30,7 +30,7 @@ test.each<[OrderingScenario, number, readonly string[]]>([
     to: scaled(seedCount),
     repeatEvery: 20,
     run: (seed) =>
-      runOrderingScenario(scenario, {
+      ordering.run(scenario, {
         seed,
         nodeCount: 3 + (seed % 5),
         durationMs: scenario.endsWith('step') ? 500 : 1_500,

@@ -2,7 +2,8 @@
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { isLong, scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
-import { raftChaosKinds, raftChaosRun, raftScenarios, runRaftScenario } from '../src/runs.ts';
+import { raftChaosKinds, raftChaosRun } from '../src/runs.ts';
+import { raft } from './support/protocols.ts';
 
 const replay = (scenario: string, nodeCount: number) => (seed: number) =>
   `npm run grp -- sim run raft --seed ${seed} --scenario ${scenario} --nodes ${nodeCount} --duration 8000ms`;
@@ -47,22 +48,22 @@ describe.each(raftChaosKinds)('chaos with nothing but %s', (kind) => {
   });
 });
 
-test.each(raftScenarios)('the scenario %s, as the command line runs it', async (scenario) => {
-  const run = (seed: number) => runRaftScenario(scenario, { seed, nodeCount: 3, loss: 0.02, durationMs: 8_000 });
+test.each(raft.scenarios)('the scenario %s, as the command line runs it', async (scenario) => {
+  const run = (seed: number) => raft.run(scenario, { seed, nodeCount: 3, loss: 0.02, durationMs: 8_000 });
   const report = await runSeeds({ from: 1, to: scaled(3), run, repeatEvery: 3, replay: replay(scenario, 3) });
   assertSeeds(report);
   expect(report.seedCount).toBe(scaled(3));
 });
 
 test('a client that seldom asks opens its session at the leader that a follower names', () => {
-  const { violations } = runRaftScenario('lease', { seed: 5_379, nodeCount: 5, durationMs: 15_000 });
+  const { violations } = raft.run('lease', { seed: 5_379, nodeCount: 5, durationMs: 15_000 });
   expect(violations).toEqual([]);
 });
 
 test.each(isLong ? [3, 5] : [3])(
   '%i servers, default timings: the next write after a leader’s death comes within 250 ms, at most 500',
   (n) => {
-    const { violations, figures } = runRaftScenario('kill', { seed: 7, nodeCount: n, durationMs: 40_000 });
+    const { violations, figures } = raft.run('kill', { seed: 7, nodeCount: n, durationMs: 40_000 });
     expect(violations).toEqual([]);
     expect(figures['gapCount']).toBeGreaterThan(15);
     expect(figures['gapMedianMs']).toBeLessThanOrEqual(250);
@@ -71,7 +72,7 @@ test.each(isLong ? [3, 5] : [3])(
 );
 
 test.runIf(isLong)('a handover on request: writes stop for 30 ms at most', () => {
-  const { violations, figures } = runRaftScenario('transfer', { seed: 7, nodeCount: 5, durationMs: 30_000 });
+  const { violations, figures } = raft.run('transfer', { seed: 7, nodeCount: 5, durationMs: 30_000 });
   expect(violations).toEqual([]);
   expect(figures['gapMaxMs']).toBeLessThanOrEqual(30);
 });

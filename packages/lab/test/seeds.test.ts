@@ -2,9 +2,10 @@
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
-import { chaosKinds, chaosRun, runSwimScenario, swimScenarios, type SwimScenario } from '../src/runs.ts';
+import { chaosKinds, chaosRun } from '../src/runs.ts';
+import { swim } from './support/protocols.ts';
 
-function replay(scenario: SwimScenario, nodeCount: number) {
+function replay(scenario: string, nodeCount: number) {
   return (seed: number): string =>
     `npm run grp -- sim run swim --seed ${seed} --scenario ${scenario} --nodes ${nodeCount}`;
 }
@@ -45,8 +46,8 @@ test.each(chaosKinds)('chaos with nothing but %s', async (kind) => {
   expect(report.seedCount).toBe(scaled(8));
 });
 
-test.each(swimScenarios)('the scenario %s, as the command line runs it', async (scenario) => {
-  const run = (seed: number) => runSwimScenario(scenario, { seed, nodeCount: 6, loss: 0.1, durationMs: 30_000 });
+test.each(swim.scenarios)('the scenario %s, as the command line runs it', async (scenario) => {
+  const run = (seed: number) => swim.run(scenario, { seed, nodeCount: 6, loss: 0.1, durationMs: 30_000 });
   const report = await runSeeds({ from: 1, to: scaled(8), run, repeatEvery: 8, replay: replay(scenario, 6) });
   assertSeeds(report);
   expect(report.seedCount).toBe(scaled(8));

@@ -219,7 +219,7 @@ const turnsOf = (turns: number, size: number, count: number) =>
 const ofPairs = await turnsOf(1, 2, messages); // this also warms up
 const ofGroups = await turnsOf(Number(values.turns), clients, Math.ceil(messages / 20));
 stopIrc?.();
-await tracker.stop();
+await tracker.close();
 await network.close();
 const pairs = Object.values(ofPairs).flatMap((turns) => turns.map(({ all }) => all));
 const group = Object.values(ofGroups).map((turns) => medianTurn(turns, ({ all }) => all.p50Us));

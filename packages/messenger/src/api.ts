@@ -255,8 +255,6 @@ export interface Messenger<Message = string> extends Listenable<MessengerEvent<M
   metrics(): MessengerMetrics;
   /** Reports the metrics to the tracker, leaves all groups, and closes the messenger. Idempotent. */
   close(options?: StopOptions): Promise<void>;
-  /** @deprecated Use `close`. */
-  stop(options?: StopOptions): Promise<void>;
 }
 
 /** A detailed snapshot of one group, as `Messenger.group` returns it. Despite its name, it is not a member list. */

@@ -49,7 +49,7 @@ import {
   type Report,
 } from '@grp/core/edge';
 import { fromUtf8, utf8 } from '@grp/core/wire';
-import { createLinks, type Links, type RefusingTransport } from '@grp/link';
+import { createLinks, type Links, type RefusingTransport } from '@grp/link/portable';
 import { LinkDriver } from '@grp/link/internal';
 import {
   createTrackerClient,
@@ -418,10 +418,6 @@ class MessengerNode implements Messenger<unknown> {
     await this.#ending.end(() => this.#stop(checked));
   }
 
-  stop(options?: StopOptions): Promise<void> {
-    return this.close(options);
-  }
-
   /** Shuts down. It first waits up to `drainMs` until all members have acknowledged this member's messages. */
   async #stop({ reason = '', drainMs = linkCloseMs }: StopOptions): Promise<void> {
     const all = [...this.#groups.values()];
@@ -549,11 +545,7 @@ class MessengerNode implements Messenger<unknown> {
   #onSettings({ group: name, order, isis = false }: GroupInfo): void {
     const group = this.#groups.get(foldName(name));
     if (group === undefined || (group.group === name && group.order === order && group.isIsis === isis)) return;
-
     this.#renew(group);
-    // Trackers up to version 0.5.0 send the view first. In that case, the new state needs it now.
-    const joined = this.tracker.group(name);
-    if (joined?.view.members.some(({ id }) => id === group.self) === true) groups.setView(this.#getOrOpenGroup(joined));
   }
 
   /**

@@ -31,7 +31,7 @@ import {
   secret,
   type OptionChecks,
 } from '@grp/core/edge';
-import { sealTransport } from '@grp/link';
+import { sealTransport } from '@grp/link/portable';
 import { followName, nodeCrypto, storedSeed, tlsStreams, type TlsClientOptions } from '@grp/tracker/node';
 import { nodeAead, resolveSeeds } from '@grp/transport-udp';
 import { chooseHostAddress, isWildcard, openDatagrams } from '@grp/transport-udp/internal';

@@ -29,7 +29,7 @@
 // until the application sets another view, which starts the flush over. PROTOCOL.md has the details.
 import type { Address, NodeId } from '@grp/core';
 import type { OrderingMember, OrderingView } from './api.ts';
-import { addOtherViews, fallbackCut, hasMissedView, isBaseAmbiguous, type GivenState } from './merge.ts';
+import { addOtherViews, hasMissedView, isBaseAmbiguous, type GivenState } from './merge.ts';
 import type { FlushMessage, Message, MessageOf, PrepareMessage, RoundBody, SenderCut } from './messages.ts';
 import { holdRound, type HeldRound, type SenderLog } from './orders.ts';
 import { fits } from './receiving.ts';
@@ -122,11 +122,6 @@ export function askAgain(state: MemberState, only?: Address): void {
     .filter((peer, index) => !responded.has(index + 1) && (only === undefined || peer === only))
     .filter((peer) => !isUnderWay(state, peer, isLike(message)));
   transmit(state, to, message);
-
-  // When a split group reunites, PREPARE has the extra field `otherViews` (merge.ts), and releases up to 0.4.0 drop
-  // such a message. So after a few retries, the silent members also get the cut without that field.
-  const fallback = fallbackCut(state);
-  if (fallback !== undefined) transmit(state, to, fallback);
 }
 
 /**
@@ -224,7 +219,6 @@ function onResponse(state: MemberState, target: OrderingView, rank: number, resp
     const computed = decideCut(state, target, reports);
     const prepare = able.size === members.length ? { ...computed, isSequenced: true } : computed;
     state.flush.cut = prepare;
-    state.flush.cutAtRetry = state.flush.retryCount; // `fallbackCut` counts the retries from here
     transmit(state, othersOf(target), prepare);
     onPrepare(state, target, prepare);
   } else {

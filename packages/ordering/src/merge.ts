@@ -18,12 +18,6 @@ import { digestOf } from './terms.ts';
  */
 const knownMembersMax = 1_024;
 
-/**
- * Releases up to 0.4.0 drop a cut that has `otherViews`. After this many retries, the leader also sends the cut without
- * that field.
- */
-const mergeRetriesMax = 5;
-
 /** The state that a member has reported to the leader, and the member's rank (its index) in the next view. */
 export interface GivenState {
   readonly rank: number;
@@ -139,10 +133,4 @@ export function hasMissedView(state: MemberState, { otherViews }: PrepareMessage
   if (otherViews === undefined) return false;
   const known = sharedTags(state);
   return otherViews.some((tag) => !known.includes(tag));
-}
-
-/** Returns the cut in the form that older releases can read, if it is time to send that (see `mergeRetriesMax`). */
-export function fallbackCut({ flush: { cut, retryCount, cutAtRetry } }: MemberState): PrepareMessage | undefined {
-  const isDue = cut?.otherViews !== undefined && retryCount - cutAtRetry >= mergeRetriesMax;
-  return isDue ? { ...cut, otherViews: undefined } : undefined;
 }

@@ -449,11 +449,6 @@ export class FlushState {
   readonly ready = new Map<number, number>();
   /** The cut that the leader has sent. */
   cut: PrepareMessage | undefined;
-  /**
-   * The value of `retryCount` when the cut was first sent. Releases up to 0.4.0 drop a cut that lists the tags of other
-   * views. So a few retries later, the members that have not responded also get the cut without the tags.
-   */
-  cutAtRetry = 0;
   /** The leader has told the members to install the view. */
   isInstalled = false;
 }

@@ -1,8 +1,7 @@
 // Detects members that are configured differently. During a view change (flush.ts), members send each other their
 // "terms": a summary of the member list and the settings that they use for the new view.
 //
-// A difference is reported to the application, but does not stop the view change. Some differences are harmless, and
-// members that run release 0.2.0 send no terms at all.
+// A difference is reported to the application, but does not stop the view change. Some differences are harmless.
 import type { Address } from '@grp/core';
 import { crc32, utf8 } from '@grp/core/wire';
 import type { OrderingView } from './api.ts';

@@ -47,10 +47,7 @@ describe.each([
     expect(freshIn(hand, 4)).toEqual(['b4 merged', 'c4']);
   });
 
-  test.each([
-    ['a member that has lost the cut twice still reports its gap', 2, ['a4 merged', 'b4 merged', 'c4']],
-    ['members of release 0.4.0, which drop that cut, get one that they can read', 7, ['a4 merged', 'c4']],
-  ])('%s', (__, losses, expected) => {
+  test.each([2, 7])('a member that has lost the cut %i times still reports its gap', (losses) => {
     const hand = split();
     hand.view(4, 'abc');
     for (let count = 0; count < losses; count++) {
@@ -59,7 +56,10 @@ describe.each([
       hand.wait(200);
     }
     hand.flow();
-    expect([freshIn(hand, 4), hand.installed['b']]).toEqual([expected, [1, 3, 4]]);
+    expect([freshIn(hand, 4), hand.installed['b']]).toEqual([
+      ['a4 merged', 'b4 merged', 'c4'],
+      [1, 3, 4],
+    ]);
   });
 
   test('two views with one number are not mixed', () => {

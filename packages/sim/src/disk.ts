@@ -13,8 +13,8 @@
 // Time and random choices come from the world, the simulation that the host belongs to. Its `Engine` holds the virtual
 // time and the queue of scheduled events, and its "trace" is the record of what has happened.
 import { chance, below, type Disk, type Random, type Millis } from '@grp/core';
+import { checkOptions, is, type OptionChecks } from '@grp/core/edge';
 import { withResolvers } from '@grp/core/compat';
-import { warnOfUnknown } from './warnings.ts';
 import { drawDelay, type Delay } from './random.ts';
 import type { Engine } from './engine.ts';
 import { diskError } from './errors.ts';
@@ -42,7 +42,17 @@ interface DiskOptions {
   readonly settings: DiskSettings;
 }
 
-const faultNames = ['readError', 'writeError', 'syncError', 'lostSync', 'rot', 'slowMs', 'hang', 'full'] as const;
+const probability = is.number({ min: 0, max: 1 });
+const faultChecks: OptionChecks<DiskFaults> = {
+  readError: probability,
+  writeError: probability,
+  syncError: probability,
+  lostSync: probability,
+  rot: probability,
+  slowMs: is.duration,
+  hang: is.boolean,
+  full: is.boolean,
+};
 
 /** The disk of one host. It outlives the host's processes. */
 export class SimDisk implements DiskControl {
@@ -61,8 +71,8 @@ export class SimDisk implements DiskControl {
     this.#options = options;
   }
 
-  setFaults(faults: DiskFaults): void {
-    warnOfUnknown('disk.setFaults', faults, faultNames);
+  setFaults(given: DiskFaults): void {
+    const faults = checkOptions('disk.setFaults', given, faultChecks);
     const { engine, owner } = this.#options;
     this.#faults = faults;
     if (Object.keys(faults).length > 0) engine.trace.text('disk-fault', engine.now, owner, JSON.stringify(faults));

@@ -6,7 +6,8 @@
 //
 // The ready-made checkers are in checkers/.
 import { defined, type Millis } from '@grp/core';
-import { warnOfNothingChecked, warnOfUnknown } from './warnings.ts';
+import { checkOptions, is } from '@grp/core/edge';
+import { warnOfNothingChecked } from './warnings.ts';
 
 /** A breach of a property, as reported by a checker. */
 export interface Violation {
@@ -78,8 +79,10 @@ export class History<Event> {
   #count = 0;
 
   constructor(options: HistoryOptions<Event> = {}) {
-    warnOfUnknown('History', options, ['checkers', 'keepMax']);
-    const { checkers = [], keepMax = 100_000 } = options;
+    const { checkers = [], keepMax = 100_000 } = checkOptions('History', options, {
+      checkers: is.listOf(is.objectWith('observe', 'finish')),
+      keepMax: is.whole({ max: Infinity }),
+    });
     this.#checkers = checkers;
     this.#keepMax = keepMax;
   }

@@ -23,7 +23,7 @@ import {
   type Millis,
   type Transport,
 } from '@grp/core';
-import { warnOfUnknown } from './warnings.ts';
+import { checkOptions, is } from '@grp/core/edge';
 import { drawDelay } from './random.ts';
 import type { Engine, Task } from './engine.ts';
 import { Links, type LinkSettings, type Pair } from './links.ts';
@@ -331,8 +331,7 @@ export function networkControl(engine: Engine, network: Network): OwnControl {
   const indices = (names: string | readonly string[] | undefined): readonly number[] | undefined =>
     names === undefined ? undefined : select(names).map((host) => host.index);
   const setCuts = (pair: PairNames, { isCut }: { readonly isCut: boolean }): void => {
-    warnOfUnknown(isCut ? 'network.cut' : 'network.mend', pair, ['from', 'to']);
-    const { from, to } = pair;
+    const { from, to } = checkOptions(isCut ? 'network.cut' : 'network.mend', pair, pairChecks);
     for (const source of select(from)) {
       for (const target of select(to)) if (source !== target) network.setCut({ from: source, to: target }, isCut);
     }
@@ -359,8 +358,7 @@ export function networkControl(engine: Engine, network: Network): OwnControl {
       engine.trace.world('heal');
     },
     set(settings, pair = {}) {
-      warnOfUnknown('network.set', pair, ['from', 'to']);
-      const { from, to } = pair;
+      const { from, to } = checkOptions('network.set', pair, pairChecks);
       network.links.set(settings, { from: indices(from), to: indices(to) });
       engine.trace.world('network');
     },
@@ -371,6 +369,9 @@ export function networkControl(engine: Engine, network: Network): OwnControl {
     reaches: (from, to) => network.reachable(byName(from), byName(to)),
   };
 }
+
+const namesCheck = is.either(is.string, is.listOf(is.string));
+const pairChecks = { from: namesCheck, to: namesCheck };
 
 /** Limits of a simulated transport. */
 export interface TransportOptions {
@@ -393,8 +394,10 @@ export function openTransport(
   proc: SimProcess,
   options: TransportOptions = {},
 ): Transport {
-  warnOfUnknown('host.transport', options, ['maxPayloadBytes', 'socketBufferBytes']);
-  const { maxPayloadBytes = 1_400, socketBufferBytes = 212_992 } = options;
+  const { maxPayloadBytes = 1_400, socketBufferBytes = 212_992 } = checkOptions('host.transport', options, {
+    maxPayloadBytes: is.whole({ max: Infinity }),
+    socketBufferBytes: is.whole({ max: Infinity }),
+  });
   const { engine } = proc;
   const { trace } = engine;
   if (endpoint.socket !== undefined) throw simError('SIM_PORT_IN_USE', { context: { address: endpoint.address } });

@@ -1,5 +1,5 @@
 import type { Address, Cancel, Transport } from '@grp/core';
-import { warnOfUnknown } from './warnings.ts';
+import { checkOptions, is } from '@grp/core/edge';
 
 /**
  * A transport for objects instead of bytes. The receiver gets the very same object, so do not change it after sending.
@@ -36,9 +36,10 @@ export class TypedMessages<Message> {
   #serial = 0;
 
   constructor(options: { readonly keepMax?: number; readonly sizeOf?: (message: Message) => number } = {}) {
-    warnOfUnknown('TypedMessages', options, ['keepMax', 'sizeOf']);
-    this.#keepMax = options.keepMax ?? 1_048_576;
-    this.#sizeOf = options.sizeOf;
+    const checks = { keepMax: is.whole({ max: Infinity }), sizeOf: is.function };
+    const { keepMax = 1_048_576, sizeOf } = checkOptions('TypedMessages', options, checks);
+    this.#keepMax = keepMax;
+    this.#sizeOf = sizeOf;
   }
 
   /** Wraps the transport of one node, so that it sends and receives typed messages. */

@@ -1,5 +1,6 @@
 // No check passes in silence because it had nothing to look at.
 import { spawnSync } from 'node:child_process';
+import type { GrpError } from '@grp/core';
 import { checkEvents, createWorld, History, runSeeds, TypedMessages } from '@grp/sim';
 import {
   boundedQueues,
@@ -30,6 +31,14 @@ test.each<[string, () => unknown]>([
   ['no event has the type queue', () => checkEvents([{ type: 'other' }], boundedQueues({ limits: {} }))],
   ['no node is running', () => expect(createWorld({ seed: 1 }).everyNode(() => false)).toBe(true)],
   ['all members crashed', closeOnlyMember],
+])('a warning says "%s"', async (text, call) => {
+  const emitted = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => emitted.mockRestore());
+  await call();
+  expect(emitted.mock.calls.map(([message]) => message)).toEqual([expect.stringContaining(text)]);
+});
+
+test.each<[string, () => unknown]>([
   [
     'Did you mean syncError?',
     () =>
@@ -44,11 +53,10 @@ test.each<[string, () => unknown]>([
   ['totl', () => groupCheckers({ orders: ['totl' as never] })],
   ['save', () => groupCheckers({ delivery: 'save' as never })],
   ['majorty', () => groupCheckers({ quorum: 'majorty' as never })],
-])('a warning says "%s"', async (text, call) => {
-  const emitted = vi.spyOn(process, 'emitWarning').mockReturnValue();
-  onTestFinished(() => emitted.mockRestore());
-  await call();
-  expect(emitted.mock.calls.map(([message]) => message)).toEqual([expect.stringContaining(text)]);
+  ['a number from 0 to 1', () => world().disk('a').setFaults({ rot: 5 })],
+])('an error says "%s"', (text, call) => {
+  const says = ({ message, hint }: GrpError): boolean => `${message} ${hint}`.includes(text);
+  expect(call).toThrow(expect.toSatisfy(says));
 });
 
 test('liveness fails without a node', async () => {

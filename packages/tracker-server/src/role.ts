@@ -82,15 +82,13 @@ function trackerMetrics(tracker: Tracker, isReady: () => boolean, registry: Regi
     (read: (group: TrackerMetrics['groups'][number]) => number) =>
     ({ groups }: TrackerMetrics) =>
       groups.map((group): Sample => [{ group: group.group }, read(group)]);
-  const latencies =
-    (unitMs: number) =>
-    ({ groups }: TrackerMetrics) =>
-      groups.flatMap(({ group, latencyMs: { p50, p95, p99 } }) =>
-        Object.entries(defined({ 0.5: p50, 0.95: p95, 0.99: p99 })).map(([quantile, ms]): Sample => [
-          { group, quantile },
-          ms / unitMs,
-        ]),
-      );
+  const latencies = ({ groups }: TrackerMetrics) =>
+    groups.flatMap(({ group, latencyMs: { p50, p95, p99 } }) =>
+      Object.entries(defined({ 0.5: p50, 0.95: p95, 0.99: p99 })).map(([quantile, ms]): Sample => [
+        { group, quantile },
+        ms / 1_000,
+      ]),
+    );
   registry.add(() => (isReady() ? tracker.metrics() : undefined), {
     grp_tracker_connections: ['Connections that are open.', ({ health }) => health.connections],
     grp_tracker_sessions: ['Registered clients, heard lately or lost.', (own) => byLabel('state', own.health.sessions)],
@@ -102,7 +100,6 @@ function trackerMetrics(tracker: Tracker, isReady: () => boolean, registry: Regi
     grp_tracker_group_view: ['Number of the view in force.', perGroup(({ view }) => view)],
     grp_tracker_group_sent_total: ['Messages sent, as members report.', perGroup(({ sent }) => sent)],
     grp_tracker_group_received_total: ['Messages received, as members report.', perGroup(({ received }) => received)],
-    grp_tracker_group_latency_seconds: ['Latency of messages, as members report.', latencies(1_000)],
-    grp_tracker_group_latency_ms: ['Deprecated: use grp_tracker_group_latency_seconds.', latencies(1)],
+    grp_tracker_group_latency_seconds: ['Latency of messages, as members report.', latencies],
   });
 }

@@ -44,7 +44,7 @@ async function connect(
     signer: crypto.signer(crypto.digest(new TextEncoder().encode(nick))),
   });
   onTestFinished(async () => {
-    await client.stop();
+    await client.close();
     await network.close();
   });
   await client.start({ timeoutMs: 10_000 });

@@ -18,12 +18,13 @@ export const commonChecks = {
 /** Only checks that `config` is an object. The tables in config.ts check the names and values of the settings. */
 export const configCheck: Check = is.recordOf(is.anything);
 
-/** Errors must not show the values of these fields, and a misspelling of their names is refused, not ignored. */
+/** Errors must not show the values of these fields. */
 const secretFields: ReadonlySet<string> = new Set(['key', 'token', 'ownerToken', 'nickToken']);
 
 /**
- * Returns a copy of `given` with only the fields of the command `name` and the extra options that `more` describes. The
- * values of the extra options are checked here. Those of the command's fields are left to `buildCommand`.
+ * Returns a copy of `given`, which may have the fields of the command `name` and the extra options that `more`
+ * describes. The values of the extra options are checked here. Those of the command's fields are left to
+ * `buildCommand`.
  * @throws GrpError OPTION_UNKNOWN
  */
 export function fieldsOf(
@@ -37,8 +38,7 @@ export function fieldsOf(
   for (const field in shape) checks[field] = secretFields.has(field) ? secret(is.anything) : is.anything;
   // People tend to call a group's key `password`, so point them to the right name.
   const meant = 'key' in shape ? { password: 'key' } : {};
-  const fields = checkOptions<object>(call, given, checks, { meant });
-  return Object.fromEntries(Object.entries(fields).filter(([field]) => Object.hasOwn(checks, field)));
+  return { ...checkOptions<object>(call, given, checks, { meant }) };
 }
 
 /**

@@ -178,7 +178,7 @@ test('a banned user under a new nick, with a new key, after a reconnect: still b
   const moved = await party.add('cafe', { nick: 'angel', signer: signerOf('mallory') });
   await expect(settle(moved.client.join('tea'))).rejects.toMatchObject(banned);
   // A new nick and a new key from the same host.
-  await settle(chatter('mallory').client.stop());
+  await settle(chatter('mallory').client.close());
   const { connect, host } = await attackerOn(party, 'mallory');
   const raw = await connect();
   raw.hello('saint', signerOf('fresh'), `${host.ip}:1`);

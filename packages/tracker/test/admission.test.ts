@@ -417,6 +417,6 @@ test.each([true, false])('only an administrator is one again after a restart (wi
   await ask(bob, 'admin', { token: 'a wrong token' });
   await cutPower();
   await world.run(10_000);
-  expect(await ask(ann, 'metrics')).toBe('done');
-  expect(await ask(bob, 'metrics')).toBe('TRACKER_ADMIN_ONLY');
+  expect(await ask(ann, 'metrics', { group: undefined })).toBe('done');
+  expect(await ask(bob, 'metrics', { group: undefined })).toBe('TRACKER_ADMIN_ONLY');
 });

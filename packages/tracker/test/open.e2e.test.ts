@@ -28,7 +28,7 @@ test('clients with only a tracker and a nick meet, and send each other values', 
   const ann = await connect({ tracker, nick: 'ann' });
   const bob = await connect({ tracker, nick: 'bob' });
   const got: unknown[] = [];
-  ann.onMessage((message) => got.push(message));
+  ann.on('message', ({ group, from, payload }) => got.push({ group, from, payload }));
   await ann.join('tea', { create: true, limit: 2 });
   const { view, info } = await bob.join('tea');
   const to = view.members.find(({ nick }) => nick === 'ann')?.id;

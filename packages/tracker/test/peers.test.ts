@@ -119,7 +119,7 @@ describe('measurements', () => {
     const times = Array.from({ length: 1_000 }, (_, index) => index + 1);
     await settle(chatter('ann').client.request('report', { groups: [report([1], 1)] }));
     await settle(chatter('ann').client.request('report', { groups: [report(times.slice(0, 500), 7)] }));
-    await settle(chatter('ann').client.stop());
+    await settle(chatter('ann').client.close());
     await settle(chatter('bob').client.request('report', { groups: [report(times.slice(500), 5)] }));
     await world.run(100);
     const expected = { group: 'tea', reports: 2, sent: 12, received: 1_000, bytesSent: 120, receivedPerSecond: 500 };
@@ -129,7 +129,7 @@ describe('measurements', () => {
     expect(before?.latencyMs.p50).toBeLessThan(530);
     expect(before?.latencyMs.p99).toBeGreaterThan(940);
     expect(before?.latencyMs.p99).toBeLessThan(1_050);
-    await settle(chatter('bob').client.stop());
+    await settle(chatter('bob').client.close());
     await world.run(100);
     world.restart('tracker');
     await world.run(1_000);
@@ -151,7 +151,7 @@ describe('measurements', () => {
     expect(journalBytes).toBeGreaterThan(500);
     expect(chatter('ann').client.rttMs()).toBeGreaterThan(0);
     // Also of a tracker to which nothing happens any more.
-    await settle(chatter('ann').client.stop());
+    await settle(chatter('ann').client.close());
     await world.run(3_600_000);
     expect(tracker().metrics().health.uptimeMs).toBeGreaterThan(3_620_000);
   });

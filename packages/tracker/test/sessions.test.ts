@@ -50,7 +50,7 @@ describe('a client that dies', () => {
 test('a clean goodbye is announced within 100 ms', async () => {
   const { world, chatter, settle } = await teaParty('ann', 'bob');
   const start = world.now;
-  await settle(chatter('bob').client.stop({ reason: 'good night' }));
+  await settle(chatter('bob').client.close({ reason: 'good night' }));
   const stopped = world.now - start;
   await world.runUntil(() => nicks(chatter('ann'), 'tea').length === 1);
   expect([stopped < 100, world.now - start < 100]).toEqual([true, true]);
@@ -236,7 +236,7 @@ describe('a tracker that restarts', () => {
     const { world, chatter, tracker, settle } = await teaParty('ann');
     const id = chatter('ann').client.session?.id;
     const start = world.now;
-    await settle(tracker().stop());
+    await settle(tracker().close());
     await world.runUntil(() => chatter('ann').client.state === 'lost');
     expect(world.now - start).toBeLessThan(500);
     world.restart('tracker');
@@ -250,7 +250,7 @@ test('a reserved nick is its owner’s: by key, by token, for nobody else, and a
   const ann = await add('ann', { reserve: true });
   const nickToken = ann.client.session?.nickToken;
   expect(nickToken).toHaveLength(43);
-  await settle(ann.client.stop());
+  await settle(ann.client.close());
   await world.run(1_000);
   expect(codeOf((await add('mallory', { nick: 'Ann' })).error)).toBe('TRACKER_NICK_OWNED');
   world.restart('tracker');
@@ -265,7 +265,7 @@ test('a reserved nick is its owner’s: by key, by token, for nobody else, and a
   expect([other.client.state, refusals[0]]).toEqual(['lost', 'TRACKER_RECLAIMED']);
   await world.run(20_000); // no tug of war
   expect(chatter('ann').client.state).toBe('ready');
-  await settle(chatter('ann').client.stop());
+  await settle(chatter('ann').client.close());
   await world.run(6_000);
   expect(other.client.state).toBe('ready');
 });

@@ -54,7 +54,7 @@ function startTracker(host: Host, config: Partial<typeof tinyTables>): Promise<T
     { streams: host.streams(trackerPort), crypto, clock, random, logger, disk },
     { config },
   );
-  tracker.onFault(({ error }) => host.exit(error.message));
+  tracker.on('fault', ({ error }) => host.exit(error.message));
   return tracker.start().then(() => tracker);
 }
 

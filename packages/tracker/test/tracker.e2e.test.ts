@@ -43,7 +43,7 @@ async function network(settings: Partial<Parameters<typeof openNetwork>[0]> = {}
 async function startTracker(streams: Streams): Promise<Tracker> {
   const tracker = createTracker({ streams, crypto });
   await tracker.start();
-  cleanUps.push(() => tracker.stop());
+  cleanUps.push(() => tracker.close());
   return tracker;
 }
 
@@ -56,7 +56,7 @@ async function newClient(
   const streams = tls === undefined ? own.streams : tlsStreams({ streams: own.streams, client: tls });
   const signer = crypto.signer(randomBytes(32));
   const client = createTrackerClient({ streams, tracker, nick, address: own.self, signer, crypto, ...options });
-  cleanUps.push(() => client.stop());
+  cleanUps.push(() => client.close());
   return client;
 }
 
@@ -89,7 +89,7 @@ describe.each([
     await bob.relay('tea', ann.session?.id ?? ('' as never), new TextEncoder().encode('hello'));
     await until(() => heard.length === 1, 'the relayed message');
     const start = performance.now();
-    await bob.stop();
+    await bob.close();
     await until(() => members(ann).length === 1, 'bob has left');
     expect([heard, performance.now() - start < 3_000 + busyMs]).toEqual([['hello'], true]); // a silent client is lost after 7 s
   });
@@ -97,7 +97,7 @@ describe.each([
   test('the tracker stops in order, with clients connected, and at once', async () => {
     const { tracker, ann } = await open();
     const start = performance.now();
-    await tracker.stop();
+    await tracker.close();
     await until(() => ann.state === 'lost', 'the client hears it');
     expect(performance.now() - start).toBeLessThan(3_000 + busyMs);
   });
@@ -150,7 +150,7 @@ test.runIf(isLong)(
       { config: { connectionsPerHostMax: 2_100, strangersMax: 1_500 } },
     );
     await tracker.start();
-    cleanUps.push(() => tracker.stop());
+    cleanUps.push(() => tracker.close());
     const { host, port } = parseAddress(tracker.address);
     const before = process.memoryUsage().rss;
     const idle: Socket[] = [];

@@ -10,11 +10,9 @@
 // A "reader" is an iterator from `messages()` or `events()`. Unlike a listener, it can lag behind the deliveries, and
 // so can a state that the application updates from it. Both classes therefore first wait for the readers to catch up.
 //
-// This file also has `valueState`, which builds the two callbacks for a state that is a single value. Its default
-// encoding depends on the "format level", a number that says which encodings a release can read. Typed arrays need
-// `typedArrayLevel`, so the donor converts them for an older receiver. A `valueState` also calculates its own digest,
-// the hash by which `group.verify()` compares the members' states.
-import { jsonCodec, type Address, type Codec, causeText, type Cancel, type GrpError } from '@grp/core';
+// This file also has `valueState`, which builds the two callbacks for a state that is a single value. A `valueState`
+// also calculates its own digest, the hash by which `group.verify()` compares the members' states.
+import { jsonCodec, type Codec, causeText, type Cancel, type GrpError } from '@grp/core';
 import {
   callbackError,
   callNow,
@@ -25,16 +23,7 @@ import {
   type Check,
   type Report,
 } from '@grp/core/edge';
-import {
-  decodeState,
-  digestOf,
-  encodeOlderState,
-  encodeState,
-  joined,
-  levelOfState,
-  stateDigest,
-  typedArrayLevel,
-} from '@grp/core/wire';
+import { decodeState, digestOf, encodeOlderState, encodeState, joined, stateDigest } from '@grp/core/wire';
 import type { StateTransfer } from '../api.ts';
 import { codecCheck } from './checks.ts';
 import { gmsError } from '../errors.ts';
@@ -112,8 +101,8 @@ const stateCodec: Codec = {
 };
 
 /**
- * Replaces `stateCodec` for digests. It prefers the format of release 0.3.0, in which a typed array becomes a plain
- * object, so that members of different releases calculate the same digest.
+ * Replaces `stateCodec` for digests. It prefers the older format, in which a typed array becomes a plain object,
+ * because members of 0.9.0 calculate their digests from that format.
  */
 const digestCodec: Codec = {
   ...stateCodec,
@@ -121,19 +110,10 @@ const digestCodec: Codec = {
     try {
       return encodeOlderState(value, { isQuiet: true }).bytes;
     } catch {
-      return encodeState(value).bytes; // a `BigInt64Array`, for which older releases have no digest
+      return encodeState(value).bytes; // a `BigInt64Array`, which the older format cannot hold
     }
   },
 };
-
-/**
- * Converts a chunk for a receiver that cannot read typed arrays. They become plain objects, as they would with a donor
- * of release 0.3.0. A `valueState` is captured as a single chunk, so the chunk can be decoded on its own.
- */
-function chunkFor({ level }: Receiver, chunk: Uint8Array): Uint8Array {
-  const isTooNew = level < typedArrayLevel && levelOfState(chunk) === typedArrayLevel;
-  return isTooNew ? encodeOlderState(decodeState(chunk).state).bytes : chunk;
-}
 
 type Chunks = Iterator<Uint8Array> | AsyncIterator<Uint8Array>;
 
@@ -171,18 +151,11 @@ export function capturedChunks(state: StateTransfer | undefined): Chunks {
   return Symbol.asyncIterator in chunks ? chunks[Symbol.asyncIterator]() : chunks[Symbol.iterator]();
 }
 
-/** The address of a new member, and the newest format level that it can read (docs/upgrading.md). */
-interface Receiver {
-  readonly to: Address;
-  readonly level: number;
-}
-
 /** The donor's side of state transfers. Several can run concurrently, each identified by its donation number. */
 export class Captures {
   readonly #ports: TransferPorts;
   /** The captured states that are being read. */
   readonly #open = new Map<number, Chunks>();
-  readonly #receivers = new Map<number, Receiver>();
   /** Donations that wait for the readers to catch up. `isAsked` is set if `draw` was called during the wait. */
   readonly #waiting = new Map<number, { cancel: Cancel; isAsked: boolean }>();
   /**
@@ -199,9 +172,8 @@ export class Captures {
    * Captures the state for a donation. Called between two deliveries. If readers are behind, the capture waits until
    * they have processed exactly the messages that were delivered so far.
    */
-  capture(donation: number, receiver: Receiver): void {
+  capture(donation: number): void {
     const { state, listeners } = this.#ports;
-    this.#receivers.set(donation, receiver);
     if (state === undefined || listeners.areReadersDone) return this.#begin(donation);
     const wait = { cancel: () => {}, isAsked: false };
     this.#waiting.set(donation, wait);
@@ -241,7 +213,6 @@ export class Captures {
     if (this.#waiting.delete(donation)) this.#report(gmsError('GMS_READER_BUSY'));
     const chunks = this.#open.get(donation);
     this.#open.delete(donation);
-    this.#receivers.delete(donation);
     // If `capture` is a generator, this runs its `finally` blocks.
     const cleanUp = async (): Promise<unknown> => chunks?.return?.();
     cleanUp().catch((cause: unknown) => this.#report(captureError(cause)));
@@ -263,21 +234,12 @@ export class Captures {
     }
   }
 
-  /**
-   * Passes a chunk to the protocol machine, in a format that the receiver can read. The end of the iterator becomes an
-   * empty last chunk.
-   */
+  /** Passes a chunk to the protocol machine. The end of the iterator becomes an empty last chunk. */
   #forwardChunk(donation: number, { done, value }: IteratorResult<Uint8Array, unknown>): void {
     if (!this.#open.has(donation)) return;
     if (done === true) this.#lastReported = undefined;
     else checkValue('state', 'a chunk of capture', value, chunkCheck);
-    const receiver = this.#receivers.get(donation);
-    let bytes: Uint8Array = noBytes;
-    if (done !== true) bytes = receiver === undefined ? value : chunkFor(receiver, value);
-    if (receiver !== undefined && levelOfState(bytes) > receiver.level) {
-      return this.#fail(donation, gmsError('GMS_STATE_TOO_NEW', { context: { address: receiver.to } }));
-    }
-    this.#ports.push({ type: 'chunk', donation, bytes, isLast: done === true });
+    this.#ports.push({ type: 'chunk', donation, bytes: done === true ? noBytes : value, isLast: done === true });
   }
 
   #fail(donation: number, error: GrpError): void {

@@ -172,7 +172,7 @@ export class Comparisons {
     // All responses name the same mark. This member responds to the mark too, so if there is no response at all, the
     // mark has not arrived.
     const sequence = all[0]?.sequence;
-    if (sequence === undefined) return this.#fail(notVerified('the leader does not respond, or has an older release'));
+    if (sequence === undefined) return this.#fail(notVerified('the leader does not respond'));
     const textOf = (response: DigestResponse | undefined): string | null =>
       response?.status === 'done' ? (response.digest >>> 0).toString(16).padStart(8, '0') : null;
     const digests = members.map(({ id }) => [id, textOf(responses.get(id))] as const);

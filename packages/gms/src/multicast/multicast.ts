@@ -219,7 +219,7 @@ export function confirmView(group: GroupState, table: ViewTable, broughtBy: Addr
 }
 
 /**
- * Pings a member by sending it the current view again, to which members of every release respond with `ack`. Links are
+ * Pings a member by sending it the current view again, to which a member responds with `ack`. Links are
  * FIFO, so the response arrives after all messages that are already in flight between the two. A node that has dropped
  * out of the group responds with `leave`.
  */

@@ -6,7 +6,7 @@
  * @module
  */
 import { systemClock } from '@grp/core';
-import { guardedLogger, is, nextTurn, secret } from '@grp/core/edge';
+import { guardedLogger, is, nextTurn } from '@grp/core/edge';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
 import { resolveSeeds } from '@grp/transport-udp';
 import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
@@ -48,7 +48,7 @@ export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGro
     ...memberChecks,
     heartbeat: is.recordOf(is.anything),
     keys: keysCheck,
-    oldHandshake: secret(is.anything),
+    oldHandshake: is.oneOf('refuse'),
   };
   const { heartbeat, ...checked } = checkOpenOptions('openGroup', options, checks);
   const timings = heartbeatConfig.resolve(heartbeat); // may throw, so do it before opening the socket

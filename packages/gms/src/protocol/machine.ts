@@ -683,7 +683,7 @@ function onLifecycleDeadline(group: GroupState, key: DeadlineKey): void {
 
 /**
  * Whether the sender and this member both have a cluster label, and the labels differ. Only `join` and `presence` carry
- * a label, because only they can lead a node into a group. Members of 0.2.0 send no label.
+ * a label, because only they can lead a node into a group.
  */
 function isOfOtherCluster({ options }: GroupState, { label }: { readonly label?: string | undefined }): boolean {
   return label !== undefined && label !== (options.label ?? label);

@@ -2,8 +2,7 @@
 // everything except the four "hot path" messages that carry multicasts, which are in frames.ts.
 //
 // A control message is one tag byte followed by Protocol Buffers. The tables in this file give the field numbers, and
-// the TypeScript types are inferred from them. They are written by hand and must match `proto/grp/gms/v1/gms.proto`.
-// PROTOCOL.md describes when each message is sent.
+// the TypeScript types are inferred from them. PROTOCOL.md describes when each message is sent.
 //
 // Terms used here:
 // - A view is a numbered list of members. Its number is the epoch, and a member's index in the list is its rank.
@@ -13,6 +12,8 @@
 // - A candidate is a node that is looking for the group and may create it if it finds none. Its option `expect` is the
 //   number of members that a new group needs before it accepts messages.
 // - The lineage is a hash that is chosen when a group is created. Each message's header has the lineage and the epoch.
+// - With the delivery level `agreed`, a member delivers a message as soon as it has delivered all earlier ones. With
+//   `safe`, it waits until all members have received the message.
 // - A kept state is one that a node still holds from an earlier view, for example from before it was excluded.
 import { tryParseAddress, type Address, type NodeId } from '@grp/core';
 import {
@@ -43,7 +44,10 @@ const numberMax = 2 ** 48 - 1;
 const id = (number: number) => text(number) as Field<NodeId>;
 const address = (number: number) => text(number) as Field<Address>;
 
-/** A field for an integer from 0 to `numberMax`, such as a sequence number. It is a double on the wire. */
+/**
+ * A field for an integer from 0 to `numberMax`, such as a sequence number. It is a double on the wire, because doubles
+ * hold such integers exactly in every language.
+ */
 function counter(number: number): Field<number> {
   const field = double(number);
   const read = (reader: ByteReader): number => {
@@ -78,6 +82,7 @@ function converted<Value, Wire>(
 }
 
 const delivery = (number: number) => choice<DeliveryLevel>(number, ['agreed', 'safe']);
+/** A member's id changes with every start, whereas its name and address can stay the same. */
 const member = message<GroupMember>({ id: id(1), name: text(2), address: address(3) });
 
 const ballot = message({ round: uint(1), rank: uint(2) });
@@ -102,7 +107,7 @@ const proposedMember = converted(
 
 const proposal = message({
   epoch: uint(1),
-  /** This field is called `places` in gms.proto. */
+  /** In the order of their ranks. */
   members: list(2, proposedMember),
   /** The sequence number of the last message of the previous view. */
   cut: counter(3),
@@ -245,16 +250,15 @@ export const controlBody = union({
        * her own hash from Bob. She may then create the group despite `isJoinOnly`.
        */
       listedBy: optional(nested(8, message({ hashes: uints(1) }))),
-      /** The label of the sender's cluster, if it has one. */
+      /** The label of the sender's cluster, if it has one. Members of another cluster drop the message. */
       label: optional(text(9)),
       /**
        * Set if the candidate still has the state of an earlier group. The newest state decides who creates the group.
        */
       position: optional(nested(10, statePosition)),
       /**
-       * Whether the sender answers `propose` with a `join` that carries the proposer's view. If it does, only such an
-       * answer confirms that it still wants to join. Candidates always answer this way, so they omit the field. Other
-       * nodes of release 0.1.0 answer with an ordinary `join`.
+       * Says that the sender answers `propose` with a `join` that carries the proposer's view. Every node does so, but
+       * members of 0.9.0 take any request without this field for a confirmation, unless it comes from a candidate.
        */
       namesViews: optional(bool(11)),
     }),
@@ -307,15 +311,15 @@ export const controlBody = union({
       /** Numbers the sender's attempts. All other messages of this transfer repeat the number. */
       transfer: uint(1),
       /**
-       * The newest format level (the version of the state's encoding) that the sender can read. Members of 0.1.0 omit
-       * it, which means 1.
+       * The newest format level (the version of the state's encoding) that the sender can read. It is sent for donors
+       * of 0.9.0, which take a missing field for level 1.
        */
       level: optional(uint(2)),
       /** Whether a receiver that has no state must refuse, instead of sending only its position in the order. */
       needsState: optional(bool(3)),
       /**
        * One more than the last sequence number in the state that the sender has kept from an earlier view, or 0 if it
-       * has no such state. Members up to 0.6.0 omit it.
+       * has no such state.
        */
       keptUntil: optional(counter(4)),
     }),
@@ -356,7 +360,7 @@ export const controlBody = union({
        * the sender accepts such an offer, so the receiver's group ends.
        */
       purpose: choice(8, ['tell', 'offer', 'accept']),
-      /** Whether the group has ever ordered a message. Members of 0.1.0 omit it. */
+      /** Whether the group has ever ordered a message. */
       history: optional(choice(9, ['empty', 'messages'])),
       label: optional(text(10)),
       /** If the sender has created this group with the state of an earlier group, the age of that earlier group. */
@@ -370,7 +374,10 @@ export const controlBody = union({
   'verify-request': [28, message({ round: uint(1) })],
   'verify-mark': [29, mark],
   'verify-answer': [30, digestResponse],
-  /** Measures the bandwidth to a member, or asks whether it has the state. The member returns both fields in `echo`. */
+  /**
+   * Measures the bandwidth to a member, which returns both fields in `echo`. `bytes` is padding that loads the link.
+   * `number` matches the echo to its measurement, and is 0 if the sender only asks whether the member has the state.
+   */
   probe: [31, message({ number: uint(1), bytes: blob(2) })],
   /** The response to `probe`. `hasState` says whether the sender can give the state to others. */
   echo: [32, message({ number: uint(1), bytes: blob(2), hasState: bool(3) })],
@@ -409,6 +416,7 @@ export function decode(bytes: Uint8Array): GroupMessage | undefined {
   return bytes[0] === tags.control ? decodeControl(bytes) : decodeHot(bytes);
 }
 
+/** A member drops control messages of any other version. */
 const controlVersion = 1;
 /** Proposals with more members are invalid. */
 const proposedMembersMax = 4_096;

@@ -294,8 +294,8 @@ class MembershipState {
   readonly replaced = new Set<NodeId>();
   /** Members of the current or the accepted view that were declared dead. The majority is counted without them. */
   readonly downed = new Set<NodeId>();
-  /** Applicants that this member has failed to reach, and when. They cause no view change until they respond. */
-  readonly unreached = new Map<NodeId, Millis>();
+  /** Applicants that this member has failed to reach. They cause no view change until they respond. */
+  readonly unreached = new Set<NodeId>();
   /** By member id, a node at a different address that has appeared with that member's name. */
   readonly namesakes = new Map<NodeId, Namesake>();
   /** When a view last added members. During a burst of joins, the `gather` timer is longer. */
@@ -585,7 +585,7 @@ class IncomingTransfer {
 class DonorState {
   readonly donations = new Map<number, Donation>();
   /** Requests for the state that have not been started yet. At most `stateDonationsMax` donations run at a time. */
-  requests: { readonly from: Address; readonly transfer: number; readonly level: number }[] = [];
+  requests: { readonly from: Address; readonly transfer: number }[] = [];
   nextId = 1;
   /** Set while the local state may lack messages. Holds the new members that were refused once for that reason. */
   turnedAway: Set<Address> | undefined;
@@ -725,8 +725,8 @@ export type Effect =
   | { readonly type: 'count'; readonly peer: Address }
   /** Drops the link to this peer, together with all messages that are queued for it. */
   | { readonly type: 'forget'; readonly peer: Address }
-  /** Captures the application's state as it is now, for a member that reads encodings up to the version `level`. */
-  | { readonly type: 'capture'; readonly donation: number; readonly to: Address; readonly level: number }
+  /** Captures the application's state as it is now. */
+  | { readonly type: 'capture'; readonly donation: number }
   /** Asks for the next chunk of a captured state, which arrives as the input `chunk`. */
   | { readonly type: 'draw'; readonly donation: number }
   | { readonly type: 'end-capture'; readonly donation: number }

@@ -66,8 +66,7 @@ export function hasNoStateFor(group: GroupState, asker: Address, request: Reques
   // A member that is already receiving a state will soon be able to pass it on.
   if (incoming.head !== undefined || table === undefined) return false;
 
-  // Members up to 0.6.0 do not send `keptUntil` and compare only ranks, so treat their requests as a tie.
-  const lead = request.keptUntil === undefined ? 0 : request.keptUntil - keptUntil(group);
+  const lead = (request.keptUntil ?? 0) - keptUntil(group);
   if (lead !== 0) return lead > 0;
   return (table.rankAt(asker) ?? Infinity) < table.selfRank;
 }

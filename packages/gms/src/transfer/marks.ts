@@ -6,7 +6,7 @@
 // 3. Each member immediately sends the asker a `verify-answer` with the status `pending` or `unable`.
 // 4. A `pending` member delivers up to the mark, and then sends a second `verify-answer` with the digest of its state.
 //
-// A mark is not an entry in the log, so members of 0.1.0, which do not know marks, deliver nothing for it. A view
+// A mark is not an entry in the log, so members deliver nothing for it. A view
 // change discards all marks, and the asker (comparisons.ts) then starts again.
 import type { NodeId } from '@grp/core';
 import type { DigestResponse, Mark } from '../protocol/messages.ts';

@@ -376,12 +376,9 @@ function isFromDonor(group: GroupState, from: Address, transfer: number): boolea
 
 // The donor's side.
 
-/**
- * Queues a request for `startDonations`, or refuses it. Members of release 0.1.0 send no `level`, and can read only
- * level 1 of the state's encoding.
- */
+/** Queues a request for `startDonations`, or refuses it. */
 export function onStateRequest(group: GroupState, from: Address, message: Request): void {
-  const { transfer, level = 1, needsState } = message;
+  const { transfer, needsState } = message;
   const { donor } = group;
   // A new request replaces any earlier request from the same member.
   donor.requests = donor.requests.filter((request) => request.from !== from);
@@ -392,7 +389,7 @@ export function onStateRequest(group: GroupState, from: Address, message: Reques
     return send(group, from, { kind: 'state-refused', transfer, isFinal: true, hasNone: true });
   }
   if (group.isSettled && donor.requests.length < group.config.membersMax && !turnAway(group, from)) {
-    donor.requests.push({ from, transfer, level });
+    donor.requests.push({ from, transfer });
   } else send(group, from, { kind: 'state-refused', transfer, isFinal: false });
 }
 
@@ -454,7 +451,7 @@ export function startDonations(group: GroupState): void {
   const { donor } = group;
   while (donor.requests.length > 0 && donor.donations.size < group.config.stateDonationsMax) {
     const request = donor.requests.shift();
-    if (request !== undefined) donate(group, request.from, request.transfer, request.level);
+    if (request !== undefined) donate(group, request.from, request.transfer);
   }
 }
 
@@ -472,7 +469,7 @@ export function keepDonations(group: GroupState, table: ViewTable | undefined): 
 }
 
 /** Starts a donation: sends `state-head`, and asks the application to capture its state and provide the first chunk. */
-function donate(group: GroupState, to: Address, transfer: number, level: number): void {
+function donate(group: GroupState, to: Address, transfer: number): void {
   const { donor } = group;
   for (const older of Array.from(donor.donations.values())) if (older.to === to) endDonation(group, older.id);
   const { stateWindowBytes: credit } = group.config;
@@ -495,7 +492,7 @@ function donate(group: GroupState, to: Address, transfer: number, level: number)
 
   const id = donor.nextId++;
   donor.donations.set(id, { id, to, transfer, credit, slices: [], isDrawing: true });
-  emit(group, { type: 'capture', donation: id, to, level });
+  emit(group, { type: 'capture', donation: id });
   emit(group, { type: 'draw', donation: id });
 }
 

@@ -137,7 +137,7 @@ export function askToJoin(group: GroupState, to: Address, view?: Stamp): void {
     ...defined({ label: options.label }),
   } as const;
   // Zeros mean that the request names no view. `namesViews` announces that this node does name the view when it
-  // confirms, unlike release 0.1.0. Candidates always do, so they omit the field.
+  // confirms (see messages.ts).
   const { lineage, epoch } = view ?? { lineage: 0, epoch: 0 };
   if (founding === undefined) {
     return emit(group, { type: 'send', to, message: { ...join, namesViews: true, lineage, epoch } });

@@ -21,7 +21,7 @@ interface Past {
   readonly ageMs: number;
   /** Set if the group was created with the state of an earlier group: how long ago that earlier group was created. */
   readonly stateAgeMs?: number | undefined;
-  /** Whether the group has ever ordered a message. Members of release 0.1.0 do not report this. */
+  /** Whether the group has ever ordered a message. */
   readonly history?: PresenceBody['history'];
 }
 
@@ -80,7 +80,7 @@ export interface Side {
   readonly epoch: number;
   readonly size: number;
   readonly leader: NodeId;
-  /** Only set with `quorum: 'none'`. Members up to release 0.4.0 do not report it. */
+  /** Only set with `quorum: 'none'`. */
   readonly strength?: Pick<GroupStrength, 'state' | 'history'> | undefined;
 }
 
@@ -90,8 +90,7 @@ export interface Side {
  * - `yield`: it gives up its view and joins the other side.
  * - `overtake`: its side has the older view but is stronger, so it changes views until its view is the newer one.
  *
- * A member yields only to a newer view, and that is true in every release. So the newest view never yields, whichever
- * releases meet and however late a message arrives.
+ * A member yields only to a newer view. So the newest view never yields, however late a message arrives.
  *
  * Example: view 5 with three members meets view 6 with one. The single member stays, because its view is newer. The
  * three are stronger, so they install views 6 and 7. Then the single member yields.

@@ -144,8 +144,8 @@ function noteOutdatedRequest({ own, search }: GroupState, epoch: number, nextReq
 
 /**
  * Whether to decline a view with an outdated request number, because the leader would wait for that message for ever.
- * Only the first such view is declined. A leader of release 0.3.0 repeats the number in every view, so declining them
- * all would cause endless view changes.
+ * Only the first such view is declined. If a leader repeated the number in every view, declining them all would cause
+ * endless view changes.
  */
 function mustDecline({ own, search }: GroupState, epoch: number, nextRequest: number): boolean {
   if (nextRequest >= own.firstKept || search.outdated === undefined) return false;
@@ -258,10 +258,7 @@ function ownTable(group: GroupState, epoch: number): ViewTable {
   return new ViewTable({ epoch, members, cut: log.received }, lineage, self);
 }
 
-/**
- * Tells the other members to join the group at `survivor`. Members before release 0.1.0 may ignore the address. They
- * then ask this member, which forwards their requests.
- */
+/** Tells the other members to join the group at `survivor`. */
 function redirectMembers(group: GroupState, table: ViewTable, leader: NodeId, survivor: Address): void {
   const { lineage } = table.stamp;
   const message = {

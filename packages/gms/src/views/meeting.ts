@@ -234,7 +234,7 @@ export function continueAfterLoss(group: GroupState): void {
 
   // Recovery is due. A coordinator without the state first passes the task on, and notes the time in `passedAt`.
   if (meeting.passedAt === undefined && passRecovery(group, table)) meeting.passedAt = now;
-  // Members up to release 0.6.0 ignore `recover`. If no other survivor takes over in time, continue without the state.
+  // `recover` may get lost. If no other survivor takes over in time, continue without the state.
   const ownTurnAt = meeting.passedAt === undefined ? now : meeting.passedAt + config.flushTimeoutMs;
   if (now < ownTurnAt) return deadlines.set('recover', ownTurnAt);
   continueAlone(group);

@@ -36,11 +36,6 @@ const silentRetriesMax = 8;
 /** An applicant that has been silent for this many join retries is not added until it asks again. */
 const freshRetriesMax = 1.2;
 /**
- * Nodes of release 0.1.0 without `expect` cannot name the view in their response to `propose`. So an unreached
- * applicant that is not a candidate gets another chance after this long, if it sends a request directly.
- */
-const unreachedMs = 10_000;
-/**
  * A confirmation stays valid for at least this long, so that the next one can arrive before it expires. Its sender
  * waits `flushTimeoutMs` for the view, even if it cancels its join.
  */
@@ -142,7 +137,7 @@ export function onApplication(group: GroupState, from: Address, message: JoinMes
   detectRestart(group, table, message.member);
   // Only a node without a view responds to `propose` with a join request. If this view still lists the sender, it has
   // dropped out, and is treated like a member that has restarted.
-  if (namesView(table, message) && table.rankOf(message.member.id) !== undefined) {
+  if (isConfirmation(table, message) && table.rankOf(message.member.id) !== undefined) {
     markReplaced(group, message.member.id);
   } else if (!message.isForwarded) askIfGone(group, table, message.member);
   if (isCoordinator(group, table)) addApplicant(group, table, message);
@@ -257,8 +252,8 @@ export function silentApplicants(group: GroupState): readonly GroupMember[] {
 export function noteUnreached(group: GroupState, id: NodeId): void {
   const { unreached, applicants } = group.membership;
   applicants.delete(id);
-  unreached.set(id, group.now);
-  if (unreached.size > applicantsMax) unreached.delete(unreached.keys().next().value as NodeId);
+  unreached.add(id);
+  if (unreached.size > applicantsMax) unreached.delete(unreached.values().next().value as NodeId);
 }
 
 /**
@@ -338,7 +333,7 @@ function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage)
   for (const [id, applicant] of membership.applicants) {
     if (applicant.member.address === member.address) membership.applicants.delete(id);
   }
-  const confirmedAt = isConfirmation(group, table, message) ? now : (previous?.confirmedAt ?? -Infinity);
+  const confirmedAt = isConfirmation(table, message) ? now : (previous?.confirmedAt ?? -Infinity);
   membership.applicants.set(member.id, { member, nextRequest, at: now, confirmedAt });
 }
 
@@ -353,10 +348,7 @@ function isInCooldown({ speed: { cooldown }, blockedAt, now }: GroupState, table
 
 /** Whether the applicant is not marked as unreached, or this request shows that the mark can be removed. */
 function isReached(group: GroupState, table: ViewTable, message: JoinMessage): boolean {
-  const failedAt = group.membership.unreached.get(message.member.id);
-  if (failedAt === undefined) return true;
-  if (message.isForwarded) return false;
-  return namesView(table, message) || (message.isCandidate !== true && group.now - failedAt >= unreachedMs);
+  return !group.membership.unreached.has(message.member.id) || isConfirmation(table, message);
 }
 
 /**
@@ -375,9 +367,8 @@ function askDirectly(group: GroupState, table: ViewTable, to: Address): void {
 }
 
 /**
- * Tests whether a member has dropped out of the view, in which case it responds with `leave`. This uses `propose`
- * because older releases would ignore an `install`. The ballot deliberately has the receiver's rank instead of the
- * sender's, so a healthy member drops the message and no flush starts.
+ * Tests whether a member has dropped out of the view, in which case it responds with `leave`. The ballot
+ * deliberately has the receiver's rank instead of the sender's, so a healthy member drops the message and no flush starts.
  */
 function askIfOutside(group: GroupState, table: ViewTable, rank: number, to: Address): void {
   const ballot = { round: 1, rank };
@@ -427,11 +418,8 @@ function refuse(
  * Example: eve asks to join, cancels the call, and exits. Her request reaches ann during a view change. Ann does not
  * add her, because the request names no view.
  */
-function isConfirmation({ flush }: GroupState, table: ViewTable, message: JoinMessage): boolean {
-  if (namesView(table, message)) return true;
-  // A node of release 0.1.0 without `expect` responds to `propose` with an ordinary request.
-  const mayBeOld = message.isCandidate !== true && message.namesViews !== true;
-  return mayBeOld && !message.isForwarded && flush.proposing !== undefined;
+function isConfirmation(table: ViewTable, message: JoinMessage): boolean {
+  return !message.isForwarded && message.lineage === table.stamp.lineage && message.epoch === table.view.id;
 }
 
 /**
@@ -440,11 +428,6 @@ function isConfirmation({ flush }: GroupState, table: ViewTable, message: JoinMe
  */
 function isConfirmed({ now, config }: GroupState, { confirmedAt }: Applicant): boolean {
   return now - confirmedAt <= Math.max(confirmationMsMin, Math.min(2 * config.flushRetryMs, config.flushTimeoutMs));
-}
-
-/** Whether the request came directly from the applicant and carries the stamp of this view. */
-function namesView(table: ViewTable, { isForwarded, lineage, epoch }: JoinMessage): boolean {
-  return !isForwarded && lineage === table.stamp.lineage && epoch === table.view.id;
 }
 
 /** Returns how many members may leave in one view change, so that the rest are a majority. Always at least one. */

@@ -1,4 +1,4 @@
-import { below, chance, pick, sample, type NodeId } from '@grp/core';
+import { below, chance, defined, pick, sample, type NodeId } from '@grp/core';
 import { groupCheckers, History, type GroupEvent, type Violation } from '@grp/sim';
 import { Ring, type RingOptions } from './ring.ts';
 
@@ -89,7 +89,7 @@ export function storm(options: StormOptions): { readonly ring: Ring; readonly vi
   ring.runFor(500); // what is in the log becomes stable, too
   const history = new History<GroupEvent>({
     checkers: groupCheckers({
-      ...options,
+      ...defined({ delivery: options.delivery, quorum: options.quorum }),
       orders: options.delivery === 'safe' ? ['fifo', 'causal', 'total'] : ['fifo', 'total'],
       withinMs: 60_000,
     }),

@@ -9,26 +9,17 @@ import {
   type Links,
   type SeedResolver,
 } from '../../src/index.ts';
-import { decode, encode } from '../../src/protocol/messages.ts';
+import { decode } from '../../src/protocol/messages.ts';
 
 const port = 7_947;
 
-/** Makes a member look like one of release 0.1.0, which knows no comparison, no format level and no strength of a side. */
-function asReleased(links: Links): Links {
-  const released: Partial<Links> = {
-    send(to, bytes) {
-      const message = decode(bytes);
-      if (message?.kind === 'excluded') return links.send(to, encode({ ...message, strength: undefined }));
-      return links.send(to, message?.kind === 'state-request' ? encode({ ...message, level: undefined }) : bytes);
-    },
-    onReceive: (listener) =>
-      links.onReceive((from, bytes) => {
-        const message = decode(bytes);
-        if (message?.kind === 'excluded') listener(from, encode({ ...message, strength: undefined }));
-        else if (message?.kind.startsWith('verify-') !== true) listener(from, bytes);
-      }),
-  };
-  return { ...links, ...released };
+/** Drops the messages of state comparisons that a member receives. */
+function withoutComparisons(links: Links): Links {
+  const onReceive: Links['onReceive'] = (listener) =>
+    links.onReceive((from, bytes) => {
+      if (decode(bytes)?.kind.startsWith('verify-') !== true) listener(from, bytes);
+    });
+  return { ...links, onReceive };
 }
 
 function warningsTo(warnings: string[]): Logger {
@@ -37,7 +28,7 @@ function warningsTo(warnings: string[]): Logger {
 
 /**
  * Whole group members over links on the simulated network; nobody has joined yet. With `streamAfterBytes`, peers with more
- * traffic get streams. Members whose name begins with `old` look like those of release 0.1.0.
+ * traffic get streams. Members whose name begins with `deaf` take no part in comparisons.
  */
 export function groupWorld(
   names: readonly string[],
@@ -57,7 +48,7 @@ export function groupWorld(
       const config = { intervalMs: 100, suspectMs: 1_000, hintMs: 400 };
       const detector = createHeartbeatDetector({ links, id, clock, config });
       const defer = (run: () => void): void => void clock.wakeAt(clock.now(), run);
-      const own = name.startsWith('old') ? asReleased(detector.links) : detector.links;
+      const own = name.startsWith('deaf') ? withoutComparisons(detector.links) : detector.links;
       const ports = { links: own, detector, clock, random, logger: warnings ? warningsTo(warnings) : logger, defer };
       return createGroup({ ...ports, ...defined({ resolve: resolverOf?.(clock) }) }, { name, id, ...options(name) });
     },

@@ -16,14 +16,14 @@ if (cluster.isPrimary) {
   const stop = new AbortController();
   process.once('SIGINT', () => stop.abort());
   const block = async (): Promise<void> => {
-    const lease = await kv.lease(5);
+    const lease = await kv.lease({ ttlMs: 5_000 });
     await lease.keepWhileBlocked({ name: 'the test', limitMs: 60_000 });
     await sleep(1_000);
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 7_000);
     process.send?.({ pid, isKept: !lease.isLost && (await kv.leases()).includes(lease.id) });
   };
   process.on('SIGUSR2', () => void block());
-  const lock = await kv.lock(`lock-${pid}`, { ttl: 60 });
+  const lock = await kv.lock(`lock-${pid}`, { ttlMs: 60_000 });
   for (let count = 1; !stop.signal.aborted; count++) {
     await kv.put(`count-${pid}`, `${count}`, { timeoutMs: 60_000 });
     const { version } = (await kv.get(`count-${pid}`, { timeoutMs: 60_000 })) ?? {};

@@ -104,7 +104,7 @@ const objects = is.listOf(anObject);
 const transactionChecks: OptionChecks<KvTransaction> = { if: objects, do: objects, else: objects };
 const conditionChecks: OptionChecks<KvCondition> = {
   key: anything,
-  exists: is.such('true or false', (value) => [true, false, 0, 1, null].includes(value as boolean)),
+  exists: is.boolean,
   value: anything,
   revision: anything,
   createdRevision: anything,

@@ -77,7 +77,7 @@ import {
 import { Positions, type Positioned } from './positions.ts';
 import { RequestQueue } from './request-queue.ts';
 import { jsonFrom, type KvTransport, type TransportOptions } from './transport.ts';
-import { refusesLists, WatchStreams, type OpenedStream } from './watch-streams.ts';
+import { WatchStreams, type OpenedStream } from './watch-streams.ts';
 
 /** The servers that a client knows, including those it has discovered. The lease thread starts its client from this. */
 export interface KnownServers {
@@ -99,7 +99,7 @@ interface KvHttpOptions extends KnownServers {
   readonly leaseRoute?: ((known: () => KnownServers) => Promise<LeaseRoute>) | undefined;
 }
 
-/** The fields of `/v1/kv/status` that the client uses. Older servers omit some of them. */
+/** The fields of `/v1/kv/status` that the client uses. */
 interface StatusDocument extends Positioned {
   readonly storeId?: string;
   readonly servers?: readonly ({
@@ -113,16 +113,6 @@ interface StatusDocument extends Positioned {
 const timeoutMsDefault = 10_000;
 /** Replaces `hedgeMs` for calls without a timeout, such as opening a watch stream. */
 const watchHedgeMs = 5_000;
-/**
- * Servers up to 0.3.0 refuse a list of watches, so each watch needs its own connection there. With more watches than
- * this, that could use up all the connections that such a server accepts.
- */
-const manyWatches = 100;
-/**
- * A client with more than `manyWatches` watches therefore retries a refused list at every server, and then this many
- * more times, because an address may be a load balancer that also has newer servers behind it.
- */
-const extraListOffers = 4;
 /** The minimum time between warnings that the servers have no room for more watches. */
 const fullWarningMs = 60_000;
 /**
@@ -164,10 +154,6 @@ const hedgeMs = 1_000;
 const batchBytesMax = 780_000;
 /** The maximum total size of the commands that wait for a batch. Further commands fail with KV_OVERLOADED. */
 const waitingBytesMax = 268_435_456;
-/** The error code with which a server refuses a batch if it is too old to support batches. */
-const unknownRoute = 'NODE_ROUTE_UNKNOWN';
-/** After that error, commands are sent individually for this long. */
-const unbatchedMs = 60_000;
 
 /**
  * Whether a command may be sent in a batch. A batch becomes a log entry, which a read-only transaction does not need.
@@ -235,8 +221,6 @@ export class KvHttpClient implements KvBackend {
   #fullWarnedAt = -Infinity;
   /** The greatest revision returned by a command or range read. Watches use it to detect a restored store. */
   #newestRevision = 0;
-  /** Batching is off until this time, because a server did not support it. */
-  #unbatchedUntil = -Infinity;
 
   constructor(options: KvHttpOptions) {
     const { servers, clock = systemClock(), random = systemRandom(), timeoutMs = timeoutMsDefault } = options;
@@ -313,23 +297,16 @@ export class KvHttpClient implements KvBackend {
     // Each lock has a lease, and an application with thousands of locks could not renew them one request at a time. So
     // excess renewals are batched even if they have a signal or timeout, which then only ends the wait.
     const isExcessRenewal = lane === 'renewal' && requestId === undefined && this.#queues.renewal.isBusy;
-    const wantsBatch = isExcessRenewal || (!hasOwnOptions && canBatch(request));
-    if (wantsBatch && this.#clock.now() >= this.#unbatchedUntil) {
-      try {
-        const command = encodeCommand(request);
-        const response = isExcessRenewal
-          ? within({ signal, timeoutMs }, { clock: this.#clock, timedOut: lateError }, () =>
-              this.#renewalBatcher.add(command),
-            )
-          : this.#batcher.add(command, hasLongResult(request));
-        return this.#noteRevision(unwrapResult<Request>(await response));
-      } catch (cause) {
-        if (!(cause instanceof GrpError && cause.code === unknownRoute)) throw cause;
-        this.#unbatchedUntil = this.#clock.now() + unbatchedMs;
-      }
+    if (isExcessRenewal || (!hasOwnOptions && canBatch(request))) {
+      const command = encodeCommand(request);
+      const response = isExcessRenewal
+        ? within({ signal, timeoutMs }, { clock: this.#clock, timedOut: lateError }, () =>
+            this.#renewalBatcher.add(command),
+          )
+        : this.#batcher.add(command, hasLongResult(request));
+      return this.#noteRevision(unwrapResult<Request>(await response));
     }
 
-    // The command cannot be batched, or the server does not support batches, so send it by itself.
     const [name, body] = commandDocument(request, requestId ?? this.#newRequestId());
     const kind = { lane, isWrite: isWrite(request) };
     return this.#noteRevision(parseResult(request, await this.#ask(name, body, { signal, timeoutMs }, kind)));
@@ -355,7 +332,6 @@ export class KvHttpClient implements KvBackend {
     return leases.map(BigInt);
   }
 
-  /** Older servers do not report which members are down, so all members then appear to be alive. */
   async members({ signal, timeoutMs = this.#timeoutMs }: ReadOptions = {}): Promise<readonly KvMember[]> {
     const { servers = [] } = await this.#call(signal, timeoutMs, (server, attemptSignal) =>
       this.#status(server, { signal: attemptSignal, timeoutMs }),
@@ -462,13 +438,11 @@ export class KvHttpClient implements KvBackend {
   }
 
   /**
-   * Opens a watch stream at the first server that accepts it, and waits for its first line. A single watch is sent
-   * without a list, which servers of all releases understand.
-   * @throws GrpError if the servers have no room for the watches, do not support lists, or refuse the request
+   * Opens a watch stream at the first server that accepts it, and waits for its first line.
+   * @throws GrpError if the servers have no room for the watches, or refuse the request
    */
   async #openWatchStream(watches: readonly JsonObject[], signal: AbortSignal): Promise<OpenedStream> {
-    const isList = watches.length > 1;
-    const body = isList ? { watches } : (watches[0] as JsonObject);
+    const body = watches.length > 1 ? { watches } : (watches[0] as JsonObject);
 
     // `begin` posts the request to one server and reads its first line. `unavailable` holds the addresses that have
     // responded with KV_UNAVAILABLE, which is also how a proxy's error appears.
@@ -479,18 +453,13 @@ export class KvHttpClient implements KvBackend {
       if (unavailable.delete(server)) await this.#status(server, { signal: attemptSignal }).catch(() => {});
       const response = await this.#post(server, 'watch', body, { signal: attemptSignal });
       const lines = response[Symbol.asyncIterator]();
-      // Skip the heartbeats that servers up to 0.3.0 send while they wait for a majority, before the watch begins.
-      for (;;) {
-        const first = JSON.parse((await lines.next()).value ?? '') as WatchLine;
-        if (first.events !== undefined) return { lines, first };
-      }
+      return { lines, first: JSON.parse((await lines.next()).value ?? '') as WatchLine };
     });
 
     // Hedging can open several connections. All except the winner are aborted at the end.
     const unused = new Set<AbortController>();
-    const hasMany = this.#watches.count > manyWatches;
     // Counts down with every failed attempt. Once it reaches 0, a refusal is returned instead of trying another server.
-    let offersLeft = this.#servers.all.length + (hasMany ? extraListOffers : 0);
+    let offersLeft = this.#servers.all.length;
     const attempt = async (server: string) => {
       const connection = new AbortController();
       unused.add(connection);
@@ -501,10 +470,9 @@ export class KvHttpClient implements KvBackend {
         connection.abort();
         offersLeft--;
         if (codeOf(cause) === 'KV_UNAVAILABLE') unavailable.add(server);
-        const isFull = codeOf(cause) === 'KV_WATCHERS_FULL';
-        if (!isFull && !(isList && refusesLists(cause))) throw cause;
+        if (codeOf(cause) !== 'KV_WATCHERS_FULL') throw cause;
         // A plain Error makes `#call` try the next server. Returning the refusal as a result ends the call instead.
-        if (offersLeft > 0 && (isFull || hasMany)) throw new Error(causeText(cause), { cause });
+        if (offersLeft > 0) throw new Error(causeText(cause), { cause });
         return cause as GrpError;
       }
     };
@@ -562,7 +530,6 @@ export class KvHttpClient implements KvBackend {
     if (this.#closing.signal.aborted) throw kvError('KV_CLOSED');
     /** The server's own advice from the last failure, if the final error should repeat it. */
     let hint: string | undefined;
-    let attemptCount = 0;
     /** The last attempt that has failed. */
     let setback: Setback | undefined;
     /** Set if a server belongs to a different store. The final error reports this even if other problems follow. */
@@ -572,7 +539,6 @@ export class KvHttpClient implements KvBackend {
       attemptSignal: AbortSignal,
       onProgress?: () => void,
     ): Promise<Result | Setback> => {
-      attemptCount++;
       try {
         const response = await ask(server, attemptSignal, onProgress);
         this.#portHint = '';
@@ -582,11 +548,6 @@ export class KvHttpClient implements KvBackend {
         const code = cause instanceof GrpError ? cause.code : undefined;
         // NODE_ROLE_ABSENT means that a node has responded, but does not run the key-value store.
         hint = code === 'NODE_ROLE_ABSENT' || code === 'KV_UNAVAILABLE' ? (cause as GrpError).hint : undefined;
-        // This error would make `execute` resend the commands of a batch individually, with new request ids. That is
-        // safe only on the first attempt. After that, another server may have executed the batch, so keep retrying.
-        if (code === unknownRoute && attemptCount > 1) {
-          return { type: 'setback', outcome: 'refused', problem: `${server} has an earlier version` };
-        }
         setback = classifyFailure(server, cause);
         if (code === 'KV_OTHER_STORE') {
           // Our store may have been replaced, so read the statuses again, and let `#store` check all addresses.

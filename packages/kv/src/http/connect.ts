@@ -1,7 +1,7 @@
 // `connectKv`, the entry point for applications that use a remote store through its HTTP API. This file validates the
 // options, normalizes the server addresses, and wraps a `KvHttpClient` (client.ts) in the public `Kv` API.
 import { pick, silentLogger, systemRandom, type Clock, type OpenOptions, type Random } from '@grp/core';
-import { checkOptions, is, openChecks, required, warn, warnThrough, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, is, openChecks, required, type OptionChecks } from '@grp/core/edge';
 import { isBareHost } from '@grp/core/internal';
 import type { LeaseRoute } from '../backend.ts';
 import { Kv } from '../client/kv.ts';
@@ -71,10 +71,11 @@ export function connectKv(given: KvClientOptions): Kv {
   signal?.throwIfAborted();
   for (const option of ['token', 'tokenFile', 'tls'] as const) {
     if (transport !== undefined && options[option] !== undefined) {
-      warn(kvError('KV_OPTION_INVALID', { context: { option, problem: 'with a transport, it has no effect' } }));
+      const hint = 'Leave it out, and let the transport log in and encrypt.';
+      throw kvError('KV_OPTION_INVALID', { context: { option, problem: 'with a transport, it has no effect' }, hint });
     }
   }
-  for (const entry of entries) warnOfPath(entry, logger);
+  for (const entry of entries) refusePath(entry);
 
   // A worker thread renews leases while the event loop is blocked. This tells it how to create its own client.
   const leaseRoute = async (known: () => KnownServers): Promise<LeaseRoute> => {
@@ -110,14 +111,13 @@ export function withDefaultPort(
   return { servers: [...given, ...hosts.map((host) => `${host}:${defaultPort}`)], first: pick(random, given) };
 }
 
-function warnOfPath(server: string, logger: OpenOptions['logger']): void {
+function refusePath(server: string): void {
   const { pathname = '/' } = isUrl(server) ? new URL(server) : {};
   if (pathname === '/') return;
 
-  const problem = `the path ${pathname} has no effect, so requests go to ${addressOf(server)}/v1/kv`;
+  const problem = `the path ${pathname} cannot be used, because requests go to ${addressOf(server)}/v1/kv`;
   const hint = 'Remove the path. For a proxy that needs it, pass a transport that adds it.';
-  const warning = kvError('KV_OPTION_INVALID', { context: { option: 'servers', problem }, hint });
-  warnThrough(logger, 'kv.path-ignored', warning);
+  throw kvError('KV_OPTION_INVALID', { context: { option: 'servers', problem }, hint });
 }
 
 /** Returns the `host:port` of a URL. Any other address is returned unchanged. */

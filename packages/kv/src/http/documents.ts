@@ -34,8 +34,6 @@ const otherRoutes = ['batch', 'range', 'lease-time-to-live', 'leases'] as const;
 const requestIdBytes = 16;
 /** The interval between heartbeats on a watch stream. A client that misses several moves to another server. */
 export const signOfLifeMs = 1_500;
-/** The heartbeat interval of older servers, whose heartbeats do not state their interval. */
-export const signOfLifeMsBefore = 5_000;
 /** The maximum number of watches in one request. */
 export const streamWatchesMax = 20_000;
 /** A server that has had no leader for this long ends the calls that need one, so that their clients fail over. */
@@ -119,7 +117,7 @@ export interface WatchLine {
   readonly revision?: number | undefined;
   /** The changes, as `Event` messages. Empty if the line only reports a revision. */
   readonly events?: readonly object[];
-  /** In the first line: the revision of the server's replica. Earlier versions do not send it. */
+  /** In the first line: the revision of the server's replica. */
   readonly newest?: number | undefined;
   /** In the first line: the watches that the server could not start. */
   readonly refused?: readonly WatchRefusal[];

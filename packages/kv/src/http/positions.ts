@@ -14,7 +14,7 @@ import { GrpError, type Clock, type Millis } from '@grp/core';
 import { settlesWithin } from '@grp/core/edge';
 import { kvError } from '../errors.ts';
 
-/** The fields that a server adds to its responses. Servers up to 0.7.0 have neither. */
+/** The fields that a server adds to its responses. */
 export interface Positioned {
   readonly position?: number;
   /** True if the leader has refused the attempt because the attempt's position is too old to rule out a duplicate. */

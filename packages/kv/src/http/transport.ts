@@ -206,7 +206,7 @@ function reportBytes(onProgress: () => void): (count: number) => void {
  * cannot see this itself, because the kernel accepts the bytes long before it sends them.
  *
  * Interim (1xx) responses would be simpler, but some proxies mistake them for final responses. Polling stops if the
- * status does not report progress at all, as with servers up to 0.5.0.
+ * status does not report progress at all.
  */
 async function pollProgress(
   sent: ClientRequest,

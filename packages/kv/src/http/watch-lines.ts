@@ -10,19 +10,19 @@
 // with the revision. For a single watch, it is a "sign of life", which has only the interval between heartbeats,
 // followed by a line with the revision if that has advanced.
 //
-// Each watch reads its changes from a `Feed`. On a server with a replica (`KvService`), the feed reads the store's
-// history on demand, so nothing is buffered for a slow client. For other backends, `createFeed` adapts their `watch`.
+// Each watch has a `Watcher` (../watchers.ts), which reads the store's history on demand, so nothing is buffered for a
+// slow client.
 //
 // A "check" runs every 500 ms. It sends the heartbeats that are due, and ends the stream if the server has had no
 // leader for 3 s, so that the client moves to another server.
 import { setImmediate } from 'node:timers/promises';
 import { GrpError, type Cancel, type Clock, type Millis } from '@grp/core';
-import { anySignal, shareSignal } from '@grp/core/compat';
-import type { KvBackend, WatchedEvents, WatchedRange, WatchOptions } from '../backend.ts';
+import { shareSignal } from '@grp/core/compat';
+import type { WatchedRange, WatchOptions } from '../backend.ts';
 import { kvError } from '../errors.ts';
 import { DeleteRangeRequest, Event } from '../messages.ts';
-import { eventOf, KvService } from '../service.ts';
-import type { Version } from '../store.ts';
+import { eventOf, type KvService } from '../service.ts';
+import type { ChangeBatch, Watcher } from '../watchers.ts';
 import {
   invalid,
   jsonOf,
@@ -43,33 +43,16 @@ interface WatchLinesOptions extends WatchOptions {
   readonly inPieces?: boolean;
 }
 
-/** The changes of one or more complete revisions, in order, up to `revision`. */
-interface Batch {
-  readonly revision: number;
-  /** A `KvService` supplies the store's own `Version`s of the keys. Other backends supply finished events. */
-  readonly changes: readonly (Version | Event)[];
-}
-
-/** The source of changes for one watch. `Watcher` (../watchers.ts) implements this interface. */
-interface Feed {
-  /** Returns the next changes, or undefined if there are none yet. `onReady` is then called when more may be read. */
-  read(): Batch | undefined;
-  /** True if the feed has returned all changes so far, so that there is no need to read again before `onReady`. */
-  readonly isIdle?: boolean;
-  onReady: () => void;
-  close(): void;
-}
-
 interface Watch {
   /** The watch's index in the request. */
   readonly id: number;
-  readonly feed: Feed;
+  readonly watcher: Watcher;
   /** Whether each event includes the key's previous value. */
   readonly prevKv: boolean;
 }
 
 /**
- * The watches of one response. `ready` holds those that may have unsent changes. With a `KvService`, a watch that is
+ * The watches of one response. `ready` holds those that may have unsent changes. A watch that is
  * not in `ready` has reported all changes up to the store's current revision.
  */
 interface Stream {
@@ -83,7 +66,7 @@ interface Stream {
 interface Line {
   /** All fields of the line except `events`, which is made from `changes` if those are set. */
   readonly head: WatchLine;
-  readonly changes?: Batch['changes'];
+  readonly changes?: ChangeBatch['changes'];
   readonly prevKv?: boolean;
 }
 
@@ -97,18 +80,16 @@ const pieceLength = 65_536;
 
 /**
  * Serves a request to `/v1/kv/watch`. Yields the changes as lines of JSON, along with periodic heartbeats that report
- * the store's revision. Ends when `signal` aborts, the backend closes, or `hasLeader` has returned false for 3 seconds.
- *
- * `body` may contain a list of `watches` only if the backend is a `KvService`.
+ * the store's revision. Ends when `signal` aborts, the service closes, or `hasLeader` has returned false for 3 seconds.
  * @throws GrpError KV_REQUEST_INVALID, KV_UNAVAILABLE if there is no leader at the start, and the errors of
  * `KvService.watch`
  */
 export async function* watchLines(
-  backend: KvBackend,
+  service: KvService,
   body: JsonObject,
   options: WatchLinesOptions,
 ): AsyncGenerator<string, void, void> {
-  for await (const line of unencodedLines(backend, body, options)) {
+  for await (const line of unencodedLines(service, body, options)) {
     if (options.inPieces === true) for (const piece of piecesOf(line)) yield piece;
     else yield [...piecesOf(line)].join('');
   }
@@ -119,17 +100,17 @@ export async function* watchLines(
  * due check, send the changes of the ready watches, announce that a list has caught up, or sleep until woken.
  */
 async function* unencodedLines(
-  backend: KvBackend,
+  service: KvService,
   body: JsonObject,
   { clock, signal, hasLeader = () => true }: WatchLinesOptions,
 ): AsyncGenerator<Line, void, void> {
-  const isList = backend instanceof KvService && body['watches'] !== undefined;
+  const isList = body['watches'] !== undefined;
   const requested = isList ? parseWatchList(body) : parseRange(body);
   if (!hasLeader()) throw kvError('KV_UNAVAILABLE', { context: { problem: 'this server knows no leader' } });
 
   const stream: Stream = { watches: [], ready: new Set(), wake: () => {} };
   const wake = (): void => stream.wake();
-  const stopSignals = [signal, backend.closed].flatMap((end) => (end === undefined ? [] : shareSignal(end)));
+  const stopSignals = [signal, service.closed].flatMap((end) => (end === undefined ? [] : shareSignal(end)));
   for (const end of stopSignals) end.addEventListener('abort', wake);
   let cancelCheck: Cancel | undefined;
   let isCheckDue = false;
@@ -143,8 +124,8 @@ async function* unencodedLines(
 
   try {
     const first = Array.isArray(requested)
-      ? await openList(stream, backend as KvService, requested, signal)
-      : await openOne(stream, backend, requested, signal);
+      ? await openList(stream, service, requested, signal)
+      : await openOne(stream, service, requested, signal);
     yield first;
 
     const progress = progressAfter(first, isList);
@@ -156,7 +137,7 @@ async function* unencodedLines(
         scheduleCheck();
         if (hasLeader()) leaderSeenAt = now;
         if (now - leaderSeenAt >= leaderlessMs) return;
-        yield* heartbeatLines(stream, progress, backend, now);
+        yield* heartbeatLines(stream, progress, service, now);
       } else if (stream.ready.size > 0) {
         for (const line of readReady(stream, isList)) {
           noteChanges(progress, line);
@@ -165,18 +146,16 @@ async function* unencodedLines(
       } else if (isList && progress.reported < 0) {
         // All watches have caught up for the first time. Say so now rather than at the next heartbeat, because the
         // client waits for this before it saves connections by moving these watches to a stream with others.
-        progress.reported = backend.revision;
+        progress.reported = service.revision;
         yield { head: { revision: progress.reported, behind: [] }, changes: [] };
       } else {
         await new Promise<void>((resolve) => (stream.wake = resolve));
       }
     }
-  } catch (cause) {
-    if (cause !== feedEnded) throw cause;
   } finally {
     cancelCheck?.();
     for (const end of stopSignals) end.removeEventListener('abort', wake);
-    for (const { feed } of stream.watches) feed.close();
+    for (const { watcher } of stream.watches) watcher.close();
   }
 }
 
@@ -186,24 +165,15 @@ interface Progress {
   /** The last revision that was sent. For a list, this is -1 until all watches have first caught up. */
   reported: number;
   heartbeatAt: Millis;
-  /**
-   * The revision that the feed is assumed to have passed: the backend's revision at the previous check, or undefined if
-   * changes have been sent since. A backend other than `KvService` can be at revision 9 while that change is still on
-   * its way through the feed, and a heartbeat with 9 would make the client skip it. So heartbeats report this older
-   * revision, whose changes have had a whole check interval to arrive.
-   */
-  passed: number | undefined;
 }
 
 function progressAfter({ head: { revision = 0 } }: Line, isList: boolean): Progress {
-  return { isList, reported: isList ? -1 : revision, heartbeatAt: -Infinity, passed: undefined };
+  return { isList, reported: isList ? -1 : revision, heartbeatAt: -Infinity };
 }
 
 /** Records that a line of changes was sent. Does nothing for a list, where a line says nothing about other watches. */
 function noteChanges(progress: Progress, { head }: Line): void {
-  if (progress.isList) return;
-  progress.reported = head.revision ?? progress.reported;
-  progress.passed = undefined;
+  if (!progress.isList) progress.reported = head.revision ?? progress.reported;
 }
 
 /**
@@ -211,16 +181,14 @@ function noteChanges(progress: Progress, { head }: Line): void {
  * changes, or the client would skip them. So a list names such watches in `behind`, and a single watch gets no
  * heartbeat until it has caught up.
  */
-function heartbeatLines({ ready }: Stream, progress: Progress, backend: KvBackend, now: Millis): readonly Line[] {
-  const revision = backend instanceof KvService ? backend.revision : progress.passed;
-  progress.passed = backend.revision;
+function heartbeatLines({ ready }: Stream, progress: Progress, { revision }: KvService, now: Millis): readonly Line[] {
   if (now - progress.heartbeatAt < signOfLifeMs) return [];
   progress.heartbeatAt = now;
 
   if (progress.isList) return [{ head: { revision, behind: Array.from(ready, ({ id }) => id) }, changes: [] }];
   if (ready.size > 0) return [];
   const signOfLife = { head: { signOfLifeMs } };
-  if (revision === undefined || revision <= progress.reported) return [signOfLife];
+  if (revision <= progress.reported) return [signOfLife];
   progress.reported = revision;
   return [signOfLife, { head: { revision }, changes: [] }];
 }
@@ -246,9 +214,9 @@ function parseWatchList({ watches, ...rest }: JsonObject): JsonObject[] {
   return watches as JsonObject[];
 }
 
-function addWatch(stream: Stream, id: number, feed: Feed, prevKv = false): void {
-  const watch = { id, feed, prevKv };
-  feed.onReady = () => {
+function addWatch(stream: Stream, id: number, watcher: Watcher, prevKv = false): void {
+  const watch = { id, watcher, prevKv };
+  watcher.onReady = () => {
     if (stream.ready.add(watch).size === 1) stream.wake();
   };
   stream.watches.push(watch);
@@ -260,23 +228,12 @@ function addWatch(stream: Stream, id: number, feed: Feed, prevKv = false): void 
  * which the watch starts. `newest` is this server's own revision, from which the client can tell that the store may
  * have been restored to an earlier state.
  */
-async function openOne(stream: Stream, backend: KvBackend, range: WatchedRange, signal?: AbortSignal): Promise<Line> {
-  if (backend instanceof KvService) {
-    // A watch that starts "now" must not report earlier writes, so wait until this replica has caught up.
-    if (range.fromRevision === undefined) await backend.barrier({ signal });
-    const { fromRevision = backend.revision + 1 } = range;
-    addWatch(stream, 0, backend.beginWatcher({ ...range, fromRevision }), range.prevKv);
-    return { head: { revision: fromRevision - 1, newest: backend.revision }, changes: [] };
-  }
-
-  const stopWatch = new AbortController();
-  const watch = backend.watch(range, {
-    signal: signal === undefined ? stopWatch.signal : anySignal([signal, stopWatch.signal]),
-  });
-  const batches = watch[Symbol.asyncIterator]();
-  addWatch(stream, 0, createFeed(batches, stopWatch));
-  const { revision, changes } = unwrapBatch(await batches.next());
-  return { head: { revision, newest: backend.revision }, changes };
+async function openOne(stream: Stream, service: KvService, range: WatchedRange, signal?: AbortSignal): Promise<Line> {
+  // A watch that starts "now" must not report earlier writes, so wait until this replica has caught up.
+  if (range.fromRevision === undefined) await service.barrier({ signal });
+  const { fromRevision = service.revision + 1 } = range;
+  addWatch(stream, 0, service.beginWatcher({ ...range, fromRevision }), range.prevKv);
+  return { head: { revision: fromRevision - 1, newest: service.revision }, changes: [] };
 }
 
 /**
@@ -317,19 +274,19 @@ function readReady({ ready }: Stream, isList: boolean): Line[] {
   let visitsLeft = ready.size;
   for (const watch of ready) {
     if (visitsLeft-- === 0 || count >= changesPerTurn) break;
-    const { id, feed, prevKv } = watch;
+    const { id, watcher, prevKv } = watch;
     ready.delete(watch);
 
-    let batch: Batch | undefined;
+    let batch: ChangeBatch | undefined;
     try {
-      batch = feed.read();
+      batch = watcher.read();
     } catch (cause) {
       if (!isList || !(cause instanceof GrpError) || cause.code !== 'KV_COMPACTED') throw cause;
-      feed.close();
+      watcher.close();
       lines.push({ head: { watches: [id], ended: true } });
     }
     if (batch === undefined) continue;
-    if (feed.isIdle !== true) ready.add(watch);
+    if (!watcher.isIdle) ready.add(watch);
 
     const { revision, changes } = batch;
     const last = lines.at(-1);
@@ -343,7 +300,7 @@ function readReady({ ready }: Stream, isList: boolean): Line[] {
   return lines;
 }
 
-function hasSameChanges(one: Batch['changes'] | undefined, other: Batch['changes']): boolean {
+function hasSameChanges(one: ChangeBatch['changes'] | undefined, other: ChangeBatch['changes']): boolean {
   return one?.length === other.length && one.every((change, at) => change === other[at]);
 }
 
@@ -358,46 +315,9 @@ function* piecesOf({ head, changes, prevKv }: Line): Generator<string, void, voi
       yield text;
       text = '';
     }
-    // Only a `Version` has a `key` of its own. Anything else is already an event.
-    const event = 'key' in change ? eventOf(change, prevKv) : change;
-    text += `${at === 0 ? '' : ','}${JSON.stringify(jsonOf(Event, event))}`;
+    text += `${at === 0 ? '' : ','}${JSON.stringify(jsonOf(Event, eventOf(change, prevKv)))}`;
   }
   // Append the remaining fields of the head, without their opening brace.
   const tail = JSON.stringify(rest).slice(1);
   return yield `${text}]${tail === '}' ? '' : ','}${tail}\n`;
-}
-
-/** Thrown by `unwrapBatch` when a backend has ended its watch without an error. It ends the stream normally. */
-const feedEnded = new Error('the watch has ended');
-
-function unwrapBatch(result: IteratorResult<WatchedEvents>): Batch {
-  if (result.done === true) throw feedEnded;
-  return { revision: result.value.revision, changes: result.value.events };
-}
-
-/**
- * Adapts the watch of a backend other than `KvService` to a `Feed`. A `read` that finds no result requests the next
- * batch, and `onReady` is called when it has arrived. Closing the feed aborts `stopWatch`.
- */
-function createFeed(batches: AsyncIterator<WatchedEvents>, stopWatch: AbortController): Feed {
-  let outcome: PromiseSettledResult<IteratorResult<WatchedEvents>> | undefined;
-  const fetch = async (): Promise<void> => {
-    [outcome] = await Promise.allSettled([batches.next()]);
-    feed.onReady();
-  };
-  const feed: Feed = {
-    onReady: () => {},
-    read() {
-      const settled = outcome;
-      outcome = undefined;
-      if (settled === undefined) return void fetch();
-      if (settled.status === 'rejected') throw settled.reason;
-      return unwrapBatch(settled.value);
-    },
-    close() {
-      stopWatch.abort();
-      void batches.return?.();
-    },
-  };
-  return feed;
 }

@@ -13,8 +13,7 @@
 // revision that it needs, and resumes from there on a new stream. That fails if the servers have "compacted" that
 // revision, which means that they have dropped it from their history.
 //
-// Servers have a limited number of slots for watches, and old releases accept only one watch per request. `fullMs` and
-// `aloneMs` describe how we adapt to these refusals.
+// Servers have a limited number of slots for watches. `fullMs` describes how we adapt when they are all in use.
 //
 // A watch is in one of these states:
 // - Waiting: it needs a stream, because it is new, its stream broke, or it is resuming after a pause.
@@ -29,18 +28,9 @@ import { shareSignal } from '@grp/core/compat';
 import { detached } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { WatchedEvents, WatchedRange } from '../backend.ts';
-import { codeOf } from '../client/following.ts';
 import { wentBackError } from '../errors.ts';
 import { DeleteRangeRequest, Event } from '../messages.ts';
-import {
-  jsonOf,
-  parseMessage,
-  signOfLifeMs,
-  signOfLifeMsBefore,
-  streamWatchesMax,
-  type JsonObject,
-  type WatchLine,
-} from './documents.ts';
+import { jsonOf, parseMessage, signOfLifeMs, streamWatchesMax, type JsonObject, type WatchLine } from './documents.ts';
 import { receivedBytes } from './lines.ts';
 
 /** A response of `/v1/kv/watch` whose first line has arrived. */
@@ -123,8 +113,6 @@ interface Stream {
   silentChecks: number;
   /** How many bytes had arrived at the last check. Growth shows that the server is alive even during a long line. */
   receivedBytes: number;
-  /** The interval of the server's heartbeats. */
-  signOfLifeMs: Millis;
 }
 
 /** The state of a watch when a request was sent. The watch may advance on its old stream while that is in flight. */
@@ -134,7 +122,7 @@ interface RequestedWatch extends Pick<Watch, 'next' | 'seen'> {
 
 const checkIntervalMs: Millis = 1_000;
 /** After how many silent checks we give up on a stream. This tolerates one missed heartbeat. */
-const silentChecksMax = (everyMs: Millis): number => 1 + Math.ceil((2.5 * everyMs) / checkIntervalMs);
+const silentChecksMax = 1 + Math.ceil((2.5 * signOfLifeMs) / checkIntervalMs);
 /**
  * When the last watch ends, a request in flight gets this long to finish, because traces show an abort as a failure.
  */
@@ -158,20 +146,11 @@ const leftWatchBytes = 1_000;
 /** Limits on the queued changes of one watch and of all watches together. See `#deliver`. */
 const queueBytesMax = 4_194_304;
 const allQueuesBytesMax = 67_108_864;
-/** If the servers refuse a list of watches, each watch gets its own stream for this long before we try again. */
-const aloneMs: Millis = 60_000;
-/** How many of those single-watch streams are opened concurrently. */
-const aloneStreamsMax = 32;
 /**
  * After a server has reported that it is full, streams are not merged for this long, because a watch occupies two slots
  * while it moves from one stream to another.
  */
 const fullMs: Millis = 10_000;
-
-/** Whether `cause` is an error with which a server of release 0.3.0 or earlier refuses a list of watches. */
-export function refusesLists(cause: unknown): boolean {
-  return codeOf(cause) === 'KV_REQUEST_INVALID' || codeOf(cause) === 'NODE_BODY_TOO_LARGE';
-}
 
 /** The watches of one client. */
 export class WatchStreams {
@@ -194,8 +173,6 @@ export class WatchStreams {
   /** The delay before the next request. */
   #pauseMs: Millis = 0;
   #queuedBytes = 0;
-  /** Until this time, each watch gets its own stream (see `aloneMs`). */
-  #aloneUntil: Millis = -Infinity;
   /** Until this time, streams are not merged (see `fullMs`). */
   #fullUntil: Millis = -Infinity;
   #cancelCheck: Cancel | undefined;
@@ -324,7 +301,8 @@ export class WatchStreams {
       if (signal.aborted) continue;
 
       this.#isRequestInFlight = true;
-      await Promise.all(this.#plan().map((watches) => this.#open(watches, signal)));
+      const watches = nextRequest(this.#waiting, clock.now() < this.#fullUntil ? [] : [...this.#streams]);
+      if (watches.length > 0) await this.#open(watches, signal);
       this.#isRequestInFlight = false;
       this.#cancelAbort?.();
       this.#cancelAbort = undefined;
@@ -332,17 +310,9 @@ export class WatchStreams {
     this.#opening = undefined;
   }
 
-  /** Decides which streams to open in the next round, and returns the watches of each. */
-  #plan(): (readonly Watch[])[] {
-    const now = this.#options.clock.now();
-    if (now < this.#aloneUntil) return [...this.#waiting].slice(0, aloneStreamsMax).map((watch) => [watch]);
-    const watches = nextRequest(this.#waiting, now < this.#fullUntil ? [] : [...this.#streams]);
-    return watches.length === 0 ? [] : [watches];
-  }
-
   /** Opens one stream for `watches`. If that fails, watches that are still waiting are retried in the next round. */
   async #open(watches: readonly Watch[], signal: AbortSignal): Promise<void> {
-    const { clock, open, revision } = this.#options;
+    const { open, revision } = this.#options;
     const requested = watches.map((watch) => ({ watch, next: watch.next, seen: watch.seen }));
     const list = watches.map(({ range, next }) => (next === undefined ? range : { ...range, fromRevision: next }));
     let opened: OpenedStream | undefined;
@@ -351,7 +321,7 @@ export class WatchStreams {
 
       // If the server has a lower revision than a watch has seen, the store may have been restored from a backup. But
       // this server may also just be lagging, so ask a majority before failing the watch.
-      // `newest` is the server's revision. Older releases do not send it.
+      // `newest` is the server's revision.
       const { newest = Infinity } = opened.first;
       const confirmed = requested.some(({ seen }) => seen > newest) ? await revision(signal) : Infinity;
       for (const { watch, seen } of requested) if (seen > confirmed) this.#fail(watch, wentBackError(seen, confirmed));
@@ -360,8 +330,7 @@ export class WatchStreams {
     } catch (cause) {
       opened?.close();
       if (signal.aborted) return;
-      if (list.length > 1 && refusesLists(cause)) this.#aloneUntil = clock.now() + aloneMs;
-      else if (cause instanceof GrpError) this.#handleRefusal(requested, cause);
+      if (cause instanceof GrpError) this.#handleRefusal(requested, cause);
       else this.#pauseMs = this.#backoff.next();
     }
   }
@@ -470,7 +439,6 @@ export class WatchStreams {
       for (const watch of ids.flatMap((id) => stream.watches.get(id) ?? [])) this.#needStream(watch);
     } else if (events === undefined) {
       // A heartbeat on a stream with a single watch. The server sends it only when it has no backlog.
-      stream.signOfLifeMs = line.signOfLifeMs ?? signOfLifeMsBefore;
       stream.hasCaughtUp = true;
     } else if (events.length === 0) {
       // A progress report: all watches except those in `behind` have received every change up to `revision`.
@@ -531,7 +499,7 @@ export class WatchStreams {
         const bytes = receivedBytes(stream.opened.lines);
         if (bytes > stream.receivedBytes) stream.silentChecks = 0;
         stream.receivedBytes = bytes;
-        if (++stream.silentChecks < silentChecksMax(stream.signOfLifeMs)) continue;
+        if (++stream.silentChecks < silentChecksMax) continue;
         stream.opened.close(/* isSilent */ true);
         this.#abandon(stream);
       }
@@ -566,10 +534,8 @@ function newWatch(watched: WatchedRange, newest: number): Watch {
 }
 
 function newStream(opened: OpenedStream, hasCaughtUp: boolean): Stream {
-  // A server that does not send `newest` has an earlier release, whose heartbeats are less frequent.
-  const everyMs = opened.first.newest === undefined ? signOfLifeMsBefore : signOfLifeMs;
   const counts = { bytes: 0, leftCount: 0, wastedBytes: 0, silentChecks: 0, receivedBytes: 0 };
-  return { opened, watches: new Map(), hasCaughtUp, signOfLifeMs: everyMs, ...counts };
+  return { opened, watches: new Map(), hasCaughtUp, ...counts };
 }
 
 function wake(watch: Watch): void {

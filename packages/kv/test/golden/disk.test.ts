@@ -2,7 +2,7 @@
 // version and golden files of its own; these stay, and must still give the same state. GRP_GOLDEN=write makes new ones.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { countingReturned, encodeCommand, encodeRelease, type CommandRequest } from '../../src/codec.ts';
+import { countingReturned, encodeBatch, encodeCommand, encodeRelease, type CommandRequest } from '../../src/codec.ts';
 import { KvMachine } from '../../src/index.ts';
 import { compareTargets } from '../../src/bytes.ts';
 import { compact, del, grant, keepAlive, op, put, range, revoke, snapshotBytes, txn } from '../support.ts';
@@ -74,4 +74,18 @@ test('the commands of format level 6 keep their bytes', () => {
   const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
   expect(hex(encodeRelease([0xe7b5n << 37n]))).toBe('6209088080808080d4bd0e');
   expect(hex(countingReturned(encodeCommand(txn([], []))))).toBe('22006801');
+});
+
+test('a batch and its response keep their bytes', () => {
+  const batch = encodeBatch([encodeCommand(put('a', '1')), encodeCommand(del(''))], new Uint8Array(16).fill(1));
+  expect(base64(batch)).toBe('ChABAQEBAQEBAQEBAQEBAQEBUg4KCBIGCgFhEgExCgIaAA==');
+  expect(base64(new KvMachine().apply(batch))).toBe(
+    'UjUKBAgCGgAKLQgCEikKDktWX0tFWV9JTlZBTElEEgoKBWJ5dGVzEgEwEgsKA21heBIENDA5Ng==',
+  );
+});
+
+test('a stored clock command sets the revision', () => {
+  const machine = new KvMachine();
+  machine.apply(Buffer.from('5880809aa6eaafe301', 'hex'));
+  expect(machine.state.store.revision).toBe(1e15);
 });

@@ -32,7 +32,6 @@ import {
   type DfsObservation,
 } from './checkers.ts';
 import { DfsClient } from './client.ts';
-import { formerLog, type FormerLog } from './former-log.ts';
 import { Losses } from './losses.ts';
 import { DfsNode } from './node.ts';
 
@@ -95,8 +94,6 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   readonly suspected = new Set<string>();
   /** Destroys replicas, and tracks which versions the store is therefore allowed to lose. */
   readonly losses: Losses = new Losses(this);
-  /** @deprecated It has no effect, because faults do not wait for the repair. */
-  wounded: { readonly name: string; readonly life: string | undefined } | undefined;
   /** Called when a server has acknowledged a blob. A fault can set this hook to wipe the disk at the worst moment. */
   onStored: (name: string) => void = () => {};
   /**
@@ -109,7 +106,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   /** The result of applying each log entry to `truth`, by index. */
   readonly #results = new Map<number, Uint8Array>();
   readonly #history: OperationHistory;
-  protected readonly checkers = [
+  protected override readonly checkers = [
     oneDigestPerVersion(),
     oneEffectPerRequest(),
     versionsOnlyGrow(),
@@ -122,7 +119,6 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
    */
   #hasLostVersion = false;
   /** The highest log index that any server has applied. */
-  #lastIndex = 0;
 
   constructor(options: DfsRunOptions) {
     super();
@@ -211,11 +207,6 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     return this.#random;
   }
 
-  /** @deprecated Use `disk`. */
-  platter(name: string): BlobDisk {
-    return this.disk(name);
-  }
-
   /** Returns the disk that holds a server's blobs. It survives crashes and restarts. */
   disk(name: string): BlobDisk {
     const disk = this.#disks.get(name) ?? new BlobDisk();
@@ -253,22 +244,6 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   /** Asks the leader to hand over to this server. */
   handOver(to: string): void {
     this.#raft.handOver(to);
-  }
-
-  /** @deprecated The log is a real Raft group: use `leader`, `handOver` and `truth`. */
-  get log(): FormerLog {
-    return formerLog(
-      this,
-      (name) => this.#runningNode(name),
-      () => this.#lastIndex,
-    );
-  }
-
-  /** @deprecated Use `handOver`. */
-  electSoon(): void {
-    const others = this.servers.filter((name) => this.#isUp(name) && name !== this.leader());
-    const next = others[this.random.nextU32() % Math.max(1, others.length)];
-    if (next !== undefined) this.handOver(next);
   }
 
   /**
@@ -367,7 +342,6 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
       }
     }
     this.#results.set(index, expected);
-    this.#lastIndex = Math.max(this.#lastIndex, index);
     if (!equalBytes(result, expected)) {
       this.violate('state machine safety', `${name} responded to entry ${index} differently.`);
     }

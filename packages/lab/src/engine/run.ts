@@ -48,7 +48,7 @@ export interface RunReport {
 /** A simulated cluster with its checkers. `App` is what runs on each node, and `Event` is what the checkers observe. */
 export abstract class Run<App, Event = never> {
   abstract readonly world: World<App>;
-  protected abstract readonly checkers: readonly Checker<Event>[];
+  protected readonly checkers: readonly Checker<Event>[] = [];
   /** Nodes that have left, or are about to. */
   protected readonly leaving = new Set<string>();
   readonly #violations: (Violation & { readonly at: Millis })[] = [];

@@ -19,7 +19,7 @@ import {
   type JoinOptions,
   type StateTransfer,
 } from '@grp/gms/portable';
-import { createLinks, type LinkSettings } from '@grp/link';
+import { createLinks, type LinkSettings } from '@grp/link/portable';
 import { createWorld, type Host, type World } from '@grp/sim';
 import type { GroupEvent } from '@grp/sim/checkers';
 import { nodeNames, type RunOptions } from '../engine/run.ts';

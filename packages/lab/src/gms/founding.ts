@@ -43,7 +43,7 @@ const settleMs = 30_000;
 class GmsFoundingRun extends Run<GmsMember> {
   readonly world: World<GmsMember>;
   readonly #options: GmsFoundingOptions;
-  protected readonly checkers = [];
+  protected override readonly checkers = [];
 
   constructor(options: GmsFoundingOptions) {
     super();

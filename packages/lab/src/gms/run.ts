@@ -70,7 +70,7 @@ const settleMs = 60_000;
 /** A simulated group with all checkers of group communication. */
 export class GmsRun extends Run<GmsMember, GroupEvent> {
   readonly world: World<GmsMember>;
-  protected readonly checkers: readonly Checker<GroupEvent>[];
+  protected override readonly checkers: readonly Checker<GroupEvent>[];
   /** The ids of the "armed" members, which are set to crash in the middle of a multicast but have not done so yet. */
   readonly #armed = new Set<string>();
   /** The functions that remove the listeners added by `#disarmAtViewChange`. */
@@ -289,11 +289,6 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
     if (this.#hasSettled && !this.isWhole()) this.violate('convergence', statusesOf(this.world));
     this.figure('deliveryGapMaxMs', this.#longestGapMs);
     return super.finish();
-  }
-
-  /** @deprecated Use `finish`. */
-  report(): RunReport {
-    return this.finish();
   }
 
   override observe(event: GroupEvent): void {

@@ -29,7 +29,7 @@ import {
 import { createWorld, Findings, seededRandom, type Checker, type World, type Host } from '@grp/sim';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import { nodeNames, Run, type RunOptions, type RunReport } from '../engine/run.ts';
-import { createLinks } from '@grp/link';
+import { createLinks } from '@grp/link/portable';
 
 export interface OrderingRunOptions extends RunOptions {
   /** Default `total`. */
@@ -64,7 +64,7 @@ const shortTimes: Partial<OrderingConfig> = {
 export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
   readonly world: World<OrderingSubject>;
   readonly authority: ReturnType<typeof authorityOf>;
-  protected readonly checkers: readonly Checker<GroupEvent>[];
+  protected override readonly checkers: readonly Checker<GroupEvent>[];
   readonly #random: Random;
   /** The messages that their senders have reported as possibly lost. */
   readonly #reported = new Set<string>();
@@ -90,7 +90,7 @@ export class OrderingRun extends Run<OrderingSubject, GroupEvent> {
       start: (host) =>
         new OrderingSubject(host, {
           order,
-          // In a mixed group, a third of the processes are old versions.
+          // In a mixed group, a third of the processes do not offer to use a sequencer.
           sequencer: sequencer === 'all' || (sequencer === 'mixed' && chance(host.random, 2 / 3)),
           below: lowerLayer,
           config: { ...shortTimes, ...config },

@@ -97,7 +97,7 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
   readonly #options: RaftRunOptions;
   readonly #group: RaftGroup;
   readonly #history: OperationHistory;
-  protected readonly checkers = [
+  protected override readonly checkers = [
     electionSafety(),
     logMatching(),
     leaderCompleteness(),

@@ -231,11 +231,6 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
     this.replica.start();
   }
 
-  /** @deprecated Use `state`. */
-  get map(): State {
-    return this.state;
-  }
-
   get clock(): Clock {
     return this.#host.clock;
   }

@@ -194,7 +194,7 @@ function logSplit(seed: number, plan: Plan): StudyReport {
   run.settle(20_000);
   const { violations, traceHash } = run.finish();
   const value = (name: string): string =>
-    world.state(name) === 'crashed' ? 'crashed' : (world.node(name).map.get('colour') ?? 'nothing');
+    world.state(name) === 'crashed' ? 'crashed' : (world.node(name).state.get('colour') ?? 'nothing');
   return {
     variant: 'raft',
     seed,

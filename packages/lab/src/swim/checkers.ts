@@ -83,11 +83,6 @@ export class Accuracy extends BaseChecker {
     this.#excused.set(name, at + this.#graceMs);
   }
 
-  /** @deprecated Use `down`. */
-  left(name: string): void {
-    this.down(name);
-  }
-
   /**
    * Records that a member is paused or cut off. Until `well` is called, others may declare it down, and it may declare
    * others down.

@@ -44,11 +44,6 @@ export class SwimRun extends Run<Swim> {
   readonly completeness: Completeness;
   readonly leaves = new LeaveIsNotDeath();
   readonly agreement = new Agreement();
-  /**
-   * Stays empty, because `Run` asks these checkers for their result only once, at the end. `#swimCheckers` is used
-   * instead. The type of this field is part of the released interface.
-   */
-  protected readonly checkers = [];
   /** Unlike `checkers`, these can inspect the world, and a scenario can consult them after each of its phases. */
   readonly #swimCheckers: readonly SwimChecker[];
   readonly #gossipIntervalMs: number;

@@ -14,6 +14,7 @@
 //   is "turbulent", and gets wider bounds, if it overlaps with another crash, a leave, a restart or a period declared
 //   by `disturb`.
 import { below, chance, pick, sample } from '@grp/core';
+import { checkOptions, is, required, type OptionChecks } from '@grp/core/edge';
 import { median } from '../engine/run.ts';
 import { crashBounds } from './checkers.ts';
 import { SwimRun, type SwimRunOptions, type SwimRunReport } from './run.ts';
@@ -21,23 +22,40 @@ import { liveNames, swimPort } from './cluster.ts';
 import { chaos, cut, kindsOf, partition, type Faults } from '../engine/chaos.ts';
 
 /** How often a scenario checks a condition whose time it measures. */
-const pollMs = 20;
+export const pollMs = 20;
+
+const boundsCheck = is.options({ firstMs: required(is.duration), lastMs: required(is.duration) });
+/** The options of the public scenarios. Those marked `anything` are checked by the simulator or by SWIM. */
+const runChecks: OptionChecks<SwimRunOptions> = {
+  seed: required(is.anything),
+  nodeCount: required(is.whole({ min: 1 })),
+  network: is.anything,
+  trace: is.anything,
+  config: is.anything,
+  keyring: is.function,
+  port: is.function,
+  ports: is.function,
+  retell: is.function,
+  metersDatagrams: is.boolean,
+  bounds: boundsCheck,
+  turbulent: boundsCheck,
+};
 
 /** Creates a cluster, and runs it until all members know each other. */
-function formCluster(options: SwimRunOptions, withinMs = 30_000): SwimRun {
+export function formCluster(options: SwimRunOptions, withinMs = 30_000): SwimRun {
   const run = new SwimRun(options);
   run.converge(withinMs);
   return run;
 }
 
 /** Ends all faults, lets the cluster settle, and returns the report with all final checks. */
-function settleAndFinish(run: SwimRun, withinMs = 10_000): SwimRunReport {
+export function settleAndFinish(run: SwimRun, withinMs = 10_000): SwimRunReport {
   run.settle(withinMs);
   return run.finish();
 }
 
 /** Waits until all members should have noticed a crash, checks that they have, and restarts the victim. */
-function checkCrashAndRestart(run: SwimRun, victim: string, lastMs = crashBounds.lastMs): void {
+export function checkCrashAndRestart(run: SwimRun, victim: string, lastMs = crashBounds.lastMs): void {
   const { world, completeness } = run;
   world.runFor(lastMs + 500);
   completeness.finish(world);
@@ -50,7 +68,8 @@ function checkCrashAndRestart(run: SwimRun, victim: string, lastMs = crashBounds
  * Crashes a random member `kills` times, and measures how soon the others notice. Each victim is restarted before the
  * next crash.
  */
-export function killRun(options: SwimRunOptions & { readonly kills: number }): SwimRunReport {
+export function killRun(given: SwimRunOptions & { readonly kills: number }): SwimRunReport {
+  const options = checkOptions('killRun', given, { ...runChecks, kills: required(is.whole()) });
   // The checker treats a crash soon after a restart as turbulent. These crashes never overlap, so unless the caller has
   // set `turbulent`, make it equal to the bounds for a single crash. That applies even if the network loses packets.
   const run = formCluster({ ...options, turbulent: options.turbulent ?? options.bounds ?? crashBounds });
@@ -69,34 +88,6 @@ export function killRun(options: SwimRunOptions & { readonly kills: number }): S
   run.figure('spreadMaxMs', Math.max(0, ...spreadMs));
   run.figure('firstMedianMs', median(firstMs));
   run.figure('lastMedianMs', median(lastMs));
-  return settleAndFinish(run);
-}
-
-/**
- * Like `killRun`, but a survivor calls `Swim.hint` right after each crash, as an application would after a connection
- * reset. Half of the time, it also gives a wrong hint about a healthy member, which must do no harm.
- */
-export function hintRun(options: SwimRunOptions & { readonly kills: number }): SwimRunReport {
-  const run = formCluster({ ...options, turbulent: options.turbulent ?? options.bounds ?? crashBounds });
-  const { world } = run;
-  const { random } = world;
-  world.runFor(5_000); // lets the members measure round-trip times
-  for (let kill = 0; kill < options.kills; kill++) {
-    world.runFor(1_000 + below(random, 1_000));
-    const [victim = '', witness = '', healthy = ''] = sample(random, world.names, 3);
-    const { id } = world.node(victim).self;
-    run.crash(victim);
-    world.runFor(below(random, 5));
-    world.node(witness).hint(id);
-    if (chance(random, 0.5)) world.node(witness).hint(world.node(healthy).self.id);
-    checkCrashAndRestart(run, victim, options.bounds?.lastMs);
-  }
-  const { firstMs, lastMs } = run.completeness;
-  run.figure('kills', firstMs.length);
-  run.figure('firstMaxMs', Math.max(0, ...firstMs));
-  run.figure('lastMedianMs', median(lastMs));
-  run.figure('lastP99Ms', lastMs.toSorted((a, b) => a - b)[Math.ceil(lastMs.length * 0.99) - 1] ?? 0);
-  run.figure('lastMaxMs', Math.max(0, ...lastMs));
   return settleAndFinish(run);
 }
 
@@ -209,50 +200,6 @@ export function steadyRun(options: SwimRunOptions & { readonly durationMs: numbe
   return run.finish();
 }
 
-/** Several members crash at the same time. All others must notice all of them. */
-export function massKillRun(options: SwimRunOptions & { readonly victims: number }): SwimRunReport {
-  const run = formCluster(options);
-  const { world } = run;
-  world.runFor(1_000 + below(world.random, 2_000));
-  const victims = sample(world.random, world.names, options.victims);
-  for (const name of victims) run.crash(name);
-  const isNoticed = (): boolean =>
-    run.running().every((name) => liveNames(world.node(name)).every((listed) => !victims.includes(listed)));
-  run.figure('allListsMs', run.wait(isNoticed, 20_000, pollMs));
-  run.completeness.finish(world);
-  for (const name of victims) run.restart(name);
-  return settleAndFinish(run);
-}
-
-/**
- * Crashes a member and restarts it within a second, typically before the others notice. All members must replace the
- * old process with the new one in their lists. The cluster needs at least four members.
- */
-export function restartRun(options: SwimRunOptions & { readonly restarts: number }): SwimRunReport {
-  const run = formCluster(options);
-  const { world } = run;
-  let slowestMs = 0;
-  for (let restart = 0; restart < options.restarts; restart++) {
-    world.runFor(1_500 + below(world.random, 2_000));
-    // Spare the three seeds. With `options.port`, a member restarts at a new address, but joins use the old addresses.
-    const name = pick(world.random, world.names.slice(3)) as string;
-    run.crash(name, chance(world.random, 0.3) ? 'host' : 'process');
-    if (chance(world.random, 0.5)) world.runFor(below(world.random, 1_000));
-    run.restart(name);
-    const { id } = world.node(name).self;
-    const knows = (observer: string): boolean =>
-      world
-        .node(observer)
-        .members()
-        .some((member) => member.id === id);
-    const isKnown = (): boolean => run.running().every(knows);
-    slowestMs = Math.max(slowestMs, run.wait(isKnown, 10_000, pollMs));
-    run.converge(10_000);
-  }
-  run.figure('newLifeKnownMaxMs', slowestMs);
-  return settleAndFinish(run);
-}
-
 /**
  * Makes a random member leave and return, `leaves` times. All others must notice each leave within six seconds, and
  * none of them may declare the member down.
@@ -278,23 +225,8 @@ export function leaveRun(options: SwimRunOptions & { readonly leaves: number }):
   return settleAndFinish(run);
 }
 
-/**
- * Makes clocks jump by up to an hour or run up to 1 % too fast or too slow, and slows down CPUs. No member may be
- * declared down.
- */
-export function skewRun(options: SwimRunOptions & { readonly durationMs: number }): SwimRunReport {
-  const run = formCluster(options);
-  const { world } = run;
-  const endsAt = world.now + options.durationMs;
-  while (world.now < endsAt) {
-    skew(run, pick(world.random, world.names) as string);
-    world.runFor(500 + below(world.random, 1_500));
-  }
-  return settleAndFinish(run);
-}
-
 /** Gives one node a random CPU cost per callback, clock jump or clock rate. */
-function skew({ world }: SwimRun, name: string): void {
+export function skew({ world }: SwimRun, name: string): void {
   const { random } = world;
   if (chance(random, 0.4)) world.setCpuMs(name, below(random, 5));
   else if (chance(random, 0.5)) world.setClock(name, { jumpMs: (below(random, 7_200) - 3_600) * 1_000 });
@@ -336,7 +268,12 @@ class ChaosRun extends SwimRun {
 }
 
 /** Injects random faults for `durationMs`. Then ends all faults, after which the member lists must converge. */
-export function chaosRun(options: ChaosRunOptions): SwimRunReport {
+export function chaosRun(given: ChaosRunOptions): SwimRunReport {
+  const options = checkOptions('chaosRun', given, {
+    ...runChecks,
+    durationMs: required(is.duration),
+    kinds: is.listOf(is.oneOf(...chaosKinds), { min: 1 }),
+  });
   const run = new ChaosRun(options);
   const { world } = run;
   const { random, names } = world;

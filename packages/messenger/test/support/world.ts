@@ -67,7 +67,7 @@ export async function openRoom(given: RoomOptions = {}): Promise<Room> {
       { ...(config && { config }) },
     );
     await tracker.start();
-    tracker.onFault(({ error }) => host.exit(error.message));
+    tracker.on('fault', ({ error }) => host.exit(error.message));
     return tracker;
   });
   const room: Room = {

@@ -1,5 +1,6 @@
 import type { Millis } from '@grp/core';
-import { warnOfNothingChecked, warnOfUnknown } from '../warnings.ts';
+import { checkOptions, is, required } from '@grp/core/edge';
+import { warnOfNothingChecked } from '../warnings.ts';
 import { Findings, type Checker } from '../history.ts';
 
 /** Reports the current length of one of a node's queues. */
@@ -21,9 +22,11 @@ export function boundedQueues(options: {
   /** How many entries may be left in a queue at the end of the run (default: any number). */
   readonly restMax?: number;
 }): Checker<{ readonly type: string } | QueueEvent> {
-  warnOfUnknown('boundedQueues', options, ['limits', 'restMax']);
   const findings = new Findings('bounded queues');
-  const { limits, restMax = Infinity } = options;
+  const { limits, restMax = Infinity } = checkOptions('boundedQueues', options, {
+    limits: required(is.recordOf(is.number({ max: Infinity }))),
+    restMax: is.whole({ max: Infinity }),
+  });
   const last = new Map<string, QueueEvent>();
   // Report only each queue's greatest length. A queue that is too long usually stays so for many events.
   const worst = new Map<string, QueueEvent>();

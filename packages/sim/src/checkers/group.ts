@@ -18,7 +18,8 @@
 // the end of the run, it releases those of the processes in the latest view, and of some that left after the faults.
 // With `safe` delivery, it passes everything on immediately.
 import type { Millis } from '@grp/core';
-import { warnOfChoice, warnOfNothingChecked, warnOfUnknown } from '../warnings.ts';
+import { checkOptions, is } from '@grp/core/edge';
+import { warnOfNothingChecked } from '../warnings.ts';
 import { Findings, type Checker } from '../history.ts';
 import {
   confirmed,
@@ -68,11 +69,13 @@ export interface GroupCheckersOptions {
  * history.finish(); // violations
  */
 export function groupCheckers(options: GroupCheckersOptions = {}): readonly Checker<GroupEvent>[] {
-  const { delivery = 'agreed', orders = ['fifo', 'causal', 'total'], quorum = 'majority', withinMs = 30_000 } = options;
-  warnOfUnknown('groupCheckers', options, ['delivery', 'orders', 'quorum', 'withinMs']);
-  warnOfChoice('groupCheckers', 'delivery', delivery, ['agreed', 'safe']);
-  warnOfChoice('groupCheckers', 'quorum', quorum, ['majority', 'none']);
-  for (const order of [orders].flat()) warnOfChoice('groupCheckers', 'orders', order, ['fifo', 'causal', 'total']);
+  const checked = checkOptions('groupCheckers', options, {
+    delivery: is.oneOf('agreed', 'safe'),
+    orders: is.listOf(is.oneOf('fifo', 'causal', 'total')),
+    quorum: is.oneOf('majority', 'none'),
+    withinMs: is.duration,
+  });
+  const { delivery = 'agreed', orders = ['fifo', 'causal', 'total'], quorum = 'majority', withinMs = 30_000 } = checked;
 
   return [
     integrity(),

@@ -10,8 +10,9 @@
 // The outcome is in the field `type`. As in Jepsen, `process` is the client, `f` is the kind of operation (such as
 // `read`), and `value` is its argument. `out` is its result, and `call` and `return` are when it began and ended.
 import type { Millis } from '@grp/core';
+import { checkOptions, is } from '@grp/core/edge';
 import { groupBy } from '@grp/core/compat';
-import { warnOfNothingChecked, warnOfUnknown } from '../warnings.ts';
+import { warnOfNothingChecked } from '../warnings.ts';
 import type { Violation, Operation } from '../history.ts';
 
 /** Specifies how one object (the value under one key) behaves when operations are applied one at a time. */
@@ -54,8 +55,9 @@ export function checkLinearizability<Value, State>(
   model: SequentialModel<Value, State>,
   options: LinearizabilityOptions = {},
 ): LinearizabilityReport {
-  warnOfUnknown('checkLinearizability', options, ['statesMax']);
-  const { statesMax = 2_000_000 } = options;
+  const { statesMax = 2_000_000 } = checkOptions('checkLinearizability', options, {
+    statesMax: is.whole({ max: Infinity }),
+  });
   if (!operations.some(({ type }) => type === 'ok')) {
     warnOfNothingChecked('checkLinearizability', 'no operation has succeeded');
   }

@@ -1,5 +1,5 @@
 import type { Millis } from '@grp/core';
-import { warnOfUnknown } from '../warnings.ts';
+import { checkOptions, is, required } from '@grp/core/edge';
 import { Findings, type Checker } from '../history.ts';
 
 /** Marks the moment at which all faults ended. Record it when the test calls `world.calm()`. */
@@ -23,9 +23,11 @@ export function livenessAfterCalm(options: {
   readonly withinMs: Millis;
   readonly nodes: readonly string[];
 }): Checker<{ readonly type: string } | CalmEvent | ProgressEvent> {
-  warnOfUnknown('livenessAfterCalm', options, ['withinMs', 'nodes']);
   const findings = new Findings('liveness after calm');
-  const { withinMs, nodes } = options;
+  const { withinMs, nodes } = checkOptions('livenessAfterCalm', options, {
+    withinMs: required(is.duration),
+    nodes: required(is.listOf(is.string)),
+  });
   let calmAt: Millis | undefined;
   const progressAt = new Map<string, Millis>();
   return findings.checker(

@@ -156,8 +156,6 @@ export interface TrackerClient extends Listenable<TrackerEvent>, Closable {
    * for the tracker to confirm.
    */
   close(options?: CloseOptions): Promise<void>;
-  /** @deprecated Use `close`. */
-  stop(options?: { readonly reason?: string; readonly timeoutMs?: number }): Promise<void>;
 }
 
 /** The options of `TrackerClient.close`. */
@@ -408,10 +406,6 @@ class Client implements TrackerClient {
     }
     this.#halt();
     await this.#shutdown.closed;
-  }
-
-  stop(options?: CloseOptions): Promise<void> {
-    return this.close(options);
   }
 
   #after(ms: number, call: () => void): Cancel {

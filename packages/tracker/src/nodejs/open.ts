@@ -12,7 +12,6 @@ import {
   jsonCodec,
   parseAddress,
   type Address,
-  type Cancel,
   type Codec,
   type Listenable,
   type Logger,
@@ -74,7 +73,7 @@ export interface OpenTrackerOptions
 }
 
 /** A running tracker, as returned by `openTracker`. It holds its port and directory until it is closed. */
-export interface OpenedTracker extends Omit<Tracker, 'start' | 'stop'>, AsyncDisposable {
+export interface OpenedTracker extends Omit<Tracker, 'start'>, AsyncDisposable {
   /** Stops the tracker and releases its port and directory, so that the process can exit. Safe to call repeatedly. */
   close(): Promise<void>;
 }
@@ -139,7 +138,6 @@ async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
       execute: (command, wait) => tracker.execute(command, wait),
       on: tracker.on.bind(tracker),
       events: (how) => tracker.events(how),
-      onFault: (listener) => tracker.on('fault', listener),
       close,
       closed: ending.closed,
       [Symbol.asyncDispose]: close,
@@ -193,8 +191,6 @@ export interface OpenedTrackerClient<Message = unknown>
    * `message` event. `to` is the `id` of a connected member of the group, not its nick.
    */
   send(group: string, to: string, message: Message, options?: RequestOptions): Promise<void>;
-  /** @deprecated Use `on('message', listener)`. */
-  onMessage(listener: (message: RelayedMessage<Message>) => void): Cancel;
   /**
    * Checks another member's ticket, which is the tracker's signed statement that the member belongs to `group`. Returns
    * the content of a valid ticket, or else `{ problem }`.
@@ -324,13 +320,6 @@ function withAdditions<Message>(client: TrackerClient, parts: AdditionParts<Mess
     },
     on: events.on.bind(events),
     events: (how) => events.iterate(how),
-    onMessage(listener) {
-      checkValue('client.onMessage', 'the listener', listener, is.function);
-      return events.on(
-        (event) =>
-          event.type === 'message' && listener({ group: event.group, from: event.from, payload: event.payload }),
-      );
-    },
     verifyTicket(group, ticket) {
       const joined = client.group(group);
       if (joined === undefined) throw trackerError('TRACKER_NOT_MEMBER', { group });

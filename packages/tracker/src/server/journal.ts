@@ -62,8 +62,8 @@ export class Journal {
   #hash = '';
   #sequence = 0;
   /**
-   * The hash of the first line, which identifies the file that `endFile` describes. Release 0.1.0 ignores `endFile`, so
-   * after a downgrade it may have compacted the journal and left a stale `endFile` behind.
+   * The hash of the first line, which identifies the file that `endFile` describes. A stored directory may have a
+   * stale `endFile`, which describes the journal before its last compaction.
    */
   #firstHash = '';
   /** The offset at which the last synced line begins. */
@@ -298,8 +298,8 @@ export class Journal {
       size = 0;
     };
 
-    // Begin with a line without entries. Release 0.1.0 never does, so if it compacts this file again, `#firstHash`
-    // changes and reveals that `endFile` is stale.
+    // Begin with a line without entries. A journal that was compacted without regard to `endFile` lacks that line, so
+    // its `#firstHash` reveals that `endFile` is stale.
     await flush();
     for (const [key, json] of this.#live) {
       batch.push([key, json]);

@@ -109,7 +109,7 @@ const groupShape = {
   roles: listOf(pair(publicKeyField, roleField), 8_192),
   bans: listOf(nested(banFields), 4_096),
   invited: listOf(text(512), 4_096),
-  /** The details of each entry in `invited`, in the same order. Releases up to 0.5.0 do not store them. */
+  /** The details of each entry in `invited`, in the same order. A stored record may lack them. */
   invitations: optional(listOf(nested(invitationFields), 4_096)),
   /** When the group became empty: `emptySince` by the wall clock, and `emptySinceRun` in running time. */
   emptySince: optional(whole()),
@@ -345,8 +345,8 @@ function groupOf(folded: string, read: ValueOf<typeof groupShape>, stampOf: Retu
  * Restores the running time, and returns a function that converts the stored times of a group or nick to a `Stamp`,
  * which is one moment in both running time and wall-clock time. `ranMs` is the running time before this start.
  *
- * Records from release 0.1.0 have only a wall-clock time. Their age is taken from the wall clock, but is capped at the
- * running time counted since the upgrade, so that a wrong clock cannot expire them immediately.
+ * A stored record may have only a wall-clock time. Its age is taken from the wall clock, but is capped at the
+ * running time counted since the upgrade, so that a wrong clock cannot expire it immediately.
  */
 function restoreRunTime(tracker: TrackerState, ranMs: number): (wallMs: number, runMs: number | undefined) => Stamp {
   tracker.ranMs = ranMs;

@@ -133,8 +133,6 @@ export interface Tracker extends Listenable<TrackerFault>, Closable {
    * was still starting.
    */
   close(): Promise<void>;
-  /** @deprecated Use `close`. */
-  stop(): Promise<void>;
   /** Returns the current measurements. @throws GrpError TRACKER_STOPPED if the tracker has not been started */
   metrics(): TrackerMetrics;
   /** Lists all groups, including secret ones. */
@@ -145,8 +143,6 @@ export interface Tracker extends Listenable<TrackerFault>, Closable {
    * @throws GrpError TRACKER_*
    */
   execute(command: Command, options?: WaitOptions): Promise<Readonly<Record<string, unknown>>>;
-  /** @deprecated Use `on('fault', listener)`. */
-  onFault(listener: (fault: TrackerFault) => void): Cancel;
 }
 
 const portChecks: OptionChecks<TrackerPorts> = {
@@ -297,10 +293,6 @@ class TrackerServer implements Tracker {
     await this.#halt();
   }
 
-  stop(): Promise<void> {
-    return this.close();
-  }
-
   metrics(): TrackerMetrics {
     if (this.#machine === undefined) throw trackerError('TRACKER_STOPPED');
     return {
@@ -341,10 +333,6 @@ class TrackerServer implements Tracker {
 
   events(options?: IterateOptions): AsyncIterableIterator<TrackerFault> {
     return this.#faults.iterate(options);
-  }
-
-  onFault(listener: (fault: TrackerFault) => void): Cancel {
-    return this.#faults.on('fault', listener);
   }
 
   #push(input: Input): void {

@@ -419,7 +419,7 @@ export interface Group {
   /**
    * The `shortKey` (a prefix of the public key) of the client that created the group. With it, the tracker can tell a
    * returning member's old group from a stranger's group with the same name. Undefined if an administrator created the
-   * group, or if it was stored by a release up to 0.6.0.
+   * group, or if its stored record has no founder.
    */
   readonly founder?: string | undefined;
   policy: ValueOf<typeof policyFields>;
@@ -473,7 +473,7 @@ interface Founding {
 export interface Stamp {
   /** The value of `TrackerState.runMs` at that time, which determines the expiry. */
   readonly runMs: number;
-  /** The wall-clock time, which is stored for older releases that don't know `runMs`. */
+  /** The wall-clock time. Trackers of 0.9.0 need it to read the record. */
   readonly wallMs: number;
 }
 
@@ -488,7 +488,7 @@ export const policyFields = {
   /** Each entry of `allow` and `deny` is a folded nick, `key:PUBLIC_KEY` or `host:ADDRESS`. */
   allow: listOf(text(512), 64),
   deny: listOf(text(512), 64),
-  /** `allow` and `deny` as the user typed them, before folding. Releases up to 0.5.0 do not store them. */
+  /** `allow` and `deny` as the user typed them, before folding. A stored record may lack them. */
   allowTyped: optional(patternsField),
   denyTyped: optional(patternsField),
   /** The number of members at which the group refuses newcomers. */

@@ -66,7 +66,7 @@ export async function trackerWorld(options: TrackerWorldOptions = {}): Promise<T
       { motd: 'be kind', adminToken, ...(config && { config }) },
     );
     await tracker.start();
-    tracker.onFault(({ error }) => host.exit(error.message));
+    tracker.on('fault', ({ error }) => host.exit(error.message));
     return tracker;
   };
   world.addNode('tracker', startTracker);

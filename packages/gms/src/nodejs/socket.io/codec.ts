@@ -5,9 +5,6 @@
 // `JSON.stringify`, so the encoder follows the same rules (such as calling `toJSON`), and uses extension types for
 // values that MessagePack would change or reject. A "plain" value is one that has been converted in this way.
 //
-// Servers of release 0.3.0 may be in the same group, and cannot read the newest extension types (the "exact" types). A
-// message that needs one therefore carries two copies: an approximation for those servers, and an exact copy.
-//
 // An encoded message can be larger than the group's limit for a payload. `Splitter` cuts it into parts on the sending
 // server, and `Joiner` reassembles them on the receiving servers.
 import { randomBytes } from 'node:crypto';
@@ -19,11 +16,11 @@ import { decode, encode, ExtData, ExtensionCodec } from '@msgpack/msgpack';
 const depthMax = 1_000;
 
 /**
- * The MessagePack extension types. `omitted` stands for a function or a symbol. The last three are the exact types:
+ * The MessagePack extension types. `omitted` stands for a function or a symbol. The number 4 is retired.
  * `text` is a string that UTF-8 would change, `entries` is an object with such a key or with the key `__proto__`, and
  * `rawJson` is a result of `JSON.rawJSON`.
  */
-const tags = { set: 0, map: 1, bigint: 2, arrayBuffer: 3, toJson: 4, omitted: 5, text: 6, entries: 7, rawJson: 8 };
+const tags = { set: 0, map: 1, bigint: 2, arrayBuffer: 3, omitted: 5, text: 6, entries: 7, rawJson: 8 };
 type Kind = keyof typeof tags;
 
 /** `JSON`, with two functions that Node.js 20 does not have. */
@@ -35,7 +32,6 @@ const readers: Readonly<Record<Kind, (plain: never) => unknown>> = {
   map: (entries: [unknown, unknown][]) => new Map(entries),
   bigint: (digits: string) => BigInt(digits),
   arrayBuffer: (bytes: Uint8Array) => Uint8Array.from(bytes).buffer,
-  toJson: (result) => result, // only servers up to 0.3.0 write it
   omitted: () => undefined,
   text: (quoted: string): unknown => JSON.parse(quoted),
   entries: (entries: [string, unknown][]) => Object.fromEntries(entries), // `__proto__` becomes an ordinary key
@@ -53,29 +49,18 @@ for (const [kind, read] of Object.entries(readers)) {
   });
 }
 
-/** The state of one traversal of a message by `toPlain`. */
-interface Pass {
-  /** Whether to write the exact extension types, which release 0.3.0 cannot read. */
-  readonly isExact: boolean;
-  /** Set when the traversal finds a value that only an exact type can preserve. */
-  needsExact: boolean;
-}
-
 /**
- * Encodes an adapter message. If it contains a value that needs an exact type, the top level holds the approximation,
- * and the extra field `exact` holds the exact copy.
+ * Encodes an adapter message.
  * @throws Error if the message is nested too deeply, and whatever its getters and `toJSON` methods throw
  */
 export function encodeValue(message: unknown): Uint8Array {
-  const pass = { isExact: false, needsExact: false };
-  const plain = toPlain(message, '', 1, pass);
-  if (!pass.needsExact) return encode(plain, encoding);
-
-  const exact = toPlain(message, '', 1, { ...pass, isExact: true });
-  return encode({ ...(plain as object), exact }, encoding);
+  return encode(toPlain(message, '', 1), encoding);
 }
 
-/** Decodes a message, and prefers its exact copy. Binary data becomes a `Buffer`, as Socket.IO's users expect. */
+/**
+ * Decodes a message. Binary data becomes a `Buffer`, as Socket.IO's users expect. A server of 0.9.0 sends some messages
+ * as an approximation, with the true message in the field `exact`.
+ */
 export function decodeValue(bytes: Uint8Array): unknown {
   const message = decode(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength), { extensionCodec });
   return (message as { readonly exact?: unknown } | null)?.exact ?? message;
@@ -86,12 +71,6 @@ function tagged(kind: Kind, plain: unknown): ExtData {
   return new ExtData(tags[kind], encode(plain, encoding));
 }
 
-/** Records that the message needs an exact type. Returns whether the current pass may write one. */
-function requestExact(pass: Pass): boolean {
-  pass.needsExact = true;
-  return pass.isExact;
-}
-
 /**
  * Matches the strings that would not survive a round trip through UTF-8. Decoders drop a leading byte order mark, and
  * UTF-8 cannot represent half of a surrogate pair.
@@ -99,36 +78,33 @@ function requestExact(pass: Pass): boolean {
 const changedByUtf8 = /^\ufeff|\p{Surrogate}/u;
 
 /** Returns a copy of a value that uses only MessagePack types. `key` is its key in its parent, for `toJSON`. */
-function toPlain(original: unknown, key: string | number, depth: number, pass: Pass): unknown {
+function toPlain(original: unknown, key: string | number, depth: number): unknown {
   if (depth > depthMax) throw new Error(`Too deep: a value has more than ${depthMax} levels, or contains itself.`);
   const value = applyToJson(original, key);
 
   if (typeof value === 'string') {
-    return changedByUtf8.test(value) && requestExact(pass) ? tagged('text', JSON.stringify(value)) : value;
+    return changedByUtf8.test(value) ? tagged('text', JSON.stringify(value)) : value;
   }
   if (typeof value === 'bigint') return tagged('bigint', String(value));
   if (typeof value === 'function' || typeof value === 'symbol') return tagged('omitted', null);
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
-  return toPlainObject(value, depth, pass);
+  return toPlainObject(value, depth);
 }
 
-function toPlainObject(value: object, depth: number, pass: Pass): unknown {
-  const inner = (item: unknown, key: string | number): unknown => toPlain(item, key, depth + 1, pass);
+function toPlainObject(value: object, depth: number): unknown {
+  const inner = (item: unknown, key: string | number): unknown => toPlain(item, key, depth + 1);
   if (Array.isArray(value)) return Array.from(value, inner);
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? null : value;
   if (value instanceof Set) return tagged('set', Array.from(value, inner));
   if (value instanceof Map) return tagged('map', Array.from(value, inner));
   if (value instanceof ArrayBuffer) return tagged('arrayBuffer', new Uint8Array(value));
-  if (json.isRawJSON?.(value) === true) {
-    return requestExact(pass) ? tagged('rawJson', JSON.stringify(value)) : JSON.parse(JSON.stringify(value));
-  }
+  if (json.isRawJSON?.(value) === true) return tagged('rawJson', JSON.stringify(value));
 
-  // MessagePack's decoder rejects the key `__proto__`, and UTF-8 changes some other keys. The exact copy stores an
-  // object with such a key as a list of pairs. The approximation leaves out `__proto__`.
+  // MessagePack's decoder rejects the key `__proto__`, and UTF-8 changes some other keys. So an object with
+  // such a key is stored as a list of pairs.
   const entries = Object.entries(value).map(([key, item]) => [key, inner(item, key)] as const);
   const hasOddKey = entries.some(([key]) => key === '__proto__' || changedByUtf8.test(key));
   if (!hasOddKey) return Object.fromEntries(entries);
-  if (!requestExact(pass)) return Object.fromEntries(entries.filter(([key]) => key !== '__proto__'));
   const pairs = entries.flatMap(([key, item]) => (item === undefined ? [] : [[inner(key, ''), item]]));
   return tagged('entries', pairs);
 }

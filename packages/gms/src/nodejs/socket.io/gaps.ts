@@ -11,7 +11,7 @@ import type { NodeId } from '@grp/core';
 import { MessageType, type ClusterMessage, type ClusterResponse } from 'socket.io-adapter';
 import type { ViewChange } from '../../api.ts';
 
-/** The field that a server adds to its messages. Servers up to 0.3.0 neither send nor read it. */
+/** The field that a server adds to its messages. */
 export interface Numbered {
   /**
    * `source` is a random id for each call of `gmsAdapter`. `before` and `after` are that source's message count before
@@ -52,11 +52,6 @@ interface Sender {
    * not there to receive the earlier messages.
    */
   heard: Set<number> | undefined;
-  /**
-   * Whether the member has rejoined and sent nothing since. If it is an old server that sends no counts, a gap is
-   * assumed.
-   */
-  isBack: boolean;
 }
 
 /** Tracks the message counts that this server has received from each member. */
@@ -71,12 +66,7 @@ export class Gaps {
 
   noteView({ view, joined }: ViewChange): void {
     const isOwnJoin = joined.some(({ id }) => id === this.#self);
-    for (const { id } of joined) {
-      const isKnown = this.#senders.has(id);
-      const sender = this.#senderOf(id);
-      sender.isBack = isKnown && !isOwnJoin;
-      sender.heard = isOwnJoin ? new Set() : undefined;
-    }
+    for (const { id } of joined) this.#senderOf(id).heard = isOwnJoin ? new Set() : undefined;
 
     // Move the current members to the end of the map, and then evict former members from its front.
     for (const { id } of view.members) {
@@ -93,11 +83,8 @@ export class Gaps {
    * last messages, which the servers on its side of the partition may already have.
    */
   check(member: NodeId, { position }: Numbered): 'next' | 'gap' | 'duplicate' {
-    const sender = this.#senderOf(member);
-    const { counts, heard, isBack } = sender;
-    sender.isBack = false;
-    if (position === undefined) return isBack ? 'gap' : 'next';
-
+    if (position === undefined) return 'next';
+    const { counts, heard } = this.#senderOf(member);
     const [source, before, after] = position;
     const count = counts.get(source) ?? 0;
     if (before < count) return after > before ? 'duplicate' : 'next';
@@ -109,7 +96,7 @@ export class Gaps {
   }
 
   #senderOf(member: NodeId): Sender {
-    const sender = this.#senders.get(member) ?? { counts: new Map(), heard: new Set(), isBack: false };
+    const sender = this.#senders.get(member) ?? { counts: new Map(), heard: new Set() };
     this.#senders.set(member, sender);
     return sender;
   }

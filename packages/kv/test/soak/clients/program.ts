@@ -52,10 +52,10 @@ const programs: Readonly<Record<string, () => Promise<void>>> = {
   async connectKv() {
     const servers = endpoints.map((one) => one.replace(/\d+$/, '7953'));
     const kv = connectKv({ servers, token });
-    const lease = await kv.lease(ttl);
+    const lease = await kv.lease({ ttlMs: ttl * 1_000 });
     lease.signal.addEventListener('abort', () => complain('the lease is lost', lease.signal.reason));
     await kv.put('lease/connectKv', 'x', { lease: lease.id });
-    const lock = await kv.lock('lock/connectKv', { ttl });
+    const lock = await kv.lock('lock/connectKv', { ttlMs: ttl * 1_000 });
     lock.signal.addEventListener('abort', () => complain('the lock is lost', lock.signal.reason));
     for await (const { changes } of kv.watch({ prefix: '' }, { fromRevision: 1 })) {
       for (const { type, key } of changes) say(`${type} ${key}`);

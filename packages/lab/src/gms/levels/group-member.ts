@@ -5,7 +5,7 @@
 // whom to suspect.
 import { Events, jsonCodec, type NodeId, type Transport } from '@grp/core';
 import { createGroup, valueState, type FailureDetector } from '@grp/gms/portable';
-import { createLinks } from '@grp/link';
+import { createLinks } from '@grp/link/portable';
 import { levelPort, type LevelMember, type MemberEnvironment } from './member.ts';
 import { changed, freshWorker, type ColourChange, type WorkerState } from './messages.ts';
 import type { Described } from '../../trace/tap.ts';

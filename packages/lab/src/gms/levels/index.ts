@@ -41,28 +41,15 @@ export const levels: Readonly<Record<string, Level>> = {
  * `RangeError` if there is no such level.
  */
 export async function runLevel(plan: Plan, level: string, seed: number): Promise<LabReport> {
-  checkRun('runLevel', plan, level, seed);
+  checkValue('runLevel', 'plan', plan, planCheck);
+  checkValue('runLevel', 'level', level, is.string);
+  checkValue('runLevel', 'seed', seed, is.either(is.number(), is.string));
   const { start, isAsync } = requireLevel(level);
   const run = new LabRun({ plan, level, start, seed });
   return isAsync ? run.run() : run.runSync();
 }
 
-/** The synchronous form of `runLevel`. Use it only for levels whose `isAsync` is false. */
-export function runLevelSync(plan: Plan, level: string, seed: number): LabReport {
-  checkRun('runLevelSync', plan, level, seed);
-  return new LabRun({ plan, level, start: requireLevel(level).start, seed }).runSync();
-}
-
-function checkRun(call: string, plan: Plan, level: string, seed: number): void {
-  checkValue(
-    call,
-    'plan',
-    plan,
-    is.such('a plan', (value) => Array.isArray((value as Plan | undefined)?.steps)),
-  );
-  checkValue(call, 'level', level, is.string);
-  checkValue(call, 'seed', seed, is.either(is.number(), is.string));
-}
+const planCheck = is.such('a plan', (value) => Array.isArray((value as Plan | undefined)?.steps));
 
 function requireLevel(name: string): Level {
   const level = Object.hasOwn(levels, name) ? levels[name] : undefined;
