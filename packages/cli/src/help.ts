@@ -195,7 +195,7 @@ export class GrpHelp extends Help {
   override async showCommandHelp(command: Command.Loadable): Promise<void> {
     const page = { bin: this.config.bin, width: this.opts.maxWidth, usual: undefined };
     // `start` is defined only if this command starts nodes.
-    const [start] = await startCommands({ commands: [command] });
+    const [start] = startCommands({ commands: [command] });
     if (start === undefined) return this.log(commandPage(command, page));
     // Ignore an invalid config file, so that the user can still read the help.
     const config = await readConfigFile(this.#argv, process.env).catch(() => undefined);

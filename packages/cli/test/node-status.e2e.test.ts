@@ -1,3 +1,4 @@
+import { nodeApi } from '@grp/node/api';
 import { expect, onTestFinished, test } from 'vitest';
 import { fakeNode } from './support/fake-node.ts';
 import { grp } from './support/run.ts';
@@ -43,4 +44,25 @@ test.each([
   [false, 7],
 ])('node status --check of a node with ready %s ends with exit code %d', async (ready, code) => {
   expect((await grp('node', 'status', '--check', '--node', await nodeWith({ ready }))).code).toBe(code);
+});
+
+test.each([
+  ['0.8.0', [{ name: 'n2', version: '0.8.0' }]],
+  ['0.9.0', undefined],
+  ['0.10.0', undefined],
+])('node check-stop beside a node of %s allows the stop, and names the old nodes %j', async (version, oldNodes) => {
+  const node = await fakeNode();
+  onTestFinished(() => node.close());
+  const nodes = [
+    { name: 'n1', documents: { 'node.status': status } },
+    { name: 'n2', documents: { 'node.status': { ...status, version } } },
+    { name: 'silent', documents: {} },
+  ];
+  const verdict = { name: 'n1', mayStop: true, mayDiscardDisk: true, obstacles: [] };
+  node.respond('GET /v1/cluster/nodes', { status: 200, body: { nodes } });
+  node.respond(`${nodeApi.checkStop.method} ${nodeApi.checkStop.path}`, { status: 200, body: verdict });
+
+  const { code, stdout } = await grp('node', 'check-stop', '--node', node.url);
+  expect([code, stdout.includes(`Warning: n2 runs ${version}`)]).toEqual([0, oldNodes !== undefined]);
+  expect((await grp('node', 'check-stop', '--node', node.url, '--json')).lines).toEqual([{ ...verdict, oldNodes }]);
 });

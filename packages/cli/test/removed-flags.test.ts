@@ -26,25 +26,27 @@ describe.each([
   ['kv:get', ['a', '--timeout', 'never'], 'servers', /--node/],
   ['job:ls', ['--timeout', 'never'], 'servers', /--node/],
 ])('%s %j refuses %s', (id, argv, flag, hint) => {
-  const expectRefusal = async (setting: string, ...more: string[]): Promise<void> => {
-    const { text, ...failure } = await expectFailure(id, [...argv, ...more]);
-    expect(failure).toEqual({ code: 2, name: 'CLI_FLAG_REMOVED' });
-    expect(text).toContain(`does not take ${setting}.`);
-    expect(text).toMatch(hint);
-  };
+  const run = (...more: string[]) => expectFailure(id, [...argv, ...more]);
+  const refusal = (setting: string) => ({
+    code: 2,
+    name: 'CLI_FLAG_REMOVED',
+    text: expect.stringMatching(new RegExp(`does not take ${setting}\\. .*${hint.source}`)),
+  });
 
-  test('on the command line', () => expectRefusal(`--${flag}`, `--${flag}=x`));
+  test('on the command line', async () => {
+    expect(await run(`--${flag}=x`)).toEqual(refusal(`--${flag}`));
+  });
 
   test('in a variable', async () => {
     vi.stubEnv(envName(flag), 'x');
-    await expectRefusal(`the variable ${envName(flag)}`);
+    expect(await run()).toEqual(refusal(`the variable ${envName(flag)}`));
   });
 
   test('in the file of --config or GRP_CONFIG', async () => {
     const config = await configWith(`${flag}: x\n`);
-    await expectRefusal(`${flag} in ${config}`, '--config', config);
+    expect(await run('--config', config)).toEqual(refusal(`${flag} in .*grp.yaml`));
     vi.stubEnv('GRP_CONFIG', config);
-    await expectRefusal(`${flag} in ${config}`);
+    expect(await run()).toEqual(refusal(`${flag} in .*grp.yaml`));
   });
 });
 

@@ -239,8 +239,8 @@ export class GroupClient {
     const leaderEntry = servers.find((one) => one.leader);
     const leader = leaderEntry?.http ?? undefined;
     // Give up on a redirect if there is no address to follow and no other node to ask. This happens if the leader's
-    // HTTP API listens only on its loopback address. Keep trying if the address may still turn up: the
-    // node has just started and not yet heard from the leader (`answeredAt` is null), or an election is in progress.
+    // HTTP API listens only on its loopback address. Keep trying if the address may still turn up: the node has just
+    // started and not yet heard from the leader (`answeredAt` is null), or an election is in progress.
     const isHopeless = leader === undefined && leaderEntry?.answeredAt !== null && this.#clients.size === 1;
     const isElecting = leaderEntry === undefined && servers.length > 0;
     if (code === 'RAFT_NOT_LEADER' && isHopeless && !isElecting) throw cause;

@@ -49,8 +49,8 @@ abstract class ReplicasCommand extends DfsCommand {
    * Starts a check on all file servers. With `waits`, also waits for its results and for the repairs that follow, and
    * sets the exit code to 1 if a version cannot be repaired.
    *
-   * Returns the fields to add to the repair status: `checking` names the servers that
-   * have started the check, `notAsked` those that could not be asked, and `checked` has the results.
+   * Returns the fields to add to the repair status: `checking` names the servers that have started the check,
+   * `notAsked` those that could not be asked, and `checked` has the results.
    */
   async check(flags: GlobalFlags, waits: boolean) {
     // The response has results (`checked`) only if the request gives the check an id.

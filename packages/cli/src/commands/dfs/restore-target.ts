@@ -1,5 +1,5 @@
 // The requests that a restore sends to the "target", the node through which it fills the store. restore.ts decides what
-// to restore, and this file knows how. The node's side is in dfs-server/src/backup.
+// to restore, and this file does it. The node's side is in dfs-server/src/backup.
 //
 // There are two ways to store versions:
 // - `storeAsSaved` uploads a whole batch in the backup format, and the versions keep their original numbers. `advance`

@@ -683,7 +683,7 @@ ${scanLimitText('GRP_LOCK_TOKEN')}`,
       const responses = await Promise.all(servers.map(({ http }) => this.answers(flags, http)));
       const lines = servers.map(({ id, voter, leader, http, alive }, index) => {
         const role = leader ? 'leader' : voter ? 'follower' : 'learner';
-        const state = (responses[index] ?? alive) === false ? 'no response' : role;
+        const state = (responses[index] ?? alive) ? role : 'no response';
         return [id, state, http ?? '(HTTP on that host only)'].join('  ');
       });
       const shown = servers.map((server, index) => ({ ...server, answers: responses[index] ?? null }));

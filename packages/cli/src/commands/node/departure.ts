@@ -16,7 +16,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { exitCodes, GrpError, sanitizeText } from '@grp/core';
 import { stopVerdict } from '@grp/core/judgement';
-import { nodeApi, timeText, type RetireDocument, type StopCheckDocument } from '@grp/node/api';
+import { isTooOld, nodeApi, timeText, type RetireDocument, type StopCheckDocument } from '@grp/node/api';
+import { clusterNodes } from '../../client/cluster-nodes.ts';
 import { NodeClient } from '../../client/http-client.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
@@ -105,10 +106,25 @@ function checkText(response: StopCheckDocument): string {
   ].join('\n');
 }
 
+/** How long `check-stop` waits for the releases of the nodes. */
+const releasesTimeoutMs = 3_000;
+
+/**
+ * Returns the nodes whose release is too old to work beside this one. They are no obstacle, because a node has to be
+ * stopped to be upgraded. The list is empty if the asked node cannot report on the others.
+ */
+async function findOldNodes(client: NodeClient): Promise<readonly { name: string; version: string }[]> {
+  const cluster = await clusterNodes(client, AbortSignal.timeout(releasesTimeoutMs)).catch(() => undefined);
+  return (cluster?.nodes ?? []).flatMap(({ name, documents }) => {
+    const version = documents['node.status']?.version;
+    return version !== undefined && isTooOld(version) ? { name, version } : [];
+  });
+}
+
 const NodeCheckStop = command(GrpCommand, {
   summary: nodeApi.checkStop.summary,
   description: `The answer is yes, no or unknown. Exits with code 7 unless the answer is yes. With --disk, it also exits with code 7 if the disk may still be needed.
-The answer assumes that you stop only this node. In a rolling upgrade, check again before you stop the next node.`,
+The answer assumes that you stop only this node. In a rolling upgrade, check again before you stop the next node. The command also names the nodes whose release is too old for a rolling upgrade.`,
   examples: {
     'Check before you restart this node': 'grp node check-stop',
     'Wait until the disk of another node is no longer needed': 'grp node check-stop server2 --disk --wait',
@@ -130,7 +146,14 @@ The answer assumes that you stop only this node. In a rolling upgrade, check aga
       const isAllowed = flags.disk ? response.mayDiscardDisk : response.mayStop;
       if (isAllowed || performance.now() >= deadline) {
         if (!isAllowed) process.exitCode = exitCodes['no-quorum'];
-        return this.show(response, () => checkText(response));
+        const oldNodes = await findOldNodes(client);
+        const warnings = oldNodes.map(({ name, version }) =>
+          safe(
+            `Warning: ${name} runs ${version}, which is too old to work beside this release. Upgrade it one release at a time, or stop all nodes.`,
+          ),
+        );
+        const report = { ...response, ...(oldNodes.length > 0 && { oldNodes }) };
+        return this.show(report, () => [checkText(response), ...warnings].join('\n'));
       }
       await sleep(pollMs);
     }
