@@ -427,9 +427,6 @@ importers:
         specifier: workspace:^
         version: link:../transport-udp
     devDependencies:
-      '@bufbuild/protobuf':
-        specifier: 'catalog:'
-        version: 2.17.0
       '@grp/sim':
         specifier: workspace:^
         version: link:../sim
@@ -451,6 +448,9 @@ importers:
       '@grp/s3':
         specifier: workspace:^
         version: link:../s3
+      '@grp/storage':
+        specifier: workspace:^
+        version: link:../storage
       '@grp/swim':
         specifier: workspace:^
         version: link:../swim
@@ -545,6 +545,9 @@ importers:
       '@grp/transport-udp':
         specifier: workspace:^
         version: link:../transport-udp
+      yaml:
+        specifier: 'catalog:'
+        version: 2.9.1
 
   packages/http-server:
     dependencies:

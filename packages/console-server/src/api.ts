@@ -11,9 +11,8 @@ export {
 } from './history/charts.ts';
 export { clusterApi, peerApi } from './cluster-api.ts';
 export { LastResponses, type ClusterModel } from './cluster/cluster-state.ts';
-export { documentsOneByOne } from './cluster/documents.ts';
 export { findingText, type Finding, type Headline } from './health/finding.ts';
 export { groupRemedies } from './health/headlines.ts';
-export { summarize, type ClusterSummary, type NodeSummary } from './health/health.ts';
+export { isTooOld, summarize, type ClusterSummary, type NodeSummary } from './health/health.ts';
 export type { ClusterOverview } from './overview.ts';
 export type { Lane, Span, Timeline } from './history/timeline.ts';

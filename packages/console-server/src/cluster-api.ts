@@ -12,7 +12,7 @@ import type { Overview } from './overview.ts';
 export interface ConsoleRequest {
   /** The name of this node. */
   readonly name: string;
-  /** The token for requests to other nodes: the one that the client sent, or else this node's own. */
+  /** The token with which this node's own documents are read: the one that the client sent, or else this node's own. */
   readonly token: string | undefined;
   readonly cluster: ClusterView;
   readonly overview: Overview;
@@ -52,9 +52,9 @@ export const clusterApi = {
     summary: 'Show the events, figures or log lines of the last hours',
     right: 'read',
     flags: historyFlags,
-    async answer({ overview, token }: ConsoleRequest, { kind = 'events', since = '0', node }) {
+    async answer({ overview }: ConsoleRequest, { kind = 'events', since = '0', node }) {
       const sinceOf = (name: string) => (node === undefined || node === name ? Number(since) : undefined);
-      const nodes = await overview.read(kind, token, sinceOf);
+      const nodes = await overview.read(kind, sinceOf);
       return asDocument('cluster.history', { nodes, ...(kind === 'figures' && { charts, histograms }) });
     },
   }),
@@ -62,8 +62,8 @@ export const clusterApi = {
     summary: 'Collect a part of the recordings of all nodes that run with --record',
     right: 'read',
     flags: timeRange,
-    async answer({ name, token, cluster, ownRecording }: ConsoleRequest, { from = '0', to = '0' }) {
-      const others = cluster.others(() => `/v1/cluster/self/recording?from=${from}&to=${to}`, token, recordingMs);
+    async answer({ name, cluster, ownRecording }: ConsoleRequest, { from = '0', to = '0' }) {
+      const others = cluster.others(() => `/v1/cluster/self/recording?from=${from}&to=${to}`, recordingMs);
       const all = [{ name, documents: await ownRecording(Number(from), Number(to)) }, ...(await others)];
       const recordings = all.flatMap(({ name: node, documents }) =>
         'recording' in documents ? [{ name: node, text: documents['recording'] }] : [],

@@ -7,6 +7,7 @@
  */
 import { is } from '@grp/core/edge';
 import { defineRole } from '@grp/host';
+import type { InternalRoleContext } from '@grp/host/internal';
 import { httpApi } from '@grp/http-server';
 import type { ConsoleOptions } from './options.ts';
 
@@ -25,5 +26,5 @@ export const webConsole = defineRole<ConsoleOptions>({
   isFrontEnd: true,
   needs: [httpApi],
   module: import.meta.url,
-  open: async (context, options) => (await import('./role.ts')).openConsoleRole(context, options),
+  open: async (context: InternalRoleContext, options) => (await import('./role.ts')).openConsoleRole(context, options),
 });

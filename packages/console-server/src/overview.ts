@@ -19,8 +19,8 @@ import { timelineOf, type Timeline } from './history/timeline.ts';
 export interface ClusterOverview extends ClusterSummary {
   /** The failures of the last hours, the newest first. */
   readonly incidents: readonly Incident[];
-  /** The periods in which services, nodes and jobs did not work. Older releases do not report it. */
-  readonly timeline?: Timeline;
+  /** The periods in which services, nodes and jobs did not work. */
+  readonly timeline: Timeline;
   /** The events of the node that was asked, the newest first. */
   readonly events: readonly EventLine[];
 }
@@ -59,8 +59,8 @@ export function createOverview({ cluster, clock, history, get, name: ownName }: 
   const ownHistory = (kind: HistoryKind, since: number): string => history.since(kind, since, ownBytesMax);
 
   /** Fetches the events of each node whose status shows that it has new ones, and adds them to `incidents`. */
-  async function readEvents(rows: readonly NodeRow[], token: string | undefined): Promise<void> {
-    const reported = await read('events', token, (name) => {
+  async function readEvents(rows: readonly NodeRow[]): Promise<void> {
+    const reported = await read('events', (name) => {
       const since = newestSeenAt.get(name) ?? 0;
       return (rows.find((row) => row.name === name)?.newestEventAt ?? 0) > since ? since : undefined;
     });
@@ -82,7 +82,6 @@ export function createOverview({ cluster, clock, history, get, name: ownName }: 
    */
   async function read(
     kind: HistoryKind,
-    token: string | undefined,
     sinceOf: (name: string) => number | undefined,
   ): Promise<readonly { readonly name: string; readonly lines: readonly Json[] }[]> {
     const name = ownName();
@@ -90,7 +89,7 @@ export function createOverview({ cluster, clock, history, get, name: ownName }: 
     const others = await cluster.others((node) => {
       const since = sinceOf(node);
       return since === undefined ? undefined : `/v1/cluster/self/history?kind=${kind}&since=${Math.floor(since)}`;
-    }, token);
+    });
     return [
       ...(own === undefined ? [] : [{ name, lines: parseLines(ownHistory(kind, own)) }]),
       ...others.flatMap(({ name: node, reach, documents }) =>
@@ -106,7 +105,7 @@ export function createOverview({ cluster, clock, history, get, name: ownName }: 
       const nodes = await cluster.nodes(token);
       const now = clock.wallMs();
       const model = responses.take({ nodes }, now);
-      await readEvents(model.rows, token);
+      await readEvents(model.rows);
       incidents.observe(model, now);
       const failedJobs = await jobIncidents.of(model.jobs, now);
       return {

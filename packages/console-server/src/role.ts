@@ -11,8 +11,8 @@
 // docs/adr/0017-nodes-judge-the-cluster.md.
 import { resolve } from 'node:path';
 import { defined, invariant } from '@grp/core';
-import type { RoleContext, RunningRole } from '@grp/host';
-import { diskContents } from '@grp/host/internal';
+import type { RunningRole } from '@grp/host';
+import { diskContents, isLoopback, type InternalRoleContext } from '@grp/host/internal';
 import { httpApi } from '@grp/http-server';
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
 import { clusterModel } from './cluster/cluster-state.ts';
@@ -22,25 +22,20 @@ import { diskOf, groupReports } from './cluster/group-reports.ts';
 import type { ConsoleOptions } from './options.ts';
 import { createOverview } from './overview.ts';
 import { openPeerChannel } from './cluster/peer-channel.ts';
-import {
-  peerClient,
-  peerListener,
-  peerOfMember,
-  peerOfRole,
-  peersOfGroup,
-  urlOf,
-  type PeerAddress,
-} from './cluster/peers.ts';
+import { peerOfMember, peerOfRole, peersOfGroup, urlOf, type PeerAddress } from './cluster/peers.ts';
 import { positionsOf, watchPositions } from './health/progress.ts';
 import { clusterEventRoutes, clusterRoutes, localDocuments } from './routes.ts';
 
 /** Starts a node's console. Its routes and web page are registered later, when the host calls `routes`. */
-export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: ConsoleOptions): RunningRole<undefined> {
+export function openConsoleRole(
+  context: InternalRoleContext,
+  { page, dfsReplicas }: ConsoleOptions,
+): RunningRole<undefined> {
   const { options, clock, token, host } = context;
   const { tokens } = context.clients;
   const admission = { token, readers: () => tokens.secretsWith('read'), name: () => context.name, clock };
   const { events: hub, history } = host;
-  const { config, keyring, handshakes, given } = options;
+  const { config, keyring, tls, given } = options;
   const { eventClientsMax } = config;
   const api = context.service(httpApi);
   invariant(api !== undefined, 'the HTTP API is opened before the roles that need it');
@@ -49,32 +44,29 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
   const self = () => ({ name: context.name, http: api.url });
   const peers = (): readonly PeerAddress[] => peersOf(context);
   const groups = (): readonly string[] => host.groups().map((group) => group.name);
-  const isSealed = options.tls !== undefined;
-  // Present this node's certificate to other nodes, which may require a client certificate.
-  const tls = defined({ cert: options.tls?.cert, key: options.tls?.key, ca: options.trust });
-  const client = peerClient(tls);
   // These settings become the document `node.settings`. The commands that the console suggests need the two paths, and
   // the health check of the file store needs `dfsReplicas`.
   const { keyFile, tokenFile } = given;
   const settings = { keyFile: keyFile && resolve(keyFile), tokenFile: tokenFile && resolve(tokenFile), dfsReplicas };
   const get = (url: string) => app.inject({ url, headers: defined({ authorization: token() && `Bearer ${token()}` }) });
   const [ports, label] = [host.statusStreams, given.label];
-  const channel = openPeerChannel({ ...admission, ports, label, keyring, handshakes, tokens, get, hub });
+  const needsCertificate = tls?.ca !== undefined;
+  const channel = openPeerChannel({ ...admission, ports, label, keyring, needsCertificate, tokens, get, hub });
   const local = async (requestToken: string | undefined) => ({
     ...(await localDocuments(app, { clock, token: requestToken, groups: groups() })),
     'node.settings': settings,
   });
-  const cluster = new ClusterView({ clock, ask: client.ask, channel, peers, self, local, isSealed });
-  const events = new ClusterEvents({ clock, config, hub, self, peers, listen: peerListener(tls), channel, isSealed });
+  const cluster = new ClusterView({ clock, channel, peers, self, local });
+  const events = new ClusterEvents({ clock, config, hub, self, peers, channel });
   // The page fails over to another node if this one stops, so its content security policy must allow these URLs.
   const others = (): readonly string[] =>
     peers()
       .slice(0, askedMax)
-      .flatMap((peer) => urlOf(peer, isSealed ? 'https' : 'http') ?? []);
+      .flatMap((peer) => urlOf(peer, tls === undefined ? 'http' : 'https') ?? []);
   history.sample(() => readFigures(host.registry));
   const positions = watchPositions(clock, () => positionsOf(host));
   return {
-    status: () => ({ earlierPositions: positions.earlier() }),
+    status: () => ({ earlierPositions: positions.earlier(), isApiLocal: isLoopback(options.http.host) }),
     routes() {
       const disk = () => diskContents(context.dataDir?.folder);
       const overview = createOverview({ cluster, clock, history, name, get });
@@ -88,7 +80,6 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
     close() {
       positions.stop();
       events.close();
-      client.close();
     },
   };
 }
@@ -97,7 +88,7 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
  * Lists the other nodes. They come from the SWIM membership or, on a node without SWIM, from the peers that its roles
  * know. In both cases, the servers of this node's Raft groups are added.
  */
-function peersOf({ name: self, membership, options, host }: RoleContext): readonly PeerAddress[] {
+function peersOf({ name: self, membership, options, host }: InternalRoleContext): readonly PeerAddress[] {
   const servers = host.groups().flatMap((group) => peersOfGroup(group));
   const members = membership?.members().filter(({ id }) => id !== membership.self.id);
   const ofRoles = (): readonly PeerAddress[] =>

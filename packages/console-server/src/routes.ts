@@ -162,7 +162,7 @@ export function clusterEventRoutes(app: FastifyInstance, events: ClusterEvents, 
   const config = { summary: 'Follow the events of all nodes as server-sent events', right: 'read' } as const;
   app.get('/v1/cluster/events', { config, exposeHeadRoute: false }, async ({ headers }, reply) =>
     streamEvents(reply, {
-      subscribe: (sink) => events.subscribe(sink, parseToken(headers.authorization)),
+      subscribe: (sink) => events.subscribe(sink),
       max: eventClientsMax,
       isGzipped: takesGzip(headers),
     }),

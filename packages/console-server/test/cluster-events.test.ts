@@ -4,47 +4,42 @@ import { EventHub } from '@grp/host/api';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { ClusterEvents } from '../src/cluster/cluster.ts';
-import type { PeerChannel } from '../src/cluster/peer-channel.ts';
-import type { Credentials, ListenToPeer, PeerAddress, PeerStream } from '../src/cluster/peers.ts';
+import type { PeerChannel, PeerStream } from '../src/cluster/peer-channel.ts';
+import type { PeerAddress } from '../src/cluster/peers.ts';
 
 interface Peer {
-  readonly url: string;
-  readonly credentials: Credentials | undefined;
   readonly stream: PeerStream;
   isCancelled: boolean;
 }
 
-function cluster(places: readonly PeerAddress[], isSealed = false, channel?: Pick<PeerChannel, 'listen'>) {
+function cluster(places: readonly PeerAddress[]) {
   const clock = new ManualClock();
   const config = hostConfig.resolve({ eventClientsMax: 2 });
   const hub = new EventHub(clock, config);
   const peers: Peer[] = [];
-  const listen: ListenToPeer = (place, stream) => {
-    const peer = { ...place, stream, isCancelled: false };
+  const listen: PeerChannel['listen'] = (_peer, stream) => {
+    const peer = { stream, isCancelled: false };
     peers.push(peer);
     return () => void (peer.isCancelled = true);
   };
-  const self = () => ({ name: 'ann', http: 'http://127.0.0.1:9000' });
-  const events = new ClusterEvents({ clock, config, hub, self, peers: () => places, listen, channel, isSealed });
+  const self = () => ({ name: 'ann' });
+  const events = new ClusterEvents({ clock, config, hub, self, peers: () => places, channel: { listen } });
   return { clock, hub, peers, events };
 }
 
-function reader(events: ClusterEvents, token?: string) {
+function reader(events: ClusterEvents) {
   const received: Record<string, unknown>[] = [];
   let isEnded = false;
-  const subscription = events.subscribe(
-    {
-      write(text) {
-        for (const line of text.split('\n')) {
-          if (line.startsWith('data: ')) received.push(JSON.parse(line.slice(6)) as Record<string, unknown>);
-        }
-        return true;
-      },
-      end: () => void (isEnded = true),
-      destroy: () => void (isEnded = true),
+  const subscription = events.subscribe({
+    write(text) {
+      for (const line of text.split('\n')) {
+        if (line.startsWith('data: ')) received.push(JSON.parse(line.slice(6)) as Record<string, unknown>);
+      }
+      return true;
     },
-    token,
-  );
+    end: () => void (isEnded = true),
+    destroy: () => void (isEnded = true),
+  });
   return { received, subscription, ended: () => isEnded };
 }
 
@@ -99,20 +94,6 @@ test('nobody is listened to while nobody reads, and all end with the node', asyn
   expect(peers.length).toBe(2);
 });
 
-test('the token goes to this machine alone, unless certificates say who listens', () => {
-  const plain = cluster([bob, far]);
-  reader(plain.events, 'secret');
-  expect(plain.peers.map(({ url, credentials }) => [url, credentials?.sendsToken])).toEqual([
-    ['http://127.0.0.1:7953', true],
-    ['http://10.0.0.9:7953', false],
-  ]);
-  const sealed = cluster([far], true);
-  reader(sealed.events, 'secret');
-  expect(sealed.peers.map(({ url, credentials }) => [url, credentials?.sendsToken])).toEqual([
-    ['https://10.0.0.9:7953', true],
-  ]);
-});
-
 test('a peer that says too much is cut short, with a count; and no more than 64 are listened to', async () => {
   const { clock, peers, events } = cluster([bob]);
   const { received } = reader(events);
@@ -141,18 +122,4 @@ test('peers share 1,000 deliveries a second, and everything else that happens st
   await clock.advance(1_000);
   peers[0]?.stream.event('{"noun":"gms","type":"message"}');
   expect(ofType('message')).toBe(1_001);
-});
-
-test('nodes that share an HTTP address, also with this node, are followed only over the port of a role', () => {
-  const asked = new Map<string, PeerStream>();
-  const listen: PeerChannel['listen'] = ({ name }, stream) => {
-    asked.set(name, stream);
-    return () => {};
-  };
-  const places = [{ ...bob, name: 'former' }, bob, { ...bob, name: 'before-ann', port: 9_000 }, far];
-  const { events, peers } = cluster(places, false, { listen });
-  reader(events);
-  for (const stream of asked.values()) stream.closed();
-  expect([...asked.keys()]).toEqual(places.map(({ name }) => name));
-  expect(peers.map(({ url }) => url)).toEqual(['http://10.0.0.9:7953']);
 });

@@ -136,7 +136,7 @@ test('a node that does not respond is reported before the membership has judged,
   expect(texts(judged('kubectl delete pod {name}'))[0]).toBe('n2 is down. Start n2:\n  kubectl delete pod n2');
 });
 
-/** Five nodes as n1 sees them, of which some are down; `reach` is what their HTTP did. */
+/** Five nodes as n1 sees them, of which some are down; `reach` is the outcome of asking them. */
 function fiveNodes(down: readonly string[], reach: string) {
   const all = ['n1', 'n2', 'n3', 'n4', 'n5'];
   const list = all.map((name) => ({ name, status: down.includes(name) ? 'down' : 'alive' }));
@@ -153,14 +153,14 @@ function fiveNodes(down: readonly string[], reach: string) {
 
 test.each([
   [['n3', 'n4', 'n5'], 'silent', 'n3, n4 and n5 are down or cut off: this side sees 2 of 5 nodes.'],
-  [['n3', 'n4', 'n5'], 'refused', 'n3, n4 and n5 are down or cut off: this side sees 2 of 5 nodes.'],
+  [['n3', 'n4', 'n5'], 'refused', 'n3, n4 and n5 are down. Start'],
   [
     ['n4', 'n5'],
     'ok',
     'The network to n4 and n5 is cut: this side sees 3 of 5 nodes, and n4 and n5 still respond over HTTP.',
   ],
   [['n4'], 'silent', 'n4 is down or cut off: this side sees 4 of 5 nodes.'],
-])('down are %j, and their HTTP is %s: the page says no more than n1 can know', (down, reach, sentence) => {
+])('down are %j, and their reach is %s: the page says no more than n1 can know', (down, reach, sentence) => {
   const [first, ...others] = texts(fiveNodes(down, reach));
   expect([first?.slice(0, sentence.length), others]).toEqual([sentence, []]);
 });
@@ -198,11 +198,9 @@ function unready(
   return node(name, {}, { 'node.status': status });
 }
 
-test.each([
-  ['in a field', { reason: 'it has another group', command: 'grp node set-aside --data-dir d --group kv' }],
-  ['only in words, as 0.1.0 does', { reason: 'it has another group: grp node set-aside --data-dir d --group kv' }],
-])('a node names the command that helps %s', (_, received) => {
-  const notReady = [{ role: 'kv', code: 'other-group', since: startedAt, ...received }];
+test('a node names the command that helps', () => {
+  const command = 'grp node set-aside --data-dir d --group kv';
+  const notReady = [{ role: 'kv', code: 'other-group', since: startedAt, reason: 'it has another group', command }];
   const n2 = node('n2', {}, { 'node.status': { startedAt, uptimeMs: 600_000, ready: false, notReady } });
   expect(healthOf(clusterModel({ nodes: [node('n1'), n2, node('n10')] }))[0]).toMatchObject({
     why: expect.stringMatching(/has another group\.?$/),
@@ -363,10 +361,10 @@ test('a store near its limit is reported at once, but not a heap', () => {
   ]);
 });
 
-test('a node of another host whose HTTP is not open is alive, and what to do is said', () => {
-  const row = { ...node('n2', { reach: 'refused', http: 'http://10.0.0.2:7953' }), documents: {} };
+test('a node that does not tell its status is alive, and what to do is said', () => {
+  const row = { ...node('n2', { reach: 'unseen', http: null }), documents: {} };
   const [finding] = healthOf(clusterModel({ nodes: [node('n1'), row] }));
-  expect(finding).toMatchObject({ level: 'notice', todo: expect.stringContaining('--http ADDRESS:PORT') });
+  expect(finding).toMatchObject({ level: 'notice', todo: expect.stringContaining('--key-file') });
 });
 
 test('lists that differ are reported with both sides', () => {
@@ -666,4 +664,16 @@ test.each([
     node('n2', {}, { 'gms.view': at(1), 'node.status': { uptimeMs } }),
   ];
   expect(texts(clusterModel({ nodes })).join().includes('n2 stays behind')).toBe(isReported);
+});
+
+test.each([
+  ['0.9.0', 'notice'],
+  ['0.8.0', 'trouble'],
+])('beside nodes of 0.10.0, a node of %s is reported with the level %s', (old, level) => {
+  const running = (name: string, version: string) =>
+    node(name, {}, { 'node.status': { startedAt, uptimeMs: 600_000, ready: true, version } });
+  const nodes = [running('n1', '0.10.0'), running('n2', old), running('n10', '0.10.0')];
+  expect(healthOf(clusterModel({ nodes }))).toContainEqual(
+    expect.objectContaining({ level, what: `n2 runs the old version ${old}` }),
+  );
 });

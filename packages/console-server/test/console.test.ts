@@ -5,20 +5,13 @@ import { systemClock, type Address } from '@grp/core';
 import { hostConfig } from '@grp/host';
 import { PageFiles, pagePolicy, pageRoutes } from '@grp/http-server/api';
 import { member } from '@grp/testkit/fake-swim';
-import { ManualClock, settle } from '@grp/testkit/manual-clock';
+import { settle } from '@grp/testkit/manual-clock';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { testApi, type TestApiOptions } from '@grp/testkit/test-api';
 import { expect, test } from 'vitest';
 import { askedMax, ClusterEvents, ClusterView, type ClusterParts } from '../src/cluster/cluster.ts';
-import {
-  peerOfMember,
-  peerOfRole,
-  peerOfServer,
-  provePeer,
-  urlOf,
-  type AskOptions,
-  type PeerResponse,
-} from '../src/cluster/peers.ts';
+import type { PeerResponse } from '../src/cluster/peer-channel.ts';
+import { peerOfMember, peerOfRole, peerOfServer, provePeer, urlOf } from '../src/cluster/peers.ts';
 import { clusterEventRoutes, clusterRoutes, localDocuments } from '../src/routes.ts';
 
 const token = 'a-token-of-decent-length';
@@ -39,11 +32,10 @@ async function consoleApi(options: TestApiOptions = {}, parts: Partial<ClusterPa
   const api = testApi(options);
   const view = new ClusterView({
     clock: api.clock,
-    ask: async () => ({ reach: 'ok', document: { documents: { some: 'thing' } } }),
+    channel: { ask: async () => ({ reach: 'ok', document: { documents: { some: 'thing' } } }) },
     peers: () => [],
     self: () => ({ name: 'ann', http: 'http://127.0.0.1:7953' }),
     local: (given) => localDocuments(api.server.app, { clock: systemClock(), token: given }),
-    isSealed: false,
     ...parts,
   });
   clusterRoutes(api.server.app, {
@@ -61,9 +53,7 @@ async function consoleApi(options: TestApiOptions = {}, parts: Partial<ClusterPa
     config: hostConfig.resolve({}),
     hub: api.hub,
     peers: () => [],
-    isSealed: false,
     self: () => ({ name: 'ann' }),
-    listen: () => () => {},
   });
   clusterEventRoutes(api.server.app, events, 64);
   pageRoutes(api.server.app, new PageFiles(folder));
@@ -230,10 +220,10 @@ test('a document that takes too long is left out, and all others are there', asy
 });
 
 test('each node is asked once for all that it reports; what cannot be reached is reported with the reason', async () => {
-  const asked: [string, AskOptions][] = [];
+  const asked: [string, string][] = [];
   const responses: Readonly<Record<string, PeerResponse>> = {
-    'http://127.0.0.1:10': { reach: 'ok', document: { documents: { 'gms.view': 1 } } },
-    'http://127.0.0.1:20': { reach: 'refused', reason: 'its port is closed' },
+    bob: { reach: 'ok', document: { documents: { 'gms.view': 1 } } },
+    cid: { reach: 'refused', reason: 'its process has ended' },
   };
   const place = { host: '127.0.0.1', address };
   const api = await consoleApi(
@@ -242,11 +232,12 @@ test('each node is asked once for all that it reports; what cannot be reached is
       peers: () => [
         { ...place, name: 'bob', port: 10 },
         { ...place, name: 'cid', port: 20 },
-        { ...place, name: 'dan', port: 70_000 },
       ],
-      async ask(path, options) {
-        asked.push([path, options]);
-        return responses[options.url] as PeerResponse;
+      channel: {
+        async ask({ name }, path) {
+          asked.push([path, name]);
+          return responses[name] as PeerResponse;
+        },
       },
     },
   );
@@ -256,35 +247,11 @@ test('each node is asked once for all that it reports; what cannot be reached is
     ['ann', 'ok'],
     ['bob', 'ok'],
     ['cid', 'refused'],
-    ['dan', 'skipped'],
   ]);
-  expect(asked.map(([path, { url }]) => [path, url])).toEqual([
-    ['/v1/cluster/self?members=true', 'http://127.0.0.1:10'],
-    ['/v1/cluster/self?members=true', 'http://127.0.0.1:20'],
+  expect(asked).toEqual([
+    ['/v1/cluster/self?members=true', 'bob'],
+    ['/v1/cluster/self?members=true', 'cid'],
   ]);
-});
-
-test('the token is shown to peers of this machine, and elsewhere only where certificates are checked; others get a proof', async () => {
-  const shown = async (host: string, isSealed: boolean): Promise<unknown> => {
-    let seen: unknown = 'nothing';
-    const view = new ClusterView({
-      clock: new ManualClock(),
-      peers: () => [{ name: 'bob', host, port: 1, address }],
-      self: () => ({ name: 'ann', http: '' }),
-      local: async () => ({}),
-      isSealed,
-      async ask(_path, options) {
-        const { credentials } = options;
-        seen = credentials?.sendsToken === true ? credentials.token : credentials?.node;
-        return { reach: 'denied', reason: '' };
-      },
-    });
-    await view.nodes(token);
-    return seen;
-  };
-  expect(await shown('127.0.0.1', false)).toBe(token);
-  expect(await shown('10.0.0.2', false)).toBe('bob');
-  expect(await shown('10.0.0.2', true)).toBe(token);
 });
 
 test('so many nodes are asked and no more; the rest are named', async () => {
@@ -321,12 +288,14 @@ test('the recordings of all nodes are asked for by time, and only nodes that rec
     {},
     {
       peers: () => ['bob', 'eve'].map((name) => ({ name, host: '127.0.0.1', port: 7_953, address })),
-      ask: async (path) => {
-        asked.push(path);
-        const isFirst = asked.length === 1;
-        return isFirst
-          ? { reach: 'ok', document: { documents: { recording: text } } }
-          : { reach: 'failed', reason: '404' };
+      channel: {
+        ask: async (_peer, path) => {
+          asked.push(path);
+          const isFirst = asked.length === 1;
+          return isFirst
+            ? { reach: 'ok', document: { documents: { recording: text } } }
+            : { reach: 'failed', reason: '404' };
+        },
       },
     },
   );

@@ -159,37 +159,10 @@ export const nodeError = defineErrors({
     message: 'The server of the Raft group $group is not ready, because $reason.',
     hint: 'Try again later.',
   },
-  RAFT_SERVER_UNKNOWN: {
-    kind: 'not-found',
-    message: 'There is no server $id in the Raft group $group.',
-    hint: 'Its servers: $servers.',
-  },
-  RAFT_LEADER_OLDER: {
-    kind: 'conflict',
-    message: 'The leader $leader has release 0.1.0, and would promote the server again.',
-    hint: 'Nothing was changed. Upgrade all nodes first.',
-  },
-  RAFT_TRANSFER_FAILED: {
-    kind: 'conflict',
-    message: 'The leader could not hand over to $to.',
-    hint: 'The new leader must be running, up to date and allowed to vote.',
-  },
-  RAFT_SNAPSHOT_SLOW: {
-    kind: 'unreachable',
-    message: 'The snapshot was not on disk within $timeoutMs ms.',
-    hint: 'The node continues to write it. When it is finished, snapshotIndex in the status rises.',
-  },
   RAFT_LOG_NONE: {
     kind: 'not-found',
     message: '$folder contains no raft log$group.',
     hint: 'Use the data directory of a node with the role raft, kv, chat or dfs. Raft groups in this directory: $groups.',
-  },
-  // The same code as in `@grp/raft`, but with a hint for users of the HTTP API.
-  RAFT_NOT_LEADER: {
-    kind: 'conflict',
-    traits: sharedTraits.RAFT_NOT_LEADER,
-    message: '$id is not the leader; the leader is $leader.',
-    hint: 'Send the request to the leader. Nothing was changed.',
   },
 
   // Starting and stopping.

@@ -1,6 +1,6 @@
 // The public interface of a host, which is the part of a node that runs its roles. lifecycle/create-host.ts creates a
 // host, and lifecycle/host-handle.ts implements this interface.
-import type { Cancel, Closable, GrpError, Listenable, WaitOptions } from '@grp/core';
+import type { Closable, GrpError, Listenable, WaitOptions } from '@grp/core';
 import type { NodeEventBody } from './http/events.ts';
 import type { CommonOptions } from './options/options.ts';
 import type { Role, ServiceOf } from './roles/role.ts';
@@ -81,8 +81,6 @@ export interface Host extends Listenable<HostEvent>, Closable {
   readonly closed: Promise<GrpError | undefined>;
   /** Like `close`, but with options. A later call with `leave: false` cuts short a leave that is in progress. */
   stop(options?: StopOptions): Promise<void>;
-  /** @deprecated Use `closed`. */
-  onStopped(listener: (cause: GrpError | undefined) => void): Cancel;
   /** `await using host = await createHost(…)` calls `close()` at the end of the block. */
   [Symbol.asyncDispose](): Promise<void>;
 }

@@ -11,6 +11,7 @@ import { freePorts } from '@grp/testkit/free-ports';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { createHost, defineRole } from '../src/index.ts';
+import type { InternalRoleContext } from '../src/internal.ts';
 
 const longWait = { timeout: 30_000, interval: 10 };
 const wait = { timeoutMs: longWait.timeout };
@@ -37,7 +38,9 @@ async function openNode(name: string, servers: Addresses, root: string): Promise
     name: 'counter',
     summary: 'Counts commands',
     replicated: true,
-    open: (context) => ({ service: { state: context.replicate(machine), group: context.raft().groups[0] } }),
+    open: (context: InternalRoleContext) => ({
+      service: { state: context.replicate(machine), group: context.raft().groups[0] },
+    }),
   });
   const clusterConfig = join(root, 'cluster.json');
   const entries = Object.entries(servers).map(([id, peer], at) => [id, { peer, client: `127.0.0.1:${at + 1}` }]);

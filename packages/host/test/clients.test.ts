@@ -29,14 +29,22 @@ const read = async (contents: Contents) => (await readTls(await saved(contents))
 test.each<[string, (pem: string) => string | Buffer]>([
   ['Windows line ends and a byte order mark', (pem) => `\uFEFF${pem.replaceAll('\n', '\r\n')}`],
   ['UTF-16', (pem) => Buffer.from(`\uFEFF${pem}`, 'utf16le')],
-  ['indented lines', (pem) => pem.replaceAll(/^/gm, '    ')],
   ['no last line end', (pem) => pem.trim()],
-  ['all in one line', (pem) => pem.replaceAll('\n', ' ')],
-  ['line ends as in JSON', (pem) => JSON.stringify(pem)],
   ['text before it', (pem) => `Bag Attributes\n  friendlyName: Zoë\n${pem}`],
 ])('TLS files with %s are read', async (_, form) => {
   const files = { tlsCert: form(serverPair.cert), tlsKey: form(serverPair.key), tlsClientCa: form(teamCa) };
-  expect(await read(files)).toEqual(await read({}));
+  const lines = ({ cert, key, ca }: TlsFiles) => [cert, key, ca].map((pem) => String(pem).split(/\r?\n/));
+  expect(lines(await read(files))).toEqual(lines(await read({})));
+});
+
+test.each<[string, (pem: string) => string | Buffer, string]>([
+  ['indented lines', (pem) => pem.replaceAll(/^/gm, '    '), 'indented or joined'],
+  ['all in one line', (pem) => pem.replaceAll('\n', ' '), 'indented or joined'],
+  ['line ends as in JSON', (pem) => JSON.stringify(pem), 'indented or joined'],
+  ['text in Latin-1 before it', (pem) => Buffer.from(`friendlyName: Zoë\n${pem}`, 'latin1'), 'UTF-8'],
+  ['UTF-16 without a mark', (pem) => Buffer.from(pem, 'utf16le'), 'UTF-8'],
+])('a certificate file with %s is refused', async (_, form, problem) => {
+  await expect(read({ tlsCert: form(serverPair.cert) })).rejects.toThrow(new RegExp(`tlsCert .*${problem}`));
 });
 
 test('certificates may be DER, joined without a line end, in any order, or in one file with the key', async () => {

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { systemClock } from '@grp/core';
 import { expect, test } from 'vitest';
 import { followClusterFile } from '../src/raft/contacts.ts';
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
@@ -15,16 +16,17 @@ test('a cluster file that was saved as UTF-16 is followed as any other', async (
   expect([watch.servers().map(({ client }) => client), logger.events()]).toEqual([['h:1'], []]);
 });
 
-test.each([
-  ['{"servers": {"a": "h:1", "b": "h:2", "a": "h:3"}}', ['"a" is there twice, and only the last one counts']],
-  ['{"servers": {"a": {"client": "h:1", "per": "h:2"}}}', ['a has "per", which is ignored; did you mean "peer"?']],
-  ['{"a": "{\\"a\\":", "servers": {"a": {"client": "h:1", "peer": "h:2", "rack": "a"}, "b": {"client": "h:3"}}}', []],
-])('the cluster file %s is used, and the log names what it says in vain', async (text, problems) => {
+test('a cluster file that becomes invalid is logged, and its earlier servers stay', async () => {
   const file = join(await temporaryFolder(), 'cluster_config.json');
-  await writeFile(file, text);
-  const logged: unknown[] = [];
-  const watch = followClusterFile(file, systemClock(), { log: (_level, _event, fields) => void logged.push(fields) });
+  await writeFile(file, '{"servers": {"a": "h:1"}}');
+  const [clock, logger] = [new ManualClock(), recordingLogger()];
+  const watch = followClusterFile(file, clock, logger);
   await watch.poll();
-  expect(watch.servers()).not.toEqual([]);
-  expect(logged).toEqual(problems.map((problem) => ({ file, problem })));
+  await writeFile(file, '{"servers": {"a": "h:1", "a": "h:3"}}');
+  await clock.advance(60_000);
+  await watch.poll();
+  expect(watch.servers().map(({ client }) => client)).toEqual(['h:1']);
+  expect(logger.lines).toMatchObject([
+    { event: 'raft.cluster-file-unreadable', problem: expect.stringMatching(/unique/) },
+  ]);
 });

@@ -1,7 +1,7 @@
 // Mistakes of a program that writes a role or creates a host.
 import type { Report } from '@grp/core/edge';
 import { ManualClock } from '@grp/testkit/manual-clock';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import * as host from '../src/index.ts';
 import { Registry } from '@grp/core/metrics';
 import { guardRole, onceEach } from '../src/roles/role-guard.ts';
@@ -17,12 +17,6 @@ const seats = defineRole<Readonly<Record<string, unknown>>>({
   options: {},
   aliases: { size: 'capacity' },
 });
-
-function warnings(): () => string {
-  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => spy.mockRestore());
-  return () => spy.mock.calls.map(([warning]) => String(warning)).join('\n');
-}
 
 describe('the function of a role', () => {
   test('takes an alias, and copies its tables', () => {
@@ -42,12 +36,12 @@ describe('the function of a role', () => {
     expect(() => seats(options)).toThrow(expect.objectContaining({ code }));
   });
 
-  test('only warns if the definition may have further options', () => {
-    const warned = warnings();
-    const given = { capacity: 101, capacty: 5, colour: 'red' };
-    expect(defineRole<typeof given>({ ...parts, flags })(given).options).toBe(given);
-    expect(warned()).toMatch(/Did you mean capacity\?[^]*from 1 to 100/);
-    expect(warned()).not.toContain('colour');
+  test('refuses what a definition without `options` does not declare', () => {
+    const role = defineRole<Readonly<Record<string, unknown>>>({ ...parts, flags });
+    expect(role({ capacity: 5, colour: undefined }).options).toEqual({ capacity: 5 });
+    expect(() => role({ capacity: 101 })).toThrow('from 1 to 100');
+    expect(() => role({ capacty: 5 })).toThrow(expect.objectContaining({ hint: 'Did you mean capacity?' }));
+    expect(() => role({ colour: 'red' })).toThrow('has no option colour');
   });
 
   test('has the same settings as its section of a config file', async () => {
@@ -63,12 +57,14 @@ test.each<[Readonly<Record<string, unknown>>, string]>([
   [{ keyfile: 'key' }, 'OPTION_UNKNOWN'],
   [{ token: 'secret' }, 'OPTION_UNKNOWN'],
   [{ keyFile: null }, 'NODE_FILE_UNREADABLE'],
-  [{ keys: ['too short'] }, 'ARGUMENT_INVALID'],
+  [{ keys: ['too short'] }, 'KEY_SIZE'],
   [{ keys: [] }, 'KEY_SIZE'],
   [{ keys: [new Uint8Array(16)], keyFile: 'key' }, 'NODE_OPTION_INVALID'],
   [{ preset: 'WAN' }, 'ARGUMENT_INVALID'],
   [{ bootstrap: ['a'] }, 'ARGUMENT_INVALID'],
-  [{ keys: [Buffer.alloc(16, 1).toString('base64')] }, 'ARGUMENT_INVALID'],
+  [{ keys: [Buffer.alloc(16, 1).toString('base64')] }, 'KEY_AMBIGUOUS'],
+  [{ tlsCa: 'ca.pem' }, 'OPTION_UNKNOWN'],
+  [{ raftPlaintext: 'accept' }, 'OPTION_UNKNOWN'],
   [{ priority: 'high' }, 'ARGUMENT_INVALID'],
   [{ join: '127.0.0.1:7946' }, 'NODE_OPTION_INVALID'],
   [{ join: [7_946] }, 'NODE_OPTION_INVALID'],

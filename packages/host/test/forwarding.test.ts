@@ -1,34 +1,24 @@
-import { systemRandom, type Streams } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
-import { Forwarding } from '../src/raft/forwarding.ts';
+import { forward } from '../src/raft/forwarding.ts';
 import type { HostedGroup } from '../src/raft/hosted-group.ts';
 import { replicatedLog, underOneLeader } from '../src/raft/replicated-log.ts';
 
-test('a follower forwards a command although a fork has forgotten the address of a third server', async () => {
-  const servers = Object.entries({ a: '10.0.0.1:7950', b: '10.0.0.2:7950', c: '' });
-  const server = { manager: { storeName: '' } };
-  const group = {
-    nodeName: 'a',
-    wireName: 'kv',
-    server,
-    servers: () => servers.map(([node, peer]) => ({ node, peer })),
-  };
-  const dialled: string[] = [];
-  const dial = (address: string) => (dialled.push(address), { write: () => true, end() {}, abort() {} });
-  const clock = new ManualClock();
-  const forwarding = new Forwarding({
-    group: group as unknown as HostedGroup,
-    streams: { dial } as unknown as Streams,
-    clock,
-    random: systemRandom(),
-  });
-  const response = forwarding.propose(new Uint8Array(1), {})?.catch(() => {});
-  await clock.advance(100);
-  expect(dialled).toEqual(['10.0.0.2:7950']);
-  forwarding.close();
-  await response;
-});
+test.each([
+  ['10.0.0.2:7950', 'response'],
+  ['', undefined],
+])(
+  'after a fork, a follower that knows no address of a third server, and %j of the second, gets %s',
+  async (b, result) => {
+    const servers = Object.entries({ a: '10.0.0.1:7950', b, c: '' });
+    const group = {
+      nodeName: 'a',
+      server: { client: () => ({ propose: async () => 'response' }) },
+      servers: () => servers.map(([node, peer]) => ({ node, peer })),
+    } as unknown as HostedGroup;
+    expect(await forward({ group, clock: new ManualClock() }, new Uint8Array(1), {})).toBe(result);
+  },
+);
 
 test('an attempt at a command lasts while the leader stays, and ends when it changes', async () => {
   const clock = new ManualClock();

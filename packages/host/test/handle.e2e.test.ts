@@ -3,12 +3,13 @@ import type { GrpError } from '@grp/core';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test, vi } from 'vitest';
 import { createHost, defineRole, type HostOptions, type RoleContext, type RunningRole } from '../src/index.ts';
+import type { InternalRoleContext } from '../src/internal.ts';
 
 async function open(running: RunningRole = {}, options: Partial<HostOptions> = {}) {
   const errors: GrpError[] = [];
   const oven = defineRole<{}, RoleContext>({ name: 'oven', summary: '', open: (service) => ({ ...running, service }) });
   const host = await createHost({ roles: [oven()], onError: (error) => void errors.push(error), ...options });
-  return { host, errors, context: host.service(oven) as RoleContext };
+  return { host, errors, context: host.service(oven) as InternalRoleContext };
 }
 
 test('its events end with it, and a listener that throws reaches onError', async () => {

@@ -1,5 +1,4 @@
 import { GrpError } from '@grp/core';
-import { collectGarbage } from '@grp/testkit/garbage';
 import { expect, test } from 'vitest';
 import { Lifecycle, type Lifetime } from '../src/lifecycle/lifecycle.ts';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
@@ -158,7 +157,7 @@ test('a failure stops the node without a leave and tells everyone why', async ()
   const { cycle, done, logger } = lifecycle({ start: never });
   const cause = new GrpError({ code: 'SWIM_NAME_TAKEN', kind: 'conflict', message: 'Taken.' });
   const heard: unknown[] = [];
-  cycle.onStopped((error) => heard.push(error));
+  void cycle.closed.then((error) => heard.push(error));
   const outcome = Promise.allSettled([cycle.start(), cycle.ready()]);
   cycle.fail(cause);
   cycle.fail(new Error('a second one changes nothing'));
@@ -175,41 +174,14 @@ test('a start that throws is such a failure; what is no GrpError becomes NODE_FA
   expect(cycle.state).toBe('stopped');
 });
 
-test('onStopped tells once, also whoever asks late, and not who took it back', async () => {
-  const { cycle } = lifecycle();
-  const heard: string[] = [];
-  cycle.onStopped(() => heard.push('early'));
-  cycle.onStopped(() => heard.push('cancelled'))();
-  await cycle.start();
-  await cycle.stop();
-  cycle.onStopped((cause) => heard.push(`late ${String(cause)}`));
-  await settle();
-  expect(heard).toEqual(['early', 'late undefined']);
-});
-
 test('whoever waits for both hears of the stop before its wait is refused', async () => {
   const { cycle } = lifecycle({ start: never });
   const order: string[] = [];
-  cycle.onStopped(() => order.push('stopped'));
+  void cycle.closed.then(() => order.push('stopped'));
   cycle.start().catch(() => order.push('start'));
   cycle.ready().catch(() => order.push('ready'));
   await cycle.stop();
   await settle();
   expect(order[0]).toBe('stopped');
   expect(order.toSorted()).toEqual(['ready', 'start', 'stopped']);
-});
-
-test('onStopped frees a cancelled listener, and calls each other one once, also after the stop', async () => {
-  const { cycle } = lifecycle();
-  const reported: string[] = [];
-  const cancelled = new WeakRef(() => void reported.push('cancelled'));
-  cycle.onStopped(cancelled.deref()!)();
-  cycle.onStopped(() => void reported.push('early'));
-  await collectGarbage();
-  expect(cancelled.deref()).toBeUndefined();
-
-  await cycle.stop();
-  cycle.onStopped(() => void reported.push('late'));
-  await settle();
-  expect(reported).toEqual(['early', 'late']);
 });

@@ -48,7 +48,7 @@ test.each([
 
 test('a server that is no member is not ready, and says what to do', () => {
   expect(reason({ id: 'e' })).toBe(
-    'it waits to be added to the Raft group chat; if its leader has an older release, run this on another server: grp raft add e --address h:7950 --group chat',
+    'it waits to be added to the Raft group chat; if its leader does not add it, run this on another server: grp raft add e --address h:7950 --group chat',
   );
   expect(reason({}, true)).toMatch(
     /removed from the Raft group chat; .*: grp raft add a --address h:7950 --group chat$/,

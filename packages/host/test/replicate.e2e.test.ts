@@ -2,6 +2,7 @@
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { createHost, defineRole, type ReplicatedMachine } from '../src/index.ts';
+import type { InternalRoleContext } from '../src/internal.ts';
 
 const longWait = { timeout: 60_000 };
 
@@ -10,7 +11,9 @@ async function open<State, Command, Answer>(machine: ReplicatedMachine<State, Co
     name: 'shop',
     summary: 'A shop',
     replicated: true,
-    open: (context) => ({ service: { state: context.replicate(machine), groups: context.raft().groups } }),
+    open: (context: InternalRoleContext) => ({
+      service: { state: context.replicate(machine), groups: context.raft().groups },
+    }),
   });
   const host = await createHost({ name: 'a', bind: '127.0.0.1:0', dataDir, roles: [role()] });
   onTestFinished(() => host.stop({ leave: false }));

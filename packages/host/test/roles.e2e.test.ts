@@ -118,7 +118,7 @@ test('a role that cannot continue ends the node, and the other roles stop althou
     return { stop: burn };
   });
   const host = await open([first(), oven()]);
-  const stopped = new Promise((resolve) => host.onStopped(resolve));
+  const stopped = host.closed;
   await host.start();
   fail(new Error('disk on fire'));
   expect(await stopped).toMatchObject({ code: 'NODE_FAILED', message: 'The node failed: disk on fire.' });

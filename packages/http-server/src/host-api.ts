@@ -129,7 +129,7 @@ export interface RouteFacts {
   readonly path: string;
   readonly summary: string | undefined;
   readonly takes: RequestSchema | undefined;
-  /** The minimum right that a token needs, or null if no token is needed. Nodes of 0.2.0 do not send this field. */
+  /** The minimum right that a token needs, or null if no token is needed. */
   readonly right?: TokenRight | null;
 }
 

@@ -6,6 +6,7 @@
  * @module
  */
 import { defineRole } from '@grp/host';
+import type { InternalRoleContext } from '@grp/host/internal';
 import type { HttpApi } from './role.ts';
 
 export type { HttpApi } from './role.ts';
@@ -21,5 +22,5 @@ export const httpApi = defineRole<{}, HttpApi>({
   provides: 'api',
   isFrontEnd: true,
   module: import.meta.url,
-  open: async (context) => (await import('./role.ts')).openHttpRole(context),
+  open: async (context: InternalRoleContext) => (await import('./role.ts')).openHttpRole(context),
 });

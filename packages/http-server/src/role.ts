@@ -1,8 +1,15 @@
 // The implementation of the role http, which index.ts imports when the role is opened. It combines the server
 // (server.ts), the access checks (guard.ts), and the routes of the host and of all other roles.
 import { parseAddress } from '@grp/core';
-import type { RoleContext, RunningRole } from '@grp/host';
-import { advertisedPort, announcePort, httpOffset, isLoopback, listedRoles } from '@grp/host/internal';
+import type { RunningRole } from '@grp/host';
+import {
+  advertisedPort,
+  announcePort,
+  httpOffset,
+  isLoopback,
+  listedRoles,
+  type InternalRoleContext,
+} from '@grp/host/internal';
 import type { FastifyInstance } from 'fastify';
 import { timeRequests } from './durations.ts';
 import { eventRoutes } from './event-routes.ts';
@@ -22,7 +29,7 @@ export interface HttpApi {
 const graceMs = 1_000;
 
 /** Serves the routes of the host and of all its roles. */
-export function openHttpRole(context: RoleContext): RunningRole<HttpApi> {
+export function openHttpRole(context: InternalRoleContext): RunningRole<HttpApi> {
   const { options, clock, logger, clients, host, membership, report } = context;
   const { http: at, tls, config, given, base } = options;
   const listener = clients.listener('http');

@@ -1,7 +1,5 @@
 /**
- * Reliable, ordered messages over datagrams. In Node.js, open links with `@grp/link/node`.
- *
- * {@link Links} sends and receives. {@link createLinks} runs links on your own transport and clock.
+ * The part of the main entry point that does not depend on Node.js. Browsers get only this part.
  *
  * @module
  */

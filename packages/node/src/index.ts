@@ -14,7 +14,6 @@ export {
   parseKey,
   readKeyFile,
   readTokenFile,
-  writeAtomically,
   type FaultChange,
   type NodeFaults,
   type NodeState,

@@ -70,8 +70,6 @@ export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
    * voters according to the available hosts.
    */
   readonly dfsVoters?: readonly string[] | undefined;
-  /** @deprecated The role dfs always keeps its stored content after a restart. */
-  readonly keepBlocks?: boolean | undefined;
   /**
    * How the role dfs makes sure that the names and versions it reads are current (default `lease`). `lease` relies on
    * the leader's lease, which needs clocks that run at about the same speed. `majority` asks a majority of the servers

@@ -70,7 +70,6 @@ export const nodeChecks: Readonly<Record<string, Check>> = {
     Object.fromEntries(roleDefinitions.map((one) => [one.name, is.options(optional(checksOf(one)))])),
   ),
   console: is.string,
-  keepBlocks: is.anything,
 };
 
 /**

@@ -16,7 +16,7 @@ export interface NodeStatus extends Omit<HostStatus, 'roles' | 'ports' | 'notRea
   readonly s3?: S3Summary;
   /** Why `ready` is false. Empty if the node is ready. */
   readonly notReady: readonly NodeFinding<NotReadyCode>[];
-  /** Problems that do not keep the node from working. Nodes of earlier versions do not report this field. */
+  /** Problems that do not keep the node from working. */
   readonly warnings?: readonly NodeFinding<(typeof warningCodes)[number]>[];
 }
 

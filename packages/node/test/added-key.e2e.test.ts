@@ -1,9 +1,8 @@
 // The steps of "Add a key to a running cluster" in docs/security.md.
-import { rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Keyring, systemRandom } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
-import { asOlderGroup } from '@grp/testkit/older-group';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { nodeAead } from '@grp/transport-udp';
@@ -36,18 +35,15 @@ async function openCluster() {
   const logged = (name: string) => logger.lines.filter(({ event }) => event === name);
   await untilReady(await Promise.all(names.map((name) => restart(name))));
   await writeAtLeader(nodes(...names), 'before');
-  return { folder, restart, stop, nodes, logged };
+  return { folder, restart, nodes, logged };
 }
 
 test('a cluster gets its key host by host, keeps its data, and accepts no plaintext beside the key', async () => {
-  const { folder, restart, stop, nodes, logged } = await openCluster();
+  const { folder, restart, nodes, logged } = await openCluster();
   await restart('a', { keyring });
   await writeAtLeader(nodes('b', 'c'), 'one has the key');
-  await expect.poll(() => JSON.stringify(logged('network.unsealed'))).toContain('`raftPlaintext` accept');
+  await expect.poll(() => JSON.stringify(logged('network.unsealed'))).toContain('no-key');
 
-  // A lost file does not make a log look like that of a preview.
-  await stop('b');
-  rmSync(join(folder, 'b/raft/raft/group.json'));
   await restart('b', { keyring });
   await writeAtLeader(nodes('a', 'b'), 'two have the key');
 
@@ -56,15 +52,5 @@ test('a cluster gets its key host by host, keeps its data, and accepts no plaint
   for (const key of ['before', 'one has the key', 'two have the key']) {
     await expect.poll(async () => (await read(await findLeader(nodes(...names)), key)).body['value']).toBe('x');
   }
-  expect(logged('raft.plaintext-accepted')).toEqual([]);
-});
-
-test('with raftPlaintext, a group at level 1 has a majority of servers with and without the key', async () => {
-  const { folder, restart, stop, nodes, logged } = await openCluster();
-  for (const name of names) await stop(name);
-  for (const name of names) asOlderGroup(join(folder, name), 'raft');
-
-  await Promise.all([restart('a', { keyring, raftPlaintext: 'accept' }), restart('b')]);
-  await writeAtLeader(nodes('a', 'b'), 'mixed');
-  await expect.poll(() => logged('raft.plaintext-accepted')[0]).toMatchObject({ level: 'warn', servers: 'b c' });
+  expect(names.filter((name) => existsSync(join(folder, name, 'raft/raft/sealed')))).toEqual(names);
 });

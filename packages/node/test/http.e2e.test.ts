@@ -155,7 +155,7 @@ test.each([
 ] as const)('swim that ends by itself, %j, ends the node', async (event, cause) => {
   const node = await openBareNode();
   await node.start();
-  const stopped = new Promise((resolve) => node.onStopped(resolve));
+  const stopped = node.closed;
   node.fake.emit(event);
   expect(await stopped).toMatchObject(cause);
   expect(node.status().state).toBe('stopped');

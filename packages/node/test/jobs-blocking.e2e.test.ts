@@ -31,7 +31,7 @@ test('a process that is blocked for longer than its lease keeps its runs, up to 
     nodes.push(node);
   }
   const [first] = nodes as [Node];
-  const plan: BlockingHostPlan = { dir, keyFile, join: seeds, http: first.http, raft, ttl: 16, blockMs: 36_000 };
+  const plan: BlockingHostPlan = { dir, keyFile, join: seeds, http: first.http, raft, ttlMs: 16_000, blockMs: 36_000 };
   const child = spawn(process.execPath, ['--conditions=@grp/source', program, JSON.stringify(plan)]);
   onTestFinished(() => void child.kill('SIGKILL'));
   let stdout = '';
@@ -46,7 +46,7 @@ test('a process that is blocked for longer than its lease keeps its runs, up to 
     log: (level: string, event: string, fields?: object) =>
       void (level === 'warn' && warnings.push({ event, ...fields })),
   };
-  const jobs = openJobs(first.kv as Kv, { host: 'other', blockLimit: 0, logger });
+  const jobs = openJobs(first.kv as Kv, { host: 'other', blockLimitMs: 0, logger });
   onTestFinished(() => jobs.close());
   for (const name of ['embedded', 'connected', 'hanging']) jobs.schedule(name, { cron: '0 0 1 1 *' }, () => {});
 

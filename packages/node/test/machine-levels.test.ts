@@ -20,13 +20,10 @@ test('the entry of a level is what earlier releases got, and no state machine re
   }
 });
 
-test('the snapshots of the chat and the file store keep their level', () => {
-  const [chat, meta] = [new ChatMachine(), new DfsMeta()];
-  expect([chat.view.version, meta.level]).toEqual([1, 1]);
+test('the snapshot of the chat keeps its level', () => {
+  const [chat, later] = [new ChatMachine(), new ChatMachine()];
+  expect(chat.view.version).toBe(1);
   chat.raiseLevel(2);
-  meta.raiseLevel(2);
-  const [laterChat, laterMeta] = [new ChatMachine(), new DfsMeta()];
-  laterChat.restore(joined([...chat.snapshot()]), { isFirst: true, isLast: true });
-  laterMeta.restore(meta.snapshot());
-  expect([laterChat.view.version, laterMeta.level]).toEqual([2, 2]);
+  later.restore(joined([...chat.snapshot()]), { isFirst: true, isLast: true });
+  expect(later.view.version).toBe(2);
 });

@@ -117,7 +117,7 @@ test('the later of two nodes with one name stops, and says why', async () => {
   const first = await openNode({ name: 'same' });
   await first.start();
   const second = await openNode({ name: 'same', join: [seedOf(first)] });
-  const stopped = new Promise((resolve) => second.onStopped(resolve));
+  const stopped = second.closed;
   await expect(second.start().then(() => second.ready())).rejects.toMatchObject({
     code: 'SWIM_NAME_TAKEN',
     kind: 'conflict',
@@ -138,7 +138,7 @@ test('stop over HTTP responds first; then ports and directory are free for the n
     code: 'NODE_DATA_DIR_LOCKED',
   });
 
-  const stopped = new Promise((resolve) => bob.onStopped(resolve));
+  const stopped = bob.closed;
   expect(await post(bob, '/v1/node/stop')).toMatchObject({ status: 202, body: { schema: 'grp.node.stopping/1' } });
   expect(await stopped).toBeUndefined();
   await expect(fetch(`${bob.http}/livez`)).rejects.toThrow('fetch failed');

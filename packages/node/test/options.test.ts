@@ -65,7 +65,7 @@ test.each<[Partial<NodeOptions>, string]>([
   [{ http: '0.0.0.0:80' }, 'NODE_TOKEN_NEEDED'],
   [{ tlsCert: 'x' }, 'NODE_OPTION_INVALID'],
   [{ tlsKey: 'x' }, 'NODE_OPTION_INVALID'],
-  [{ tlsCa: 'x' }, 'NODE_OPTION_INVALID'],
+  [{ tlsClientCa: 'x' }, 'NODE_OPTION_INVALID'],
   [{ tlsCert: '/none', tlsKey: '/none' }, 'NODE_FILE_UNREADABLE'],
   [{ config: { joinRetryMinMs: 1_000, joinRetryMaxMs: 100 } }, 'CONFIG_INVALID'],
   [{ config: { bodyBytesMax: 1 } }, 'CONFIG_INVALID'],
@@ -97,7 +97,7 @@ test('a token opens other addresses to HTTP', async () => {
 test.each([
   [{ tlsCert: 'cert' }, 'tlsKey is missing'],
   [{ tlsKey: 'key' }, 'tlsCert is missing'],
-  [{ tlsCa: 'cert' }, 'tlsCert and tlsKey are missing'],
+  [{ tlsCert: 'cert', tlsKey: 'key', tlsCa: 'cert' }, 'has no option tlsCa'],
   [{ tlsClientCa: 'cert' }, 'tlsCert and tlsKey are missing'],
   [{ tlsCert: 'text', tlsKey: 'key' }, 'text has no valid certificate'],
   [{ tlsCert: 'key', tlsKey: 'key' }, 'key has no valid certificate: it has a private key instead'],
@@ -134,7 +134,6 @@ test('one authority for clients and for other nodes, or one for each', async () 
     return [files?.ca?.toString(), trust?.toString()];
   };
   const [first, other] = [testCertificate, nextCert.toString()];
-  expect(await read({ ...tls, tlsCa: cert })).toEqual([first, first]);
   expect(await read({ ...tls, tlsClientCa: cert })).toEqual([first, undefined]);
   expect(await read({ ...tls, tlsTrust: second })).toEqual([undefined, other]);
   expect(await read({ ...tls, tlsClientCa: cert, tlsTrust: second })).toEqual([first, other]);

@@ -31,26 +31,34 @@ async function started(options: Partial<NodeOptions>): Promise<Node> {
   return node;
 }
 
+type ChannelParts = Parameters<typeof openPeerChannel>[0];
+
+/** One end of the channel on loopback. It takes `known` for the address by which its cluster knows it. */
+async function endpoint(name: string, parts: Partial<ChannelParts>, known?: Address) {
+  const clock = systemClock();
+  const network = await openNetwork({ bind: '127.0.0.1:0' });
+  onTestFinished(() => network.close());
+  const channel = openPeerChannel({
+    ports: [{ ...sharePort(network.streams, clock).status, self: known ?? network.self }],
+    keyring: undefined,
+    clock,
+    name: () => name,
+    token: () => undefined,
+    readers: () => [],
+    tokens: { onWithdrawn: () => () => {} },
+    get: async () => ({ statusCode: 200, body: '{}' }),
+    hub: new EventHub(clock, nodeConfig.resolve({})),
+    ...parts,
+  }) as PeerChannel;
+  return { channel, network };
+}
+
 /** What another node with this key or token uses to ask `node`. */
 async function asker(
   node: Node,
   { keyring, token, label }: { readonly keyring?: Keyring; readonly token?: string; readonly label?: string },
 ) {
-  const clock = systemClock();
-  const network = await openNetwork({ bind: '127.0.0.1:0' });
-  onTestFinished(() => network.close());
-  const channel = openPeerChannel({
-    ports: [sharePort(network.streams, clock).status],
-    keyring,
-    clock,
-    name: () => 'bob',
-    label,
-    token: () => token,
-    readers: () => [],
-    tokens: { onWithdrawn: () => () => {} },
-    get: () => Promise.reject(new Error('nobody asks bob')),
-    hub: new EventHub(clock, nodeConfig.resolve({})),
-  }) as PeerChannel;
+  const { channel } = await endpoint('bob', { keyring, label, token: () => token });
   const { swim, gms, raft } = node.status().ports;
   const peer = { name: node.name, address: `127.0.0.1:${swim ?? gms ?? raft}` as Address };
   return { channel, peer, ask: (path: string) => channel.ask(peer, path, 30_000) };
@@ -95,14 +103,28 @@ test('another key or none reads nothing, and the key opens no other route', asyn
   });
 });
 
-test('without a key, a token protects the status, and without both only the log is refused', async () => {
+test('without a key, a token protects the status, and without both a local node tells its log too', async () => {
   const token = 'the-token-of-all-nodes';
   const guarded = await started({ tokenFile: await tokenFile(token) });
   expect(await (await asker(guarded, {})).ask(self)).toMatchObject({ reach: 'denied' });
   expect(await (await asker(guarded, { token })).ask(self)).toMatchObject({ reach: 'ok' });
-  const { ask } = await asker(await started({}), {});
+  const local = await asker(await started({}), {});
+  expect(await local.ask(`${self}/history?kind=log`)).toMatchObject({ reach: 'ok' });
+});
+
+test.each([
+  ['is known by the address of a network', '10.0.0.1:7946', false],
+  ['admits only clients with a certificate', '127.0.0.1:7946', true],
+])('without key and token, a node that %s tells its status but not its log', async (_, known, needsCertificate) => {
+  const { channel, network } = await endpoint('ann', { needsCertificate }, known as Address);
+  const ask = (path: string) => channel.ask({ name: 'ann', address: network.self }, path, 30_000);
   expect(await ask(self)).toMatchObject({ reach: 'ok' });
   expect(await ask(`${self}/history?kind=log`)).toMatchObject({ reach: 'denied' });
+});
+
+test('injected faults do not keep a node from telling its status', async () => {
+  const { ask } = await asker(await started({ loss: 1, delayMs: 60_000 }), {});
+  expect(await ask(self)).toMatchObject({ reach: 'ok' });
 });
 
 test('a request without an end is cut off at its limit', async () => {

@@ -51,7 +51,7 @@ async function logIn(node: Node, chain: string, typed = password): Promise<strin
 test('a stream beyond the limit is told the setting, and requests still find room', async () => {
   const node = await open({ roles: ['kv'], config: { connectionsMax: 4, streamsMax: 6 } });
   await using kv = connectKv({ servers: [node.http] });
-  const lease = await kv.grantLease(60);
+  const lease = await kv.grantLease({ ttlMs: 60_000 });
   const watch = () => post(`${node.http}/v1/kv/watch`, { key: 'YQ==' });
   const streams = await Promise.all(Array.from({ length: 6 }, watch));
   expect(streams.map(({ status }) => status)).toEqual(streams.map(() => 200));

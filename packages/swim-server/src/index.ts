@@ -7,6 +7,7 @@
  */
 import { is } from '@grp/core/edge';
 import { defineRole } from '@grp/host';
+import type { InternalRoleContext } from '@grp/host/internal';
 import type { Swim } from '@grp/swim';
 import { swimHelp, type SwimRoleOptions } from './options.ts';
 
@@ -24,5 +25,5 @@ export const swim = defineRole<SwimRoleOptions, Swim>({
   port: { offset: 0, protectedBy: 'key', answersStatus: true },
   provides: 'membership',
   module: import.meta.url,
-  open: async (context, options) => (await import('./role.ts')).openSwimRole(context, options),
+  open: async (context: InternalRoleContext, options) => (await import('./role.ts')).openSwimRole(context, options),
 });

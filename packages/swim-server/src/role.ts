@@ -9,9 +9,17 @@
 // The member advertises the ports of the node's other roles in its tag `ports`. This is how those roles find their
 // counterparts on other nodes.
 import { causeText, defined, type GrpError } from '@grp/core';
-import { serve, type Registry, type RoleContext, type RoleStop, type RunningRole, type Unready } from '@grp/host';
+import { serve, type Registry, type RoleStop, type RunningRole, type Unready } from '@grp/host';
 import { byLabel, nodeError, type Sample } from '@grp/host/api';
-import { advertisedPort, defaultPort, livingMembers, loadPeers, openPeersFile, type Peer } from '@grp/host/internal';
+import {
+  advertisedPort,
+  defaultPort,
+  livingMembers,
+  loadPeers,
+  openPeersFile,
+  type Peer,
+  type InternalRoleContext,
+} from '@grp/host/internal';
 import { createSwim, type Swim, type SwimEvent } from '@grp/swim/portable';
 import { Joiner } from '@grp/swim/internal';
 import { callNow, settlesWithin } from '@grp/core/edge';
@@ -26,7 +34,10 @@ const rememberedMax = 16;
 const peersFile = 'peers.json';
 
 /** Creates the member and returns the role's hooks. The member does not run until `start` is called. */
-export async function openSwimRole(context: RoleContext, roleOptions: SwimRoleOptions): Promise<RunningRole<Swim>> {
+export async function openSwimRole(
+  context: InternalRoleContext,
+  roleOptions: SwimRoleOptions,
+): Promise<RunningRole<Swim>> {
   const { options, clock, random, logger, publish, recorder } = context;
   const swim = createMember(context, roleOptions);
   const stored = await loadPeers(context, peersFile);
@@ -103,7 +114,10 @@ function notReady(swim: Swim, joiner: Joiner, seeds: readonly string[]): Unready
 }
 
 /** Creates the SWIM member on the node's network. The option `create` replaces `createSwim`. */
-function createMember(context: RoleContext, { tags: ownTags, config, create = createSwim }: SwimRoleOptions): Swim {
+function createMember(
+  context: InternalRoleContext,
+  { tags: ownTags, config, create = createSwim }: SwimRoleOptions,
+): Swim {
   const { name, options, ports, parts, clock, random, logger, recorder } = context;
   // `given` holds the options as the user passed them.
   const { given, keyring } = options;
@@ -133,7 +147,7 @@ function createMember(context: RoleContext, { tags: ownTags, config, create = cr
  * Stops the member, after leaving the cluster if `how` asks for that. If the leave takes too long or is cancelled, the
  * member stops anyway, which the others may see as a crash.
  */
-async function stopMember({ clock, logger }: RoleContext, swim: Swim, how: RoleStop): Promise<void> {
+async function stopMember({ clock, logger }: InternalRoleContext, swim: Swim, how: RoleStop): Promise<void> {
   const { leave, timeoutMs, signal } = how;
   if (leave) {
     try {
@@ -160,7 +174,7 @@ function livingPeers(swim: Swim): readonly Peer[] {
  * For example, a, b and c are Raft servers, and b and c were each stopped while the other was down. If they stored only
  * live members, each would know only a. With a down, they could not find each other, although they are a majority.
  */
-function peersToStore({ host }: RoleContext, swim: Swim, stored: readonly Peer[]): () => readonly Peer[] {
+function peersToStore({ host }: InternalRoleContext, swim: Swim, stored: readonly Peer[]): () => readonly Peer[] {
   let known = stored;
   const mayBeServer = (name: string): boolean =>
     host.groups().some(({ manager }) => {
@@ -180,7 +194,7 @@ function peersToStore({ host }: RoleContext, swim: Swim, stored: readonly Peer[]
 }
 
 /** Returns the stored addresses to try in addition to the seeds. */
-function rememberedSeeds(context: RoleContext, swim: Swim, stored: readonly Peer[]): string[] {
+function rememberedSeeds(context: InternalRoleContext, swim: Swim, stored: readonly Peer[]): string[] {
   const known: ReadonlySet<string> = new Set([swim.self.address, ...context.options.seeds]);
   const addresses = stored.map(({ address }) => address);
   return addresses.filter((address) => !known.has(address)).slice(0, rememberedMax);

@@ -229,8 +229,7 @@ export function bandwidthText(report: BandwidthDocument, now: number, { table }:
       { title: 'BYTES IN', text: ({ bytesIn }) => bytesText(bytesIn), align: 'right' },
       { title: 'PACKETS IN', text: ({ packetsIn }) => String(packetsIn), align: 'right' },
     ]);
-  // Nodes of earlier releases do not send `dropped`.
-  const dropped = Object.entries(report.dropped ?? {}).filter(([, count]) => count > 0);
+  const dropped = Object.entries(report.dropped).filter(([, count]) => count > 0);
   return [
     `${rate}, over ${timeText(seconds * 1_000)} (datagrams, with their IP and UDP headers)`,
     rows(

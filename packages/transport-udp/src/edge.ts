@@ -5,7 +5,7 @@
 // All three kinds of streams (TCP, encrypted and fault-injecting) use these helpers. So do the "openers" of other
 // packages: functions such as `openSwim` and `openLinks`, which open a network and accept its options next to their
 // own.
-import { GrpError, InvariantError, Keyring, systemRandom, type StreamHandlers, type Streams } from '@grp/core';
+import { InvariantError, Keyring, systemRandom, type StreamHandlers, type Streams } from '@grp/core';
 import {
   callNow,
   checkOptions,
@@ -22,7 +22,6 @@ import {
   type OptionChecks,
   type Report,
 } from '@grp/core/edge';
-import { networkError } from './errors.ts';
 import { nodeAead } from './aead.ts';
 import { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';
 
@@ -45,30 +44,16 @@ const networkChecks: OptionChecks<NetworkOptions> = {
 };
 
 /**
- * Checks the options of an opener, which are those of `openNetwork` plus the ones in `own`. Options and network
- * settings share one object, so a misspelt name gets the same error as an unknown setting (CONFIG_INVALID). Most other
- * unknown names cause only a warning.
- * @returns the options without the unknown names
- * @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID
+ * Checks the options of an opener, which are those of `openNetwork` plus the ones in `own`.
+ * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN
  */
 export function checkOpenOptions<Options extends NetworkOptions>(
   call: string,
   options: Options,
   own: OptionChecks<Omit<NoInfer<Options>, keyof NetworkOptions>>,
 ): Options {
-  const table = { ...networkChecks, ...own };
-  checkValue(call, 'options', options, is.recordOf(is.anything));
-  const rules = { meant: { allowed: 'allow', allowList: 'allow' } } as const;
-  try {
-    const checked = checkOptions(call, options, table as OptionChecks<Options>, rules);
-    return Object.fromEntries(Object.entries(checked).filter(([name]) => Object.hasOwn(table, name))) as Options;
-  } catch (cause) {
-    if (!(cause instanceof GrpError) || cause.code !== 'OPTION_UNKNOWN') throw cause;
-    const { name, suggestion } = cause.context;
-    const message = `${String(name)} is not a setting; did you mean ${String(suggestion)}?`;
-    const hint = `The options of ${call} are ${Object.keys(table).join(', ')}.`;
-    throw new GrpError({ code: 'CONFIG_INVALID', kind: 'usage', message, hint, context: { problemCount: 1 } });
-  }
+  const table = { ...networkChecks, ...own } as OptionChecks<Options>;
+  return checkOptions(call, options, table, { meant: { allowed: 'allow', allowList: 'allow' } });
 }
 
 /**

@@ -8,7 +8,7 @@ async function open(options: Partial<OpenUdpOptions> = {}): Promise<OpenedUdp & 
   const udp = await openUdp({ bind: '127.0.0.1:0', ...options });
   onTestFinished(() => udp.close());
   const got: unknown[] = [];
-  udp.onMessage((message, from) => got.push([message, from]));
+  udp.on('message', ({ message, from }) => got.push([message, from]));
   return { ...udp, got };
 }
 
@@ -29,7 +29,7 @@ test('a datagram that the codec cannot read is dropped and counted', async () =>
 test('a listener that rejects is logged, and does not end the process', async () => {
   const logged: string[] = [];
   const ann = await open({ logger: { log: (_, event) => void logged.push(event) }, onError() {} });
-  ann.onMessage(() => Promise.reject(new Error('no')));
+  ann.on('message', () => Promise.reject(new Error('no')));
   await ann.send(ann.self, 1);
   await expect.poll(() => logged).toContain('udp.listener');
 });

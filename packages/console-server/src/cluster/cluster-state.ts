@@ -97,7 +97,7 @@ interface MulticastStatus {
   readonly members: readonly string[];
   /** An id that is set when the group is created. It distinguishes groups that have the same name. */
   readonly founding?: string;
-  /** The group's quorum rule. With `none`, even a single member continues. Releases up to 0.8.0 do not report it. */
+  /** The group's quorum rule. With `none`, even a single member continues. */
   readonly quorum?: string;
   /** The sequence number of the last message that the node has delivered. */
   readonly sequence: number;
@@ -140,7 +140,7 @@ export interface NodeRow extends Side {
    * - `silent`: the request timed out, or its host is unreachable.
    * - `refused`: the connection was refused, or another node now has its address.
    * - `denied`: it has rejected our token.
-   * - `unseen`: it accepts connections but does not answer, perhaps because of an older release or another cluster key.
+   * - `unseen`: it accepts connections but does not answer, perhaps because it has another cluster key.
    * - `failed`: any other error.
    * - `skipped`: it was not asked.
    * - `late`: it has only just stopped responding (see `LastResponses`).
@@ -435,7 +435,7 @@ function stateWithoutSwim(node: Json): MemberState {
   const reach = text(node['reach']);
   const hasResponded = Object.keys(record(node['documents'])).length > 0;
   if (reach === 'ok' || (reach === 'late' && hasResponded)) return 'alive';
-  return isUnheard({ reach, http: httpOf(node['http']) }) ? 'down' : 'unknown';
+  return isUnheard({ reach }) ? 'down' : 'unknown';
 }
 
 /** Whether the node is running as far as we know, on either side of a partition. A suspect node counts as running. */
@@ -457,8 +457,8 @@ export function respondingIn(rows: readonly NodeRow[]): readonly string[] {
  * Whether the node's process has ended, as shown by a refused connection. A timeout does not show this, because the
  * node may only be paused or cut off.
  */
-export function hasEnded(row: Pick<NodeRow, 'reach' | 'http'>): boolean {
-  return row.reach === 'refused' && !isUnseen(row);
+export function hasEnded(row: Pick<NodeRow, 'reach'>): boolean {
+  return row.reach === 'refused';
 }
 
 /**
@@ -507,17 +507,13 @@ export function isLagging(row: NodeRow, of: string, leader: NodeRow | undefined)
 }
 
 /** Whether the node shows no sign of life, because its process has ended or it is paused or cut off. */
-export function isUnheard({ reach, http }: Pick<NodeRow, 'reach' | 'http'>): boolean {
-  return reach === 'silent' || (reach === 'refused' && !isUnseen({ reach, http }));
+export function isUnheard({ reach }: Pick<NodeRow, 'reach'>): boolean {
+  return reach === 'silent' || reach === 'refused';
 }
 
-/**
- * Whether we cannot get the node's status although it may well be running. This includes a refused HTTP connection to
- * another host, because the HTTP API often listens only on loopback.
- */
-export function isUnseen({ reach, http }: Pick<NodeRow, 'reach' | 'http'>): boolean {
-  const isFar = http !== undefined && !/^https?:\/\/(?:127(?:\.\d{1,3}){3}|localhost|\[::1\]):/.test(http);
-  return reach === 'unseen' || reach === 'failed' || (reach === 'refused' && isFar);
+/** Whether we cannot get the node's status although it may well be running. */
+export function isUnseen({ reach }: Pick<NodeRow, 'reach'>): boolean {
+  return reach === 'unseen' || reach === 'failed';
 }
 
 /** The time that a node is given after its start for its roles to become ready. */
@@ -531,8 +527,8 @@ const briefMs = { notReady: 3_000, warnings: 20_000 };
 const isNewNode = (status: Json): boolean => number(status['uptimeMs'], startMs) < startMs;
 
 /**
- * Returns the time at which the node wrote its status, by its own clock. Old releases do not send it, so it falls back
- * to start time plus uptime, which is wrong if the clock has been set since the start.
+ * Returns the time at which the node wrote its status, by its own clock. Without it, this falls back to
+ * start time plus uptime, which is wrong if the clock has been set since the start.
  */
 function timeOfNode({ process, startedAt, uptimeMs }: Json): number {
   return number(record(process)['wallMs'], Date.parse(text(startedAt)) + number(uptimeMs, startMs));
@@ -552,7 +548,7 @@ function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): reado
     // Convert to our clock, but ignore an offset of less than 5 s, which may be just the delay of the response.
     const since = reported && (Math.abs(aheadMs) < 5_000 ? reported : reported - aheadMs);
     const words = text(one['reason'], 'it is not ready');
-    const command = text(one['command']) || commandOfOlderNode(code, words, one);
+    const command = text(one['command']) || undefined;
     // A store that is near its limit will not shrink by itself, so report it immediately. The heap (role `node`) is
     // different, because garbage collection may free it.
     const isFilling = role !== 'node' && code.endsWith('-limit');
@@ -560,15 +556,6 @@ function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): reado
     const isBrief = isNew && role !== 'disk' && !healthTraits(code).isLasting && !isFilling;
     return { role, code, words, since, isBrief, ...defined({ command }) };
   });
-}
-
-/**
- * Extracts the command from the text of a reason, for release 0.1.0, which has no field `command`. Only two kinds of
- * reason end with a command there. Newer releases send either `command`, or `advice` if no command helps.
- */
-function commandOfOlderNode(code: string, words: string, reason: Json): string | undefined {
-  if ('advice' in reason) return undefined;
-  return code === 'not-added' || code === 'other-group' ? /: (grp .+)$/.exec(words)?.[1] : undefined;
 }
 
 function groupOf(node: Json): MulticastStatus | undefined {
@@ -589,10 +576,7 @@ function groupOf(node: Json): MulticastStatus | undefined {
   };
 }
 
-/**
- * Returns those `servers` of a Raft status that now run on a different node from the one they were created on. Releases
- * up to 0.2.0 do not send a server's node, so their servers are assumed not to have moved.
- */
+/** Returns those `servers` of a Raft status that now run on a different node from the one they were created on. */
 function movedIn(servers: readonly Json[]): readonly ServerOnNode[] {
   const all = servers.map((one) => ({ id: text(one['id']), node: text(one['node']) }));
   return all.filter(({ id, node }) => node !== '' && node !== firstNodeOf(id));
@@ -630,10 +614,7 @@ function raftOf(node: Json, name: string): readonly RaftServer[] {
   });
 }
 
-/**
- * Converts a server's Raft status for the health check. Release 0.1.0 does not send `leaving` (the server is stopping
- * or retiring) and `full` (its disk is full).
- */
+/** Converts a server's Raft status for the health check. */
 function factsIn(status: Json, node: string): NonNullable<RaftServer['facts']> {
   const id = text(status['id'], node);
   const [voters, outgoing, learners] = [texts(status['voters']), texts(status['outgoing']), texts(status['learners'])];

@@ -3,44 +3,21 @@
 // - `ClusterView` collects the nodes' "documents", which are the JSON responses of their status routes.
 // - `ClusterEvents` merges the nodes' live events into one stream.
 //
-// There are two "ways" to reach another node. One is its HTTP API (peers.ts), which often listens only on that node's
-// loopback interface. The other is the peer channel (peer-channel.ts), which uses the TCP port of a role (a service
-// such as swim or raft), but which older releases do not support. Both classes fall back from one way to the other.
-//
-// A request's outcome is its `reach`: `ok`, `silent` (a timeout), `refused` (nothing listens, or another node does),
-// `denied` (our token was rejected), `unseen` (the port is open, but does not answer on the channel) or `failed`. The
-// "token" is the client's secret for the HTTP API, with which we authenticate to the other nodes' HTTP APIs.
-//
-// A new node can take over the address of a former one, and its data must not be shown under the former name. The
-// channel checks the name in each request. HTTP does not, so `#checkResponder` and `#follow` take extra care.
+// Both reach the other nodes over the peer channel (peer-channel.ts).
+import type { IncomingMessage } from 'node:http';
 import { parseRecord, type Cancel, type Clock } from '@grp/core';
-import { settlesWithin } from '@grp/core/edge';
 import type { HostConfig } from '@grp/host';
-import { EventHub, type EventSink, type Subscription } from '@grp/host/api';
+import { EventHub, httpModule, readWhole, type EventSink, type Subscription } from '@grp/host/api';
 import { isLoopback } from '@grp/host/internal';
-import { documentsOneByOne } from './documents.ts';
-import type { PeerChannel } from './peer-channel.ts';
-import {
-  otherNode,
-  urlOf,
-  type AskOptions,
-  type AskPeer,
-  type Credentials,
-  type ListenToPeer,
-  type PeerAddress,
-  type PeerResponse,
-  type PeerStream,
-} from './peers.ts';
-import { record } from './read.ts';
+import { decodeResponse, responseBytesMax, type PeerChannel, type PeerResponse } from './peer-channel.ts';
+import { urlOf, type PeerAddress } from './peers.ts';
+import { record, type Json } from './read.ts';
 
 /** A node of the cluster with its documents. */
 export interface ClusterNode {
   readonly name: string;
   readonly isSelf: boolean;
-  /**
-   * The URL of its HTTP API. Null if that is unknown or belongs to another node, or if `reach` is the result of asking
-   * over the peer channel.
-   */
+  /** The URL of its HTTP API. Null if it has not sent its status, or if the API is out of this node's reach. */
   readonly http: string | null;
   /** The outcome of the request, or `skipped` if the node was not asked. */
   readonly reach: PeerResponse['reach'] | 'skipped';
@@ -52,17 +29,13 @@ export interface ClusterNode {
 
 export interface ClusterParts {
   readonly clock: Clock;
-  /** Sends a request over HTTP. */
-  readonly ask: AskPeer;
   /** Undefined if this node has no port for the peer channel. */
   readonly channel?: Pick<PeerChannel, 'ask'> | undefined;
   /** Returns the other nodes, with those most likely to respond first. */
   readonly peers: () => readonly PeerAddress[];
   readonly self: () => { readonly name: string; readonly http: string };
-  /** Collects this node's own documents. */
+  /** Collects this node's own documents, with the rights of the client's token. */
   readonly local: (token: string | undefined) => Promise<Readonly<Record<string, unknown>>>;
-  /** Whether the nodes use TLS, so that their certificates can be checked. */
-  readonly isSealed: boolean;
 }
 
 /** The maximum number of other nodes that are asked. The console is meant for clusters that fit on a screen. */
@@ -70,21 +43,9 @@ export const askedMax = 64;
 const peerTimeoutMs = 800;
 /** How long the result of `nodes` is reused, so that several open consoles do not multiply the requests. */
 const freshMs = 300;
-/**
- * How long to keep waiting for HTTP after the channel has responded. HTTP is preferred, because a browser can use that
- * address too.
- */
-const httpGraceMs = 100;
-
-/** A node's response, and the URL that was asked. `http` is null if the response came over the channel. */
-type Reached = PeerResponse & { readonly http: string | null };
 
 export class ClusterView {
   readonly #parts: ClusterParts;
-  /** The way that last worked for each node on another host. */
-  readonly #ways = new Map<string, 'http' | 'channel'>();
-  /** The nodes whose HTTP address has been taken over by a node with a different name. */
-  readonly #replaced = new Set<string>();
   /** The latest result of `nodes`, which may still be pending, and when its collection began. */
   #last: { readonly at: number; readonly nodes: Promise<readonly ClusterNode[]> } | undefined;
 
@@ -109,20 +70,10 @@ export class ClusterView {
    * `peerApi` do.
    * @param pathOf returns the path to request from a node, or undefined to skip that node
    */
-  others(
-    pathOf: (name: string) => string | undefined,
-    token: string | undefined,
-    timeoutMs = peerTimeoutMs,
-  ): Promise<readonly ClusterNode[]> {
-    const peers = this.#parts.peers();
-    const names = new Set(peers.map(({ name }) => name));
-    for (const known of [this.#ways, this.#replaced]) {
-      for (const name of known.keys()) if (!names.has(name)) known.delete(name);
-    }
-    const asked = peers.map((peer, index) => {
-      const path = index < askedMax ? pathOf(peer.name) : undefined;
-      return this.#askPeer(peer, path, { token, timeoutMs });
-    });
+  others(pathOf: (name: string) => string | undefined, timeoutMs = peerTimeoutMs): Promise<readonly ClusterNode[]> {
+    const asked = this.#parts
+      .peers()
+      .map((peer, index) => this.#askPeer(peer, index < askedMax ? pathOf(peer.name) : undefined, timeoutMs));
     return Promise.all(asked);
   }
 
@@ -132,113 +83,48 @@ export class ClusterView {
     // The total size of the member lists grows with the square of the cluster's size, so skip them in large clusters.
     const path = `/v1/cluster/self${peers().length < 32 ? '?members=true' : ''}`;
     // Read this node's documents last, so that they do not go stale while we wait for an unresponsive node.
-    const others = await this.others(() => path, token);
+    const others = await this.others(() => path);
     const own: ClusterNode = { name, isSelf: true, http, reach: 'ok', documents: await local(token) };
     return [own, ...others];
   }
 
   /** Requests `path` from one node. If `path` is undefined, reports the node as skipped. */
-  async #askPeer(
-    peer: PeerAddress,
-    path: string | undefined,
-    { token, timeoutMs }: { readonly token: string | undefined; readonly timeoutMs: number },
-  ): Promise<ClusterNode> {
-    const { ask, channel, isSealed } = this.#parts;
-    const url = urlOf(peer, isSealed ? 'https' : 'http');
-    const node = { name: peer.name, isSelf: false, documents: {} };
-    if (url === undefined || path === undefined) return { ...node, http: url ?? null, reach: 'skipped' };
-    const options = { url, credentials: credentialsFor(peer, token, isSealed), timeoutMs };
-    const overHttp = async (): Promise<Reached> =>
-      this.#checkResponder(peer, { ...(await askAnyRelease(ask, path, options)), http: url });
-    const response = await (channel === undefined
-      ? overHttp()
-      : this.#askEitherWay(peer, overHttp, async () => ({
-          ...(await channel.ask(peer, path, timeoutMs)),
-          http: null,
-        })));
-    if (response.reach !== 'ok') {
-      return { ...node, http: response.http, reach: response.reach, reason: response.reason };
+  async #askPeer(peer: PeerAddress, path: string | undefined, timeoutMs: number): Promise<ClusterNode> {
+    const { channel } = this.#parts;
+    const node = { name: peer.name, isSelf: false, http: null, documents: {} };
+    if (channel === undefined || path === undefined) return { ...node, reach: 'skipped' };
+    let response = await channel.ask(peer, path, timeoutMs);
+    if (response.reach === 'denied' && response.status === 403 && isLoopback(peer.host)) {
+      response = await askLocalApi(peer, path, timeoutMs).catch(() => response);
     }
-    const { documents = {} } = response.document;
-    return { ...node, http: response.http, reach: 'ok', documents: documents as ClusterNode['documents'] };
-  }
-
-  /**
-   * Replaces an HTTP response with a failure if it came from a different node than the one that we meant to ask. Only
-   * `node.status` names the responder. A response without that document, such as a history, is assumed to come from the
-   * same node as the last response that had it.
-   */
-  #checkResponder({ name }: PeerAddress, response: Reached): Reached {
-    if (response.reach !== 'ok') return response;
-    const responder = record(record(response.document['documents'])['node.status'])['name'];
-    if (responder === name) this.#replaced.delete(name);
-    else if (responder !== undefined) this.#replaced.add(name);
-    return this.#replaced.has(name) ? { ...otherNode, http: null } : response;
-  }
-
-  /** Asks a node in the way that worked last time. If there is none, or it fails, tries both ways concurrently. */
-  async #askEitherWay(
-    { name, host }: PeerAddress,
-    overHttp: () => Promise<Reached>,
-    overChannel: () => Promise<Reached>,
-  ): Promise<Reached> {
-    // The HTTP API of a node on this machine is reachable even if it listens only on loopback. The channel helps only
-    // if the node rejects our token, or if another node has taken over its HTTP address.
-    if (isLoopback(host)) {
-      const response = await overHttp();
-      const fallback = response.reach === 'denied' || this.#replaced.has(name) ? await overChannel() : undefined;
-      return fallback?.reach === 'ok' ? fallback : response;
-    }
-
-    const lastWay = this.#ways.get(name);
-    if (lastWay !== undefined) {
-      const response = await (lastWay === 'http' ? overHttp() : overChannel());
-      if (response.reach !== 'ok') this.#ways.delete(name);
-      // After a timeout, there is no time left to try again. The next request will try both ways.
-      if (response.reach === 'ok' || response.reach === 'silent') return response;
-    }
-
-    const [http, channel] = [overHttp(), overChannel()];
-    // `early` is the HTTP response if that succeeds before the channel responds, and otherwise the channel's response.
-    const early = await Promise.race([http.then((one) => (one.reach === 'ok' ? one : channel)), channel]);
-    // Once the channel has succeeded, wait only briefly for HTTP, whose packets a firewall may be dropping.
-    const isHttpLate = early.reach === 'ok' && !(await settlesWithin(this.#parts.clock, http, { ms: httpGraceMs }));
-    const httpOrEarly = isHttpLate ? early : await http;
-    // If both ways fail, report the channel's failure, because a closed HTTP port says little about the node. The
-    // exception is a node that cannot use the channel and has rejected our token, which is the more useful diagnosis.
-    const reply =
-      httpOrEarly.reach === 'ok' || (early.reach === 'unseen' && httpOrEarly.reach === 'denied') ? httpOrEarly : early;
-    if (reply.reach === 'ok') this.#ways.set(name, reply.http === null ? 'channel' : 'http');
-    return reply;
+    if (response.reach !== 'ok') return { ...node, reach: response.reach, reason: response.reason };
+    const documents = record(response.document['documents']);
+    return { ...node, http: reachableUrl(peer, record(documents['node.status'])), reach: 'ok', documents };
   }
 }
 
 /**
- * Sends a request over HTTP. Some older releases answer `/v1/cluster/self` with status 404 or 500 although they are
- * healthy. In that case, this fetches their documents individually.
+ * Requests a path from the HTTP API of a node on this machine. A node of 0.9.0 with neither key nor token sends its log
+ * and its recording only in this way.
  */
-async function askAnyRelease(ask: AskPeer, path: string, options: AskOptions): Promise<PeerResponse> {
-  const response = await ask(path, options);
-  const isOld = response.reach === 'failed' && (response.status === 404 || response.status === 500);
-  if (!isOld || path.split('?', 1)[0] !== '/v1/cluster/self') return response;
-  const documents = await documentsOneByOne(async (one) => {
-    const reply = await ask(one, options);
-    return reply.reach === 'ok' ? reply.document : undefined;
+async function askLocalApi(peer: PeerAddress, path: string, timeoutMs: number): Promise<PeerResponse> {
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    const options = { host: peer.host, port: peer.port, path, agent: false, signal: AbortSignal.timeout(timeoutMs) };
+    httpModule('http:').request(options, resolve).on('error', reject).end();
   });
-  return documents === undefined ? response : { reach: 'ok', document: { documents } };
+  return decodeResponse(response.statusCode ?? 0, (await readWhole(response, responseBytesMax))?.toString() ?? '');
 }
 
 /**
- * Decides how to authenticate to a node. A member can announce any address, so the token itself is sent only to a
- * loopback address, or over TLS, where the certificate identifies the receiver. Any other node gets a proof that we
- * know the token. The proof is an HMAC of the request and the time.
+ * Returns the URL at which this node's clients can use a peer's HTTP API, or null if it listens only on the loopback
+ * interface of another host.
+ * @param status the peer's status. Its `http` is meant for clients on the peer's host, so it is a loopback URL even if
+ *   the API listens on all addresses. Without `isApiLocal`, the API is assumed to be reachable.
  */
-function credentialsFor(
-  { name: node, host }: PeerAddress,
-  token: string | undefined,
-  isSealed: boolean,
-): Credentials | undefined {
-  return token === undefined ? undefined : { token, sendsToken: isSealed || isLoopback(host), node };
+function reachableUrl(peer: PeerAddress, { http, isApiLocal }: Json): string | null {
+  if (typeof http !== 'string') return null;
+  if (isLoopback(peer.host)) return http;
+  return isApiLocal === true ? null : (urlOf(peer, http.startsWith('https:') ? 'https' : 'http') ?? null);
 }
 
 interface ClusterEventsParts {
@@ -246,15 +132,11 @@ interface ClusterEventsParts {
   readonly config: HostConfig;
   /** This node's own events. */
   readonly hub: EventHub;
-  readonly self: () => { readonly name: string; readonly http?: string };
+  readonly self: () => { readonly name: string };
   /** Returns the other nodes, with those most likely to respond first. */
   readonly peers: () => readonly PeerAddress[];
-  /** Opens a node's event stream over HTTP. */
-  readonly listen: ListenToPeer;
   /** Undefined if this node has no port for the peer channel. */
   readonly channel?: Pick<PeerChannel, 'listen'> | undefined;
-  /** Whether the nodes use TLS, so that their certificates can be checked. */
-  readonly isSealed: boolean;
 }
 
 /** The event stream from one other node. */
@@ -297,8 +179,6 @@ export class ClusterEvents {
   /** The subscription to this node's own events. */
   #own: Subscription | undefined;
   #cancelPoll: Cancel | undefined;
-  /** The token of the latest subscriber, which is used to open streams from other nodes. */
-  #token: string | undefined;
 
   constructor(parts: ClusterEventsParts) {
     this.#parts = parts;
@@ -306,11 +186,10 @@ export class ClusterEvents {
   }
 
   /** Adds a subscriber. Returns undefined if there are too many already, or after `close`. */
-  subscribe(sink: EventSink, token: string | undefined): Subscription | undefined {
+  subscribe(sink: EventSink): Subscription | undefined {
     // The second argument is a filter. Without one, the subscriber gets all kinds of events.
     const subscription = this.#subscribers.subscribe(sink, undefined);
     if (subscription === undefined) return undefined;
-    this.#token = token;
     if (this.#subscribers.clientCount === 1) this.#startFollowing();
     return {
       drained: () => subscription.drained(),
@@ -358,39 +237,21 @@ export class ClusterEvents {
   #poll(): void {
     const { clock, peers } = this.#parts;
     for (const [name, followed] of this.#followed) this.#resetCounters(name, followed);
-    const known = peers().slice(0, askedMax);
-    for (const peer of known) if (!this.#followed.has(peer.name)) this.#follow(peer, known);
+    for (const peer of peers().slice(0, askedMax)) if (!this.#followed.has(peer.name)) this.#follow(peer);
     this.#cancelPoll = clock.wakeAt(clock.now() + pollIntervalMs, () => this.#poll());
   }
 
   /**
-   * Opens a node's event stream, trying the ways in turn. If none works, or the stream ends later, the node is removed
-   * from `#followed`, so that the next poll tries again.
+   * Opens a node's event stream. If that fails, or the stream ends later, the node is removed from `#followed`, so that
+   * the next poll tries again.
    */
-  #follow(peer: PeerAddress, known: readonly PeerAddress[]): void {
-    const { listen, channel, isSealed, self } = this.#parts;
+  #follow(peer: PeerAddress): void {
+    const { channel } = this.#parts;
+    if (channel === undefined) return;
     const { name } = peer;
-    const url = urlOf(peer, isSealed ? 'https' : 'http');
-    if (url === undefined) return;
     const followed: Followed = { cancel: () => {}, isOpen: false, count: 0, deliveries: 0, dropped: 0 };
     this.#followed.set(name, followed);
-    const credentials = credentialsFor(peer, this.#token, isSealed);
-
-    // A new node, or this node itself, may have taken over the address of a former one. Events over HTTP could then
-    // come from the wrong node, so use only the channel, which checks the name.
-    const sharesAddress = known.some((other) => other !== peer && other.host === peer.host && other.port === peer.port);
-    const isChannelOnly = channel !== undefined && (sharesAddress || url === self().http);
-    const ways = isChannelOnly ? [] : [(to: PeerStream) => listen({ url, credentials }, to)];
-    // Try HTTP first for a node on this machine, and the channel first for any other node.
-    if (channel !== undefined) ways[isLoopback(peer.host) ? 'push' : 'unshift']((to) => channel.listen(peer, to));
-
-    // Try the next way only if no stream has opened yet. After a loss, the next poll starts again with the first way.
-    const tryNext = (): void => {
-      const open = followed.isOpen ? undefined : ways.shift();
-      if (open !== undefined) followed.cancel = open(stream);
-      else this.#followed.delete(name);
-    };
-    const stream: PeerStream = {
+    followed.cancel = channel.listen(peer, {
       opened: () => {
         followed.isOpen = true;
         this.#subscribers.publish({ noun: 'cluster', type: 'stream', node: name, state: 'open' });
@@ -404,11 +265,10 @@ export class ClusterEvents {
       },
       closed: () => {
         if (this.#followed.get(name) !== followed) return;
-        tryNext();
+        this.#followed.delete(name);
         if (followed.isOpen) this.#subscribers.publish({ noun: 'cluster', type: 'stream', node: name, state: 'lost' });
       },
-    };
-    tryNext();
+    });
   }
 
   /** Starts a new second for the rate limits, and tells subscribers how many events were dropped in the last one. */

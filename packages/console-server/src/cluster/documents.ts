@@ -18,18 +18,3 @@ export const ownPaths: Readonly<Record<string, string>> = {
   'tracker.metrics': '/v1/tracker/metrics',
   'dfs.store': '/v1/dfs/store?limit=1',
 };
-
-/**
- * Fetches a node's documents with one request each, for older releases that cannot send them together. Returns
- * undefined if `node.status` is not among them.
- * @param get fetches a path, and resolves with undefined if the node has no such document
- */
-export async function documentsOneByOne(
-  get: (path: string) => Promise<object | undefined>,
-): Promise<Readonly<Record<string, unknown>> | undefined> {
-  const found = await Promise.all(
-    Object.entries(ownPaths).map(async ([name, path]) => [name, await get(path)] as const),
-  );
-  const documents = Object.fromEntries(found.filter(([, document]) => document !== undefined));
-  return 'node.status' in documents ? documents : undefined;
-}

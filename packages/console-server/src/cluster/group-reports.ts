@@ -81,12 +81,11 @@ export function groupReports(model: Pick<ClusterModel, 'rows' | 'raft'>): readon
 
 /**
  * Returns the contents of another node's data directory, from its untrusted document `node.disk`. Returns undefined if
- * the node has not responded. Release 0.1.0 does not send the document, so such a node gets empty lists and the stop
- * check relies on its other reports.
+ * the node has not responded. The same goes for a node that could not read its disk in time.
  */
 export function diskOf(nodes: readonly ClusterNode[], name: string): DiskContents | undefined {
   const node = nodes.find((one) => one.name === name);
-  if (node?.reach !== 'ok') return undefined;
+  if (node?.reach !== 'ok' || !('node.disk' in node.documents)) return undefined;
   const { groups, setAside } = record(node.documents['node.disk']);
   const folders = records(setAside).map((one) => ({ folder: text(one['folder'], '?'), copyOf: texts(one['copyOf']) }));
   return { groups: texts(groups), setAside: folders };

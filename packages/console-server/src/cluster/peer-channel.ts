@@ -16,6 +16,7 @@
 // With a cluster key (a secret that all nodes share), the stream is encrypted, and knowing the key is sufficient
 // permission, so no proof is sent. For clusters without a key, see `refusalOf`.
 import {
+  parseAddress,
   parseRecord,
   type Address,
   type ByteStream,
@@ -28,25 +29,43 @@ import {
 } from '@grp/core';
 import type { TokenCheck } from '@grp/core/edge';
 import type { EventHub, Subscription } from '@grp/host/api';
-import { sealStreams, type SealStreamsOptions } from '@grp/transport-udp';
-import {
-  responseBytesMax,
-  decodeResponse,
-  eventReader,
-  isProvenPeer,
-  provePeer,
-  silentMs,
-  type PeerResponse,
-  type PeerStream,
-} from './peers.ts';
+import { sealStreams } from '@grp/transport-udp';
+import { isLoopback } from '@grp/transport-udp/internal';
+import { isProvenPeer, provePeer } from './peers.ts';
+
+/**
+ * The outcome of a request to another node. `reach` is one of:
+ * - `ok`: the node has sent the "document", which is a JSON object such as its status.
+ * - `silent`: the request timed out, or the host is unreachable.
+ * - `refused`: the connection was refused, or a different node now has the address.
+ * - `denied`: the node has rejected our proof, or keeps this document to itself.
+ * - `unseen`: something accepts connections, but does not answer. The node may run no console, or have a different
+ *   cluster key.
+ * - `failed`: any other error.
+ */
+export type PeerResponse =
+  | { readonly reach: 'ok'; readonly document: Readonly<Record<string, unknown>> }
+  | {
+      readonly reach: 'silent' | 'refused' | 'denied' | 'unseen' | 'failed';
+      readonly reason: string;
+      /** The status, if the node responded with something other than a document. */
+      readonly status?: number;
+    };
+
+/** The callbacks for the event stream of one node. */
+export interface PeerStream {
+  readonly opened: () => void;
+  /** Called with the JSON text of each event. */
+  readonly event: (json: string) => void;
+  /** Called once when the stream ends or cannot be opened, unless the caller has cancelled it. */
+  readonly closed: () => void;
+}
 
 interface ChannelParts {
   /** The ports on which this node accepts requests. It sends its own requests through the first of them. */
   readonly ports: readonly Streams[];
   /** The cluster keys. Undefined if the cluster has none. */
   readonly keyring: Keyring | undefined;
-  /** Whether to allow the encryption handshake of older releases, and a meter that counts handshakes. */
-  readonly handshakes?: Pick<SealStreamsOptions, 'oldHandshake' | 'meter'>;
   readonly clock: Clock;
   readonly name: () => string;
   /** The cluster's label. It tells a cluster from a copy of it, which can have the same node names and keys. */
@@ -55,12 +74,19 @@ interface ChannelParts {
   readonly token: () => string | undefined;
   /** Returns all tokens that grant the right to read from this node. */
   readonly readers: () => readonly string[];
+  /** Whether the HTTP API admits only clients with a certificate. */
+  readonly needsCertificate?: boolean;
   /** Reports when a token is removed or loses a right. */
   readonly tokens: Pick<TokenCheck, 'onWithdrawn'>;
   /** Performs a GET on this node's own HTTP API, within the process. */
   readonly get: (path: string) => Promise<{ readonly statusCode: number; readonly body: string }>;
   /** This node's own events. */
   readonly hub: EventHub;
+}
+
+interface ServerParts extends ChannelParts {
+  /** Whether the request comes from this machine, to a node that the cluster knows by a loopback address. */
+  readonly isLocal: boolean;
 }
 
 /** Another node, and the address of one of its roles. */
@@ -89,6 +115,13 @@ const requestBytesMin = 64;
 const requestBytesMax = 2_048;
 /** The server aborts a stream that is still open after this long, unless it is an event stream. */
 const exchangeMs = 10_000;
+export const responseBytesMax = 2 * 1_048_576;
+/**
+ * An event stream that is idle for this long is closed. By default, nodes send a keep-alive ping every 15 s, so such a
+ * long silence means that the node or the connection has failed.
+ */
+const silentMs = 60_000;
+const lineMax = 262_144;
 
 /** Parses a complete response. Text without a status line is treated like a connection that was reset. */
 function parseResponse(text: string): PeerResponse {
@@ -96,15 +129,46 @@ function parseResponse(text: string): PeerResponse {
   return status === undefined ? failureOf('reset') : decodeResponse(Number(status), body);
 }
 
+/** Interprets the status and the body of a response. */
+export function decodeResponse(status: number, text: string): PeerResponse {
+  if (status === 401 || status === 403) return { reach: 'denied', reason: 'it wants another token', status };
+  // 421 is "Misdirected Request": the request was meant for a different node or cluster.
+  if (status === 421) return { reach: 'refused', reason: 'another node has its address' };
+  const document = status === 200 ? parseRecord(text) : undefined;
+  return document === undefined
+    ? { reach: 'failed', reason: `it responded with status ${status}`, status }
+    : { reach: 'ok', document };
+}
+
+/**
+ * Returns a parser for server-sent events, which takes the stream's text in arbitrary pieces. The parser returns false
+ * if an unfinished line exceeds `lineMax`, and the caller must then close the stream.
+ */
+function eventReader(onEvent: (json: string) => void): (piece: string) => boolean {
+  let rest = '';
+  return (piece) => {
+    const lines = (rest + piece).split('\n');
+    rest = lines.pop() ?? '';
+    if (rest.length > lineMax) return false;
+    for (const line of lines) if (line.startsWith('data: ')) onEvent(line.slice('data: '.length));
+    return true;
+  };
+}
+
 /**
  * Serves the requests of other nodes until the ports close, and returns the client for this node's own requests.
  * Returns undefined if this node has no suitable port.
  */
 export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
-  const { keyring, handshakes, clock, token, label = '' } = parts;
-  const encrypt = (streams: Streams) => (keyring ? sealStreams({ streams, keyring, clock, ...handshakes }) : streams);
+  const { keyring, clock, token, label = '' } = parts;
+  const encrypt = (streams: Streams) => (keyring ? sealStreams({ streams, keyring, clock }) : streams);
   const ports = parts.ports.map(encrypt);
-  for (const port of ports) port.onAccept((stream) => serveRequest(stream, parts));
+  for (const port of ports) {
+    port.onAccept((stream) => {
+      const isLocal = [port.self, stream.peer].every((address) => isLoopback(parseAddress(address).host));
+      return serveRequest(stream, { ...parts, isLocal });
+    });
+  }
   const [dialPort] = ports;
   if (dialPort === undefined) return undefined;
 
@@ -183,11 +247,11 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
 function failureOf(end: StreamEnd): PeerResponse {
   if (end === 'refused') return { reach: 'refused', reason: 'its process has ended' };
   if (end === 'timeout' || end === 'unreachable') return { reach: 'silent', reason: 'no response in time' };
-  return { reach: 'unseen', reason: 'it has an older release, or another cluster key' };
+  return { reach: 'unseen', reason: 'it has another cluster key, or runs no console' };
 }
 
 /** Serves an incoming stream: reads one request, and responds with a document or with this node's events. */
-function serveRequest(stream: ByteStream, parts: ChannelParts): StreamHandlers {
+function serveRequest(stream: ByteStream, parts: ServerParts): StreamHandlers {
   const { clock, hub, get } = parts;
   const cancelDeadline = clock.wakeAt(clock.now() + exchangeMs, () => stream.abort());
   let received = Buffer.alloc(0);
@@ -249,17 +313,17 @@ function serveRequest(stream: ByteStream, parts: ChannelParts): StreamHandlers {
  * node or cluster gets 421 (Misdirected Request). Otherwise:
  * - With a cluster key, everything is allowed, because the handshake has authenticated the sender.
  * - With a token but no key, the request must prove that its sender knows a token that may read.
- * - With neither, only logs and recordings are refused. Anyone who can reach the port could join the cluster anyway.
+ * - With neither, anyone who can reach the port could join the cluster anyway, so the status is open. Logs and
+ *   recordings go only to a local sender, and only if it could read them over the HTTP API too.
  */
 function refusalOf(
   path: string,
   { node, label, proof }: Readonly<Record<string, unknown>>,
-  { keyring, name, label: own = '', token, readers, clock }: ChannelParts,
+  { keyring, name, label: own = '', token, readers, clock, isLocal, needsCertificate = false }: ServerParts,
 ): number | undefined {
-  // Releases before 0.3.0 send no label.
-  if (node !== name() || (label ?? own) !== own) return 421;
+  if (node !== name() || label !== own) return 421;
   if (keyring !== undefined) return undefined;
-  if (token() === undefined) return confidential.test(path) ? 403 : undefined;
+  if (token() === undefined) return confidential.test(path) && (!isLocal || needsCertificate) ? 403 : undefined;
   const request = { method: 'GET', path, node: name() };
   const isProven = (known: string) => typeof proof === 'string' && isProvenPeer(proof, known, request, clock.wallMs());
   return readers().some(isProven) ? undefined : 401;

@@ -72,7 +72,7 @@ export function startAdvice(rows: Rows, away: Rows, needed = away.length): Advic
 const commandsMax = 3;
 
 /**
- * Advises a restart after a step such as "Install 0.8.0 on n2". Includes commands only if the start command is known.
+ * Advises a restart after a step such as "Install 1.2.0 on n2". Includes commands only if the start command is known.
  */
 export function restartAdvice(rows: Rows, nodes: Rows, step: string): Advice {
   const { todo = '', commands } = startAdvice(rows, nodes);

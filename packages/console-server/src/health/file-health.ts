@@ -19,7 +19,7 @@ function storeLeaderOf({ raft }: ClusterModel): string | undefined {
 
 /**
  * Returns the leader's replica counts, or else those of any ready server. Returns undefined if the store has no leader
- * or no ready server reports counts. Servers of release 0.2.0 do not report them.
+ * or no ready server reports counts.
  */
 export function replicationIn(model: ClusterModel): Replication | undefined {
   const leader = storeLeaderOf(model);

@@ -10,12 +10,12 @@ export interface Finding extends Advice {
   readonly level: 'well' | 'notice' | 'trouble';
   /**
    * What the cluster has lost, if the level is `trouble`. With `redundancy`, other nodes still provide every service.
-   * With `service`, something no longer works. Older releases do not report it.
+   * With `service`, something no longer works.
    */
   readonly loses?: 'redundancy' | 'service';
   /** The problem, such as "n3 is down". It has no full stop, because the time may follow. */
   readonly what: string;
-  /** The nodes that are not ready because of this problem. Older releases do not report it. */
+  /** The nodes that are not ready because of this problem. */
   readonly nodes?: readonly string[];
   /** When the problem began, in wall-clock milliseconds. */
   readonly since?: number | undefined;

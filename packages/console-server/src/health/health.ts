@@ -61,6 +61,7 @@ import { ownViewText } from './own-view.ts';
 import { laggardsIn, progressFindings } from './progress.ts';
 import { judgementOf, servicesOf, spareOf, spareText, unreplicatedServices, type Service } from './services.ts';
 import { stuckMemberFindings } from './stuck-members.ts';
+import { durationText } from '../duration-text.ts';
 
 type Rows = readonly NodeRow[];
 
@@ -76,12 +77,12 @@ export interface NodeSummary
   readonly state: ReturnType<typeof localState>;
   /**
    * The state that the console shows. It is the same from both sides of a partition: the nodes on the smaller side are
-   * `cut`. Older releases do not report it.
+   * `cut`.
    */
   readonly shownState?: ReturnType<typeof shownState>;
   /**
    * The node's process has certainly ended, because its host refuses connections. Otherwise, a node that is `down` may
-   * only be cut off. Older releases do not report it.
+   * only be cut off.
    */
   readonly hasEnded?: boolean;
   /** When the node entered its current state, for example when it went down or stopped responding. */
@@ -592,11 +593,6 @@ const warningRules: Readonly<
     'grp top',
   ],
   unfounded: [(name) => `A new role of ${name} does not work yet`, 'see which nodes have the role:', 'grp top'],
-  'snapshot-blocked': [
-    (name) => `${name} cannot take a snapshot`,
-    'see which server blocks the format level:',
-    'grp node status',
-  ],
   'open-clients': [
     (name) => `${name} accepts clients from all networks`,
     'restart it with this flag, and check the result:',
@@ -672,12 +668,6 @@ function clockFindings(rows: Rows): readonly Finding[] {
     });
 }
 
-function durationText(ms: number): string {
-  const seconds = Math.round(ms / 1_000);
-  if (seconds < 120) return `${seconds} s`;
-  return seconds < 7_200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3_600)} h`;
-}
-
 /** Reports the scheduled jobs that fail. A job has a `problem` if the cause is something other than a failed run. */
 function jobFindings({ jobs }: ClusterModel): readonly Finding[] {
   return jobs.flatMap(({ name, failingSince: since, result, error, last, problem }): readonly Finding[] => {
@@ -699,7 +689,18 @@ function jobFindings({ jobs }: ClusterModel): readonly Finding[] {
   });
 }
 
-/** Reports the nodes that run an older release than the newest in the cluster, with one finding for each release. */
+/** The oldest release whose nodes work beside those of this one. */
+const oldestCompatible = '0.9.0';
+
+/** Whether a node that reports this version is too old to work beside nodes of this release. */
+export function isTooOld(version: string): boolean {
+  return byNumber(version, oldestCompatible) < 0;
+}
+
+/**
+ * Reports the nodes that run an older release than the newest in the cluster, with one finding for each release. That is
+ * normal during an upgrade, unless their release is too old to work beside this one.
+ */
 function versionFindings(rows: Rows): readonly Finding[] {
   const known = rows.filter(({ version, reach }) => version !== '' && reach === 'ok');
   const newest = known
@@ -711,10 +712,10 @@ function versionFindings(rows: Rows): readonly Finding[] {
     .map(([version, old]) => {
       const names = namesOf(old);
       return {
-        level: 'notice',
+        level: isTooOld(version) ? 'trouble' : 'notice',
         what: `${listText(names)} ${names.length === 1 ? 'runs' : 'run'} the old version ${version}`,
         since: earliest(old.map(({ startedAt }) => startedAt)),
-        why: `others run ${newest}`,
+        why: `others run ${newest}${isTooOld(version) ? `, and only ${oldestCompatible} or later works beside this release` : ''}`,
         ...restartAdvice(rows, old, `Install ${newest} on ${listText(names)}`),
       };
     });

@@ -63,8 +63,8 @@ export function memberFindings(rows: Rows, model: ClusterModel): readonly Traced
     found.push({
       level: 'notice',
       what: `${listText(unknown)} ${is(unknown)} in an unknown state`,
-      why: 'only nodes of this release and with the same cluster key tell their status',
-      todo: 'Older releases tell it if all nodes have --http ADDRESS:PORT and the same --token-file.',
+      why: 'only nodes with the console and the same cluster key tell their status',
+      todo: 'Check that all nodes have the same --key-file.',
     });
   }
   // Member lists normally differ while news of a failure spreads, so report a difference only if no node is failing.

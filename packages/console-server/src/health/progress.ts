@@ -7,7 +7,7 @@
 import { listText, type Cancel, type Clock } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import { roleOfGroup } from '@grp/core/judgement';
-import type { RoleContext } from '@grp/host';
+import type { InternalRoleContext } from '@grp/host/internal';
 import { networkAdvice } from './advice.ts';
 import { isLagging, type ClusterModel, type NodeRow, type Position } from '../cluster/cluster-state.ts';
 import type { Traced } from './finding.ts';
@@ -40,7 +40,7 @@ export function watchPositions(
 }
 
 /** Returns this node's current positions: the last entry of each Raft log, and the last multicast message delivered. */
-export function positionsOf({ groups, roles }: Pick<RoleContext['host'], 'groups' | 'roles'>): Positions {
+export function positionsOf({ groups, roles }: Pick<InternalRoleContext['host'], 'groups' | 'roles'>): Positions {
   const logs = groups()
     .filter(({ serving }) => serving)
     .map(({ name, raft }) => {

@@ -33,7 +33,7 @@ export interface Service {
   readonly spare: number;
   /** A short status for display, such as "12 files". It may be empty. */
   readonly note: string;
-  /** The part that each node plays in the service, and whether it is working. Older releases do not report it. */
+  /** The part that each node plays in the service, and whether it is working. */
   readonly seats?: readonly Seat[];
 }
 

@@ -43,6 +43,7 @@ import { logName } from '../cluster/group-reports.ts';
 import { outagesOf, type Downtime, type LeaderReport, type Outage } from './outages.ts';
 import { number, record, records, text, type Json } from '../cluster/read.ts';
 import { lanesOf, type Lane, type Span } from './timeline.ts';
+import { durationText } from '../duration-text.ts';
 
 /** A failure and its consequences. Times are in wall-clock milliseconds. */
 export interface Incident {
@@ -767,12 +768,6 @@ function logSentences(groups: readonly string[], outages: readonly LogOutage[], 
   ];
 }
 
-/** Formats a duration, such as `0.4 s`, `12 s` or `4 min`. */
-function durationText(ms: number): string {
-  if (ms < 10_000) return `${(Math.max(0, ms) / 1_000).toFixed(1)} s`;
-  return ms < 120_000 ? `${Math.round(ms / 1_000)} s` : `${Math.round(ms / 60_000)} min`;
-}
-
 const failureWords = { stopped: 'stopped', down: 'down', cut: 'cut off', away: 'down or cut off' } as const;
 
 /** Returns a title such as "n3 was down" or "n1 is cut off from n2 and n3". */
@@ -882,8 +877,8 @@ function readinessLine(shown: Shown, event: Json): Line {
 }
 
 /**
- * Returns the node that an event names as the leader, or an empty string if it names none. Releases up to 0.2.0 send
- * only the id of the leader's server, from which the node's name is derived.
+ * Returns the node that an event names as the leader, or an empty string if it names none. A stored event may have
+ * only the id of the leader's server, from which the node's name is then derived.
  */
 function leaderIn(event: Json): string {
   return text(event['leaderNode'], firstNodeOf(text(event['leader'])));

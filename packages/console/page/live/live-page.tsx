@@ -72,9 +72,8 @@ const stretches = [10, 60, 720] as const;
 
 /** Lays out the cluster's panels. `Past` is the timeline, which shares its time range with the charts. */
 function Cluster({ state, store, theme }: LiveProps & { readonly state: ClusterOverview }): JSX.Element {
-  // Nodes of older releases report only findings, and no headlines.
-  const { findings, headlines = findings, services, nodes, jobs, timeline } = state;
-  const { now = Date.now(), lanes = [] } = timeline ?? {};
+  const { findings, headlines, services, nodes, jobs, timeline } = state;
+  const { now, lanes } = timeline;
 
   // A "lane" is a row of the timeline, and its "spans" are the periods that are drawn in it, such as outages. Collect
   // the times at which the lanes and the charts begin (chart times are in seconds). `stretchOf` shortens the range to

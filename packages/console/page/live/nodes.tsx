@@ -71,8 +71,8 @@ interface NodeLineProps {
 }
 
 function NodeLine({ node, isOpen, onOpen }: NodeLineProps): JSX.Element {
-  // `shownState` is the same on both sides of a partition. Nodes of older releases report only `state`.
-  const { name, shownState: state = node.state, reason, problems, faults, disk, memoryBytes, cores, startedAt } = node;
+  // `shownState` is the same on both sides of a partition.
+  const { name, shownState: state, reason, problems, faults, disk, memoryBytes, cores, startedAt } = node;
   const sign = state === 'cut' ? 'silent' : state;
   return (
     <tr class="changed" data-node={name} data-state={state}>

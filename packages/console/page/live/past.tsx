@@ -22,12 +22,12 @@ interface PastProps {
   readonly chooser: JSX.Element;
 }
 
-/** Shows the timeline, the incidents and the events. Nodes of older releases report no timeline. */
+/** Shows the timeline, the incidents and the events. */
 export function Past({ state, stretch, chooser }: PastProps): JSX.Element {
   const { timeline, events } = state;
   return (
     <Panel id="past" title="Outages" end={chooser}>
-      {timeline !== undefined && <Lanes lanes={timeline.lanes} stretch={stretch} />}
+      <Lanes lanes={timeline.lanes} stretch={stretch} />
       <Incidents state={state} />
       <details class="fold">
         <summary>Events of this node</summary>

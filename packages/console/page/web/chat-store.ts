@@ -68,8 +68,8 @@ export class ChatStore {
   /** The names of all accounts. */
   readonly people = signal<readonly string[]>([]);
   /**
-   * The members and invitations of the current room. Undefined until they are loaded, if the last request for them
-   * failed, or if the servers run an older release that cannot provide them.
+   * The members and invitations of the current room. Undefined until they are loaded, or if the last request for them
+   * failed.
    */
   readonly details = signal<RoomDetails | undefined>(undefined);
   readonly results = signal<SearchResults | undefined>(undefined);
@@ -241,10 +241,9 @@ export class ChatStore {
     if (room !== this.#room) return;
 
     if (details?.incarnation !== undefined && !room?.startsWith('@')) this.#openedDetails ??= details;
-    // Servers up to 0.4.0 send no `createdAt` and no incarnation, so their responses cannot identify the room.
     const isDifferentRoom =
       this.#openedDetails !== undefined &&
-      details?.createdAt !== undefined &&
+      details !== undefined &&
       details.incarnation !== this.#openedDetails.incarnation;
     // If `#openedDetails` changed during the request, the response may be stale, so it must not close the room.
     if (!isDifferentRoom) this.details.value = details;

@@ -16,15 +16,15 @@ export interface Session {
   readonly name: string;
   /** Whether the page offers the team files, which belong to no room. */
   readonly files: boolean;
-  /** Whether users can put files into rooms. Nodes of older releases omit this field. */
-  readonly roomFiles?: boolean;
+  /** Whether users can put files into rooms. */
+  readonly roomFiles: boolean;
   /** The URLs of this page on other nodes. */
   readonly others: readonly string[];
   /**
    * A hash of the session's token, which is the same on every node. It lets the page identify its session without
-   * knowing the token. Nodes of older releases omit it.
+   * knowing the token.
    */
-  readonly proof?: string;
+  readonly proof: string;
 }
 
 export type SessionStore = ReturnType<typeof createSession>;

@@ -19,7 +19,7 @@ export interface Answer {
    * lessons on groups asked the same question.
    */
   readonly edition?: number;
-  /** The level and seed of the run that the question was about. Sheets from releases up to 0.7.0 lack both. */
+  /** The level and seed of the run that the question was about. A stored sheet may lack both. */
   readonly level?: string;
   readonly seed?: number;
   /** An explanation in the student's own words. */

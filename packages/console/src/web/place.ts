@@ -40,7 +40,7 @@ export interface Unsent {
 
 /** The input that the page carries over to another node when its own node has failed. */
 export interface PendingInput extends Written {
-  /** The author's account. Undefined if the input comes from a page of an older release. */
+  /** The author's account. Undefined if the fragment does not name one. */
   readonly name?: string | undefined;
   /**
    * A secret of the session. It proves that the input comes from the user's own page, and not from a link that someone
@@ -62,9 +62,7 @@ export function parsePlace(hash: string): Place {
 
 /** Returns the URL fragment for a place, optionally with the input to carry over to another node. */
 export function hashOf(place: Place, pendingInput?: PendingInput): string {
-  // The other node may run an older release, whose page reads only `draft`: the draft of the open room.
-  const draft = pendingInput && draftIn(pendingInput, place.part === 'chat' ? place.room : undefined);
-  const query = pendingInput === undefined ? '' : `?${encodeURIComponent(JSON.stringify({ draft, ...pendingInput }))}`;
+  const query = pendingInput === undefined ? '' : `?${encodeURIComponent(JSON.stringify(pendingInput))}`;
   const { room, text, token, at } = { room: undefined, text: undefined, token: undefined, at: undefined, ...place };
   const path = [place.part, room ?? text ?? token, at].filter((step) => step !== undefined);
   return `#/${path.map(encodeURIComponent).join('/')}${query}`;
@@ -76,13 +74,9 @@ export function parsePendingInput(hash: string): PendingInput | undefined {
   if (start < 0) return undefined;
   try {
     const text = decodeURIComponent(hash.slice(start + 1));
-    const { name, proof, draft, drafts } = JSON.parse(text) as Partial<PendingInput> & { readonly draft?: unknown };
-    const place = parsePlace(hash);
-    const written = parseWritten(text);
-    // A page of an older release sends only `draft`, which belongs to the open room.
-    const isOld = drafts === undefined && typeof draft === 'string' && place.part === 'chat';
+    const { name, proof } = JSON.parse(text) as Partial<PendingInput>;
     return {
-      ...(isOld ? withDraft(written, place.room ?? '', draft) : written),
+      ...parseWritten(text),
       ...(typeof name === 'string' && typeof proof === 'string' && { name, proof }),
     };
   } catch {

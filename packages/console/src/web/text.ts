@@ -8,7 +8,7 @@
 //
 //     .rooms/general/a.png (version 8, 512 bytes, 80x60)
 //
-// Older releases wrote only the path, followed by the dimensions for an image: `.rooms/general/a.png 80x60`.
+// Stored messages may have only the path, followed by the dimensions for an image: `.rooms/general/a.png 80x60`.
 
 /**
  * A part of a message. Its `text` is rendered literally, so nothing that people type is interpreted as HTML. `code` is
@@ -25,7 +25,7 @@ export interface SharedFile {
   readonly path: string;
   /** The path without the room's directory. */
   readonly name: string;
-  /** The version that was shared. Messages from older releases have none, and refer to the newest version. */
+  /** The version that was shared. A message without one refers to the newest version. */
   readonly version: number | undefined;
   /** The size of the file, if the message states it. */
   readonly bytes?: number | undefined;

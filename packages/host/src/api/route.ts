@@ -24,8 +24,6 @@ type Path = `/v1/${string}/${string}`;
 export interface Route<Role, Args extends Fields, Flags extends Fields, Result> {
   readonly method: 'GET' | 'POST';
   readonly path: Path;
-  /** Further paths that serve the same route, for clients of earlier releases. */
-  readonly aliases?: readonly Path[];
   /** A one-line summary, shown in the command's help and by `GET /v1`. */
   readonly summary: string;
   readonly description?: string;
@@ -53,11 +51,6 @@ export interface Route<Role, Args extends Fields, Flags extends Fields, Result> 
   readonly status?: number;
   /** The size limit of the request body (default: the host's setting `bodyBytesMax`). */
   readonly bodyBytesMax?: number;
-  /**
-   * Set this to ignore unknown parameters and to accept a POST without a body, if clients of earlier releases send such
-   * requests. By default, they are refused, except that a GET route without parameters ignores its query.
-   */
-  readonly ignoresUnknown?: boolean;
   /** Handles the request in the node, and returns the body of the response. It throws a `GrpError` to fail. */
   readonly answer: (role: Role, input: Input<Args, Flags>, request: RequestFacts) => Result | Promise<Result>;
   /** Formats the response for the command line. Omit it if the route has a hand-written command, or no command. */
@@ -100,7 +93,6 @@ type Entry<Role, Args extends Fields, Flags extends Fields, Result> = Omit<
 const isPath = is.such('a path such as /v1/seats/list', (value) => typeof value === 'string' && value.startsWith('/'));
 
 const entryChecks: OptionChecks<Entry<never, Fields, Fields, never>> = {
-  aliases: is.listOf(isPath),
   summary: is.string,
   description: is.string,
   examples: is.recordOf(is.string),
@@ -112,7 +104,6 @@ const entryChecks: OptionChecks<Entry<never, Fields, Fields, never>> = {
   logs: is.listOf(is.string),
   status: is.whole({ min: 100, max: 599 }),
   bodyBytesMax: is.whole({ min: 1 }),
-  ignoresUnknown: is.boolean,
   answer: required(is.function),
   text: is.function,
 };

@@ -1,6 +1,5 @@
-// Parses certificate and private key files, for both the node and the command line. It accepts files that were mangled
-// by editors, exports or copy and paste, and normalizes them to standard PEM. For a file that it cannot use, it says
-// what is wrong in plain words.
+// Parses certificate and private key files, for both the node and the command line. For a file that it cannot use, it
+// says what is wrong in plain words.
 import type { X509Certificate } from 'node:crypto';
 import { causeText, decodeText } from '@grp/core';
 
@@ -14,15 +13,14 @@ const crypto = () => process.getBuiltinModule('node:crypto');
 const derSequence = 0x30;
 
 /**
- * Returns all certificates of a file as standard PEM. The file may be DER, or PEM in UTF-8 or UTF-16. PEM may be
- * indented, lack line breaks, or be mixed with keys and other text. Throws if there is no certificate, or one is
- * corrupt.
+ * Returns all certificates of a file as PEM. The file may be DER, or PEM that is mixed with keys and other text. Throws
+ * if there is no certificate, or one is corrupt.
  */
 export function parseCertificates(bytes: Uint8Array, invalid: Invalid): string {
   // The second byte distinguishes DER from text that starts with "0". In a certificate, it introduces a multi-byte
   // length, which puts it outside of ASCII.
   if (bytes[0] === derSequence && (bytes[1] ?? 0) > 0x80) return parseCertificate(bytes, invalid).toString();
-  const text = decodePem(bytes);
+  const text = decodePem(bytes, invalid);
   const blocks = parseBlocks(text, '(?:TRUSTED |X509 )?CERTIFICATE', invalid);
   if (blocks.length === 0) {
     throw invalid(text.includes('PRIVATE KEY-----') ? 'it has a private key instead' : 'it has none');
@@ -31,7 +29,7 @@ export function parseCertificates(bytes: Uint8Array, invalid: Invalid): string {
   return blocks.join('');
 }
 
-/** Returns the first private key of a file as standard PEM. Throws if it is missing, encrypted or corrupt. */
+/** Returns the first private key of a PEM file. Throws if it is missing, encrypted or corrupt. */
 export function parsePrivateKey(text: string, invalid: Invalid): string {
   if (/ENCRYPTED PRIVATE KEY-----|Proc-Type: *4,ENCRYPTED/.test(text)) {
     throw invalid('it needs a passphrase; save it without one');
@@ -64,26 +62,23 @@ export function splitPem(pem: string): readonly string[] {
   return pem.split(/(?=-----BEGIN )/);
 }
 
-/**
- * Decodes a PEM file, falling back to Latin-1. The blocks themselves are ASCII, but the text around them, such as the
- * names in an exported bundle, may be in any encoding.
- */
-function decodePem(bytes: Uint8Array): string {
+function decodePem(bytes: Uint8Array, invalid: Invalid): string {
   try {
     return decodeText(bytes, 'the file');
   } catch {
-    return Buffer.from(bytes).toString('latin1').replaceAll('\0', '');
+    throw invalid('it is neither DER nor text in UTF-8; save it as UTF-8');
   }
 }
 
-/** Returns the PEM blocks whose label matches the regular expression `label`, rewrapped at 64 columns. */
+/** Returns the PEM blocks whose label matches the regular expression `label`. */
 function parseBlocks(text: string, label: string, invalid: Invalid): readonly string[] {
-  const starts = text.matchAll(new RegExp(`-----BEGIN (${label})-----([^-]*)(-----END \\1-----)?`, 'g'));
-  return Array.from(starts, ([, name, body = '', end]) => {
+  const starts = text.matchAll(new RegExp(`-----BEGIN (${label})-----[^-]*(-----END \\1-----)?`, 'g'));
+  return Array.from(starts, ([block, name, end]) => {
     if (end === undefined) throw invalid(`it is cut off: a line -----END ${name}----- is missing`);
-    // Remove whitespace, and also the literal `\n` and `\r` in a value that was copied out of JSON.
-    const lines = body.replaceAll(/\\[nr]|\s/g, '').match(/.{1,64}/g) ?? [];
-    return `-----BEGIN ${name}-----\n${lines.join('\n')}\n${end}\n`;
+    if (!/-----\r?\n[^-]*\n-----END/.test(block)) {
+      throw invalid('its lines are indented or joined; export it again as PEM');
+    }
+    return `${block}\n`;
   });
 }
 

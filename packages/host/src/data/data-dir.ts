@@ -10,27 +10,14 @@ import { createReadStream, lstatSync, realpathSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { decodeText, GrpError, problemOf, shellWord, systemErrorCode, isRecord, type Logger } from '@grp/core';
-import { checkOptions, checkValue, is, secret } from '@grp/core/edge';
 import { nodeError } from '../errors.ts';
 import { readWhole } from '../http/client.ts';
 import { listGroups, listOwnVolumes, listVolumes } from './layout.ts';
 import { tooOpenMode } from './permissions.ts';
 
-/**
- * Replaces the content of a file. A reader sees the old or the new text, never a part of it, even after a power
- * failure.
- * @param options.mode permission bits of the new file (default 0o600)
- */
-export async function writeAtomically(file: string, text: string, options: { mode?: number } = {}): Promise<void> {
-  checkValue('writeAtomically', 'file', file, is.name);
-  checkValue('writeAtomically', 'text', text, secret(is.either(is.string, is.bytes)));
-  const { mode = 0o600 } = checkOptions('writeAtomically', options, {
-    mode: is.either(
-      is.whole({ max: 0xffff_ffff }),
-      is.such('octal digits', (value) => typeof value === 'string' && /^[0-7]+$/.test(value)),
-    ),
-  });
-  await (await import('@grp/storage/internal')).replaceFile(file, text, mode);
+/** Calls `replaceFile`, which is imported on demand, so that a node without a data directory does not load it. */
+export async function writeAtomically(file: string, text: string): Promise<void> {
+  await (await import('@grp/storage/internal')).replaceFile(file, text);
 }
 
 /**

@@ -89,8 +89,7 @@ export class History {
       await makeFolder(parts.folder).catch(() => {});
       await Promise.all(Object.values(history.#buffers).map((buffer) => buffer.load()));
       const pulse = await stat(history.#pulseFile as string).catch(() => undefined);
-      // Older releases wrote no pulse file. Their newest line is a good substitute, since they stored figures every ten
-      // seconds.
+      // Without a pulse file, the newest line is a good substitute, because figures are stored every ten seconds.
       history.#ranAt = Math.max(
         pulse?.mtimeMs ?? 0,
         ...Object.values(history.#buffers).map(({ newestAt }) => newestAt),

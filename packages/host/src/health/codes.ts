@@ -79,11 +79,6 @@ const warnings = {
   certificate: {},
   /** The replicas in a Raft group disagree about the state, or about the result of a command. */
   replicas: {},
-  /**
-   * The log keeps growing, because a snapshot would need a newer storage format (a "format level") to which the group
-   * cannot upgrade.
-   */
-  'snapshot-blocked': { isLasting: true },
   /** A running node of the cluster has a different Raft group with the same name. */
   'other-group': {},
   /** Raft messages reach the leader, but a role's requests to the leader's port for that role get no response. */

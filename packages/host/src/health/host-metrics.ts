@@ -5,7 +5,6 @@
 // Each `registry.add` takes a function that reads some facts, and a table of the metrics that are derived from them. If
 // the function returns undefined, those metrics have no values in that scrape.
 import { performance } from 'node:perf_hooks';
-import type { HandshakeReport } from '@grp/transport-udp';
 import type { RoleCapacity } from './capacity.ts';
 import type { DiskStatus } from '../data/data-disk.ts';
 import { Registry, type Sample } from '@grp/core/metrics';
@@ -25,8 +24,6 @@ interface NodeMetricsOptions {
   readonly timerDelayMs: () => number;
   /** The disk of the data directory, if there is one. */
   readonly disk: () => DiskStatus | undefined;
-  /** Returns undefined if the node has no cluster key, and so does not encrypt. */
-  readonly handshakes?: () => HandshakeReport | undefined;
   readonly eventClients: () => number;
   readonly eventsDropped: () => number;
   /** Returns undefined if the logger does not count the lines that it drops. */
@@ -65,20 +62,6 @@ export function createMetrics(options: NodeMetricsOptions, registry = new Regist
     ],
   });
   addRefusalMetrics(options, registry);
-  registry.add(() => options.handshakes?.(), {
-    grp_node_handshakes_total: [
-      'Encrypted streams by handshake: tls, old, or old-refused if the old one is switched off.',
-      ({ tls, old, oldRefused }) => [
-        [{ handshake: 'tls' }, tls],
-        [{ handshake: 'old' }, old],
-        [{ handshake: 'old-refused' }, oldRefused],
-      ],
-    ],
-    grp_node_old_handshake_streams: [
-      'Open streams with nodes and programs that do not know TLS.',
-      ({ oldOpen }) => oldOpen,
-    ],
-  });
   registry.add(options.disk, {
     grp_node_disk_bytes: ['Size of the disk that holds the data directory.', ({ bytes }) => bytes],
     grp_node_disk_free_bytes: ['Free space on the disk that holds the data directory.', ({ freeBytes }) => freeBytes],

@@ -12,7 +12,6 @@
 // `OpenHost` (lifecycle/open-host.ts) owns the `Readiness`, and assembles the status document.
 import { readFileSync } from 'node:fs';
 import type { Cancel, Clock, Logger, Millis, NodeId } from '@grp/core';
-import type { HandshakeReport } from '@grp/transport-udp';
 import { CapacityLog, capacityWarning, type RoleCapacity } from './capacity.ts';
 import { certificateWarning, type TlsFiles } from '../clients/tls-files.ts';
 import type { DataDisk, DiskStatus } from '../data/data-disk.ts';
@@ -42,11 +41,8 @@ export interface HostStatus {
   readonly http?: string;
   /** The ports of the roles, including front ends such as the HTTP API, by name. */
   readonly ports: Readonly<Record<string, number>>;
-  /**
-   * The names of the node's Raft groups. A request that names no group goes to the first one. Nodes of release 0.2.0 do
-   * not report this field.
-   */
-  readonly raftGroups?: readonly string[];
+  /** The names of the node's Raft groups. A request that names no group goes to the first one. */
+  readonly raftGroups: readonly string[];
   /**
    * The seeds through which the node has failed to join, each with its problem, such as `10.0.0.1:7946 (connection
    * refused)`. Empty until the first check, a second after the start. Absent if the node has joined or has no seeds.
@@ -54,7 +50,7 @@ export interface HostStatus {
   readonly silentSeeds?: readonly string[];
   /** True if the data directory remembers members from an earlier run, so no seed is needed. Otherwise absent. */
   readonly wasMember?: boolean;
-  /** The address that the node advertises to others, and why it was chosen. Older releases do not report it. */
+  /** The address that the node advertises to others, and why it was chosen. Absent if it has no network. */
   readonly advertised?: Advertised;
   /** A few words about each role for the console, such as `12 queues`, by the name of the role. */
   readonly summaries?: Readonly<Record<string, string>>;
@@ -62,7 +58,7 @@ export interface HostStatus {
   readonly ready: boolean;
   /** Why the node is not ready. Empty if `ready` is true. */
   readonly notReady: readonly NotReady[];
-  /** Problems that do not keep the node from working. Older releases omit this field and those below it. */
+  /** Problems that do not keep the node from working. */
   readonly warnings?: readonly NodeWarning[];
   /** The disk of the data directory; null without a data directory. */
   readonly disk: DiskStatus | null;
@@ -71,8 +67,6 @@ export interface HostStatus {
   readonly process?: ProcessStatus;
   /** The fingerprint of the cluster key with which the node encrypts; null without a key. */
   readonly key?: string | null;
-  /** Counts of the handshakes on encrypted streams since the node started. Present only if the node has a key. */
-  readonly handshakes?: HandshakeReport & { readonly oldHandshake: 'accept' | 'refuse' };
   /** The command that starts a node of this cluster, with `{name}` for its name; null if it is unknown. */
   readonly startCommand?: string | null;
   /** The time of the newest event in the node's history, in Unix ms. */

@@ -174,7 +174,7 @@ export function servePerRequest<Role>(
   { clock, config, encode }: ServeOptions = {},
 ): void {
   for (const route of Object.values(api)) {
-    const { method, path, aliases = [], summary, right, logs, status = 200, bodyBytesMax: bodyLimit, answer } = route;
+    const { method, path, summary, right, logs, status = 200, bodyBytesMax: bodyLimit, answer } = route;
     const handler = async (request: HttpRequest, reply: HttpReply): Promise<unknown> => {
       // `answer` can call this to run a function after the response has been sent.
       const onAnswered = (run: () => void) =>
@@ -185,22 +185,21 @@ export function servePerRequest<Role>(
       return reply.code(status).send(encode === undefined ? document : await encode(document, request, reply));
     };
 
-    // By default, a GET route that declares no input ignores its query instead of rejecting unknown parameters.
+    // A GET route that declares no input has no schema, and so ignores its query.
     const takesNothing = route.args === undefined && route.flags === undefined;
-    const input =
-      method === 'GET' ? inQuery({ ignoresUnknown: takesNothing, ...route }) : { schema: { body: inputSchema(route) } };
+    const input = method === 'POST' ? { schema: { body: inputSchema(route) } } : takesNothing ? {} : inQuery(route);
     // `right` is the weakest right that a token needs. `logs` names the parameters to log after a successful request.
     const options = {
       ...input,
       config: { ...config, summary, ...defined({ right, logs }) },
       ...(bodyLimit !== undefined && { bodyLimit }),
     };
-    for (const url of [path, ...aliases]) router[method === 'GET' ? 'get' : 'post'](url, options, handler);
+    router[method === 'GET' ? 'get' : 'post'](path, options, handler);
   }
 }
 
 /** The fields of a route that describe which input it takes. */
-type RouteInput = Partial<Pick<AnyRoute<never>, 'args' | 'flags' | 'ignoresUnknown'>>;
+type RouteInput = Partial<Pick<AnyRoute<never>, 'args' | 'flags'>>;
 
 /**
  * Returns the router options for a route that takes its input from the query. Query values arrive as strings, so a hook
@@ -224,11 +223,11 @@ export function inQuery(route: RouteInput) {
 }
 
 /** Builds the JSON Schema for a route's input. Flags are optional, and arguments are required by default. */
-function inputSchema({ args = {}, flags = {}, ignoresUnknown = false }: RouteInput): object {
+function inputSchema({ args = {}, flags = {} }: RouteInput): object {
   const fields = Object.entries<Fields[string]>({ ...args, ...flags });
   return {
-    type: ignoresUnknown ? ['object', 'null'] : 'object',
-    additionalProperties: ignoresUnknown,
+    type: 'object',
+    additionalProperties: false,
     properties: Object.fromEntries(fields.map(([name, { schema }]) => [name, schema])),
     required: fields.filter(([name, { isOptional }]) => name in args && !isOptional).map(([name]) => name),
   };

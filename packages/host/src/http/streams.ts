@@ -198,11 +198,8 @@ export class HttpStreams {
   readonly #open = new Set<HttpStream>();
   #cancelBeat: Cancel | undefined;
 
-  constructor(clock: Clock, { streamsMax, connectionsMax, eventPingMs }: HostConfig = hostConfig.resolve()) {
-    // Configurations written for release 0.3.0 raise only `connectionsMax` to get more streams. Honour that unless
-    // `streamsMax` has been changed from its default.
-    this.#configuredMax =
-      streamsMax === hostConfig.defaults.streamsMax ? Math.max(streamsMax, connectionsMax) : streamsMax;
+  constructor(clock: Clock, { streamsMax, eventPingMs }: HostConfig = hostConfig.resolve()) {
+    this.#configuredMax = streamsMax;
     this.max = Math.min(this.#configuredMax, portStreamsMax);
     this.#clock = clock;
     this.#beatMs = eventPingMs;

@@ -20,7 +20,7 @@ import {
   reasonWithOptionNames,
 } from '../options/option-names.ts';
 import type { Host, HostOptions } from '../host.ts';
-import { keepSpareBase } from '../network/base-port.ts';
+import { withCollisionHint } from '../network/base-port.ts';
 import { openNetworks, type Networks } from '../network/networks.ts';
 import { closeStepMs } from './lifecycle.ts';
 import { OpenHost, type Opened } from './open-host.ts';
@@ -63,8 +63,8 @@ export function realParts(): HostParts {
 }
 
 /**
- * Servers from one cluster file choose their own ports. If they start concurrently on one machine, two may find the
- * same port free. The loser of that race chooses again, for up to this many attempts in total.
+ * A server of a cluster file takes its usual HTTP port if that is free. If servers start concurrently on one machine, two
+ * may find the same port free. The loser of that race chooses again, for up to this many attempts in total.
  */
 const portAttemptsMax = 4;
 
@@ -75,9 +75,8 @@ export async function assembleHost(given: HostOptions, parts: HostParts): Promis
     try {
       return await assembleOnce(given, parts);
     } catch (cause) {
-      if (!choosesPorts || !isPortTaken(cause) || attempt === portAttemptsMax || given.signal?.aborted === true) {
-        throw cause;
-      }
+      if (!choosesPorts || !isPortTaken(cause) || given.signal?.aborted === true) throw cause;
+      if (attempt === portAttemptsMax) throw withCollisionHint(cause);
     }
   }
 }
@@ -104,13 +103,11 @@ async function assembleOnce(given: HostOptions, parts: HostParts): Promise<Host>
     }
     const networks = await openNetworks(options, parts);
     opened.push({ what: 'network', run: () => networks.close() });
-    if (dataDir !== undefined) await keepSpareBase(options, dataDir);
     const name = options.given.name ?? networks.defaultName;
     const recorder = await openRecorder(name, options, parts, networks);
     if (recorder !== undefined) opened.push({ what: 'recording', run: () => recorder.close() });
     const own = networks.advertised && parseAddress(networks.advertised.address).host;
-    // This must precede `History.open`. A directory with a history but no address file is treated as coming from an
-    // older release.
+    // This must precede `History.open`, because it tells a new directory by its lack of a history.
     const addressKeeper = await openAddressKeeper(dataDir, own, { clock, logger: options.logger });
     if (addressKeeper !== undefined) opened.push({ what: 'address', run: () => addressKeeper.close() });
     const history = await History.open({ clock, bytesMax: config.historyBytesMax, folder: dataDir?.file('history') });

@@ -5,7 +5,6 @@ import {
   callbackError,
   checkOptions,
   checkValue,
-  guarded,
   is,
   namingCaller,
   waitChecks,
@@ -74,10 +73,6 @@ export function hostHandle({ lifecycle, events, clock, report, reword, service, 
     close: () => lifecycle.stop(),
     closed: lifecycle.closed,
     stop: (how) => lifecycle.stop(stopOptions(how)),
-    onStopped(listener) {
-      checkValue('host.onStopped', 'listener', listener, is.function);
-      return lifecycle.onStopped(guarded(report, 'A listener of onStopped', listener));
-    },
     [Symbol.asyncDispose]: () => lifecycle.stop(),
   };
 }

@@ -71,8 +71,6 @@ export class Lifecycle {
   readonly #rejectsOnStop = withResolvers<never>();
   /** Resolves once the node has stopped, with the error that caused this, if any. */
   readonly #stopped = withResolvers<GrpError | undefined>();
-  /** Each listener is wrapped in an object, so that the same function can be registered twice. */
-  readonly #stopListeners = new Set<{ readonly listener: (cause: GrpError | undefined) => void }>();
   /** Aborted by `stop({ leave: false })`, which cuts short a leave that is already in progress. */
   readonly #hurry = new AbortController();
   state: NodeState = 'starting';
@@ -82,7 +80,6 @@ export class Lifecycle {
 
   constructor(options: LifecycleOptions) {
     this.#options = options;
-    this.#notifyWhenStopped();
     for (const waiting of [this.#ready, this.#joined]) {
       this.#rejectsOnStop.promise.catch((cause: unknown) => waiting.reject(cause));
       waiting.promise.catch(() => {}); // Avoid an unhandled rejection if nobody is waiting.
@@ -143,24 +140,6 @@ export class Lifecycle {
     this.#stopping ??= this.#stop({ leave: false, timeoutMs: 0, cause: error });
   }
 
-  /** Calls `listener` once when the node has stopped. If it already has, the call is still asynchronous. */
-  onStopped(listener: (cause: GrpError | undefined) => void): Cancel {
-    const entry = { listener };
-    this.#stopListeners.add(entry);
-    if (this.state === 'stopped') this.#notifyWhenStopped();
-    return () => void this.#stopListeners.delete(entry);
-  }
-
-  #notifyWhenStopped(): void {
-    const notify = (cause: GrpError | undefined): void => {
-      for (const entry of this.#stopListeners) {
-        this.#stopListeners.delete(entry);
-        entry.listener(cause);
-      }
-    };
-    void this.#stopped.promise.then(notify);
-  }
-
   async #start(): Promise<void> {
     const started = this.#options.lifetime.start();
     started.catch((cause: unknown) => this.fail(cause));
@@ -191,7 +170,7 @@ export class Lifecycle {
     this.state = 'stopped';
     logger.log('info', 'node.stopped');
     this.#stopped.resolve(cause);
-    // Reject one turn later, so that `onStopped` listeners learn the cause before the waiting calls fail.
+    // Reject one turn later, so that those who wait for `closed` learn the cause before the waiting calls fail.
     setImmediate(() => this.#rejectsOnStop.reject(cause ?? nodeError('NODE_STOPPED')));
   }
 

@@ -7,15 +7,15 @@
 import { readFile } from 'node:fs/promises';
 import { createServer as createTcpServer } from 'node:net';
 import { decodeText, formatAddress, invariant, parseAddress, type HostPort } from '@grp/core';
-import type { ClusterServer } from '@grp/core/cluster-file';
 import { isLoopback } from '@grp/transport-udp/internal';
 import { unreadable } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 import type { HostOptions } from '../host.ts';
 import { defaultPort } from '../roles/membership.ts';
 import type { ResolvedOptions } from '../options/options.ts';
-import { chooseBase, placeOf, type PortNeeds } from './base-port.ts';
+import { storedBase, usualBase } from './base-port.ts';
 import { httpOffset, type RolePort } from './ports.ts';
+import type { ClusterServer } from './cluster-file.ts';
 
 /**
  * Returns the servers in the cluster file, or an empty list if there is no such option. The file must list this node,
@@ -26,7 +26,7 @@ export async function readCluster(given: HostOptions): Promise<readonly ClusterS
   const { clusterConfig: file, name, join = [] } = given;
   if (file === undefined) return [];
   const bytes = await readFile(file).catch(unreadable(file));
-  const { parseClusterFile } = await import('@grp/core/cluster-file');
+  const { parseClusterFile } = await import('./cluster-file.ts');
   const servers = parseClusterFile(decodeText(bytes, file));
   const names = servers.map(({ id }) => id).join(', ');
   const problem =
@@ -44,33 +44,23 @@ const loopback = '127.0.0.1';
 /**
  * Returns the node's base address and the address of its HTTP API.
  *
- * A node with a cluster file and no option `bind` avoids ports that are in use. If it collides with another server of
- * the file, it takes a spare base port (see base-port.ts). If a port is still taken, the returned port is 0, so that
- * the system picks free ones.
- * @param offsets the port offsets of the roles that get no address from the cluster file
+ * Other nodes don't depend on the port of the HTTP API. So if a node has a cluster file but neither `bind` nor `http`, and
+ * that port is taken, the returned port is 0, and the system picks a free one.
  */
 export async function ownAddresses(
   { bind, name, http, dataDir }: Pick<HostOptions, 'bind' | 'name' | 'http' | 'dataDir'>,
   cluster: readonly ClusterServer[],
-  offsets: readonly number[],
-  { listed = [], isFree = canListen }: Partial<Omit<PortNeeds, 'offsets'>> = {},
+  isFree = canListen,
 ): Promise<{ readonly base: HostPort; readonly http: HostPort }> {
-  const place = placeOf(cluster, name);
-  const wantedBase =
-    bind === undefined ? (place?.usual ?? { host: loopback, port: defaultPort }) : parseAddress(bind, defaultPort);
-  const httpPort = offsetPort(wantedBase, httpOffset);
-  const wantedHttp = http === undefined ? { host: loopback, port: httpPort } : parseAddress(http, httpPort);
-  if (bind !== undefined || cluster.length === 0) return { base: wantedBase, http: wantedHttp };
+  const listed = bind === undefined ? usualBase(cluster, name) : parseAddress(bind, defaultPort);
+  const usual = listed ?? { host: loopback, port: defaultPort };
+  const isFromFile = bind === undefined && cluster.length > 0;
+  const base = (isFromFile ? await storedBase(dataDir, usual) : undefined) ?? usual;
 
-  const orFreePort = async ({ host, port }: HostPort, needed: readonly number[]): Promise<HostPort> => {
-    const areFree = await Promise.all(needed.map((offset) => isFree(host, port + offset)));
-    return { host, port: areFree.every(Boolean) ? port : 0 };
-  };
-  const base = place === undefined ? wantedBase : await chooseBase(place, { offsets, listed, isFree }, dataDir);
-  return {
-    base: await orFreePort(base, offsets),
-    http: http === undefined ? await orFreePort(wantedHttp, [0]) : wantedHttp,
-  };
+  const httpPort = offsetPort(usual, httpOffset);
+  if (http !== undefined) return { base, http: parseAddress(http, httpPort) };
+  const isTaken = isFromFile && !(await isFree(loopback, httpPort));
+  return { base, http: { host: loopback, port: isTaken ? 0 : httpPort } };
 }
 
 /** Adds an offset to the base port. The base port 0 stays 0, because it means that the system picks every port. */

@@ -8,7 +8,6 @@
 // listens on all interfaces instead, and advertises a real address.
 import { isIP } from 'node:net';
 import { formatAddress, parseAddress, systemClock, systemErrorCode, tryParseAddress, type Logger } from '@grp/core';
-import type { ClusterServer } from '@grp/core/cluster-file';
 import { settlesWithin } from '@grp/core/edge';
 import { lookUp } from '@grp/transport-udp/internal';
 import { nodeError } from '../errors.ts';
@@ -16,6 +15,7 @@ import { isLoopback } from '../http/sockets.ts';
 import { defaultPort } from '../roles/membership.ts';
 import type { CommonOptions } from '../options/options.ts';
 import { reachableHost } from './own-address.ts';
+import type { ClusterServer } from './cluster-file.ts';
 
 /** The lookups that depend on the operating system. Tests replace them. */
 export interface NameParts {

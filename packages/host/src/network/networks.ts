@@ -46,10 +46,14 @@ export async function openNetworks(options: ResolvedOptions, parts: HostParts) {
     for (const [role, port] of options.ports) {
       if (port.isOpenedByRole === true) continue;
       const network = await openOne(options, parts, role, { ...port, host: chosen.get(options.hostOf(role))?.host });
+      opened.set(role, network); // so that it is closed if a fault setting is out of bounds
+      // Injected faults do not affect status requests, so that the console can show what the faults do to the cluster.
       const shared = port.answersStatus === true ? sharePort(network.streams, parts.clock) : undefined;
-      opened.set(role, shared === undefined ? network : { ...network, streams: shared.role });
-      controls.push(network.faults);
       if (shared !== undefined) status.push(shared.status);
+      const ofRole = shared === undefined ? network : { ...network, streams: shared.role };
+      const faulty = withFaults(ofRole, options.given, parts, port.offset);
+      opened.set(role, faulty);
+      controls.push(faulty.faults);
     }
   } catch (cause) {
     await close();
@@ -108,18 +112,18 @@ function advertisedOf(options: ResolvedOptions, chosen: ChosenHosts, role: strin
 }
 
 /** Opens the network of one role. `role.host` is the host that `chooseHosts` has picked for it, if any. */
-async function openOne(
+function openOne(
   options: ResolvedOptions,
   parts: HostParts,
   name: string,
   role: RolePort & { readonly host: string | undefined },
-) {
+): Promise<Network> {
   const { given, logger, hostOf, portOf } = options;
   const { offset, connects = false, streams } = role;
   // In an advertised address, port 0 stands for the port that the socket is bound to.
   const advertise =
     role.host === undefined ? advertisedWithOffset(given.advertise, offset) : formatAddress(role.host, 0);
-  const network = await parts.openNetwork({
+  return parts.openNetwork({
     bind: formatAddress(hostOf(name), portOf(name)),
     advertise,
     allow: given.allow,
@@ -129,12 +133,6 @@ async function openOne(
     clock: parts.clock,
     logger,
   });
-  try {
-    return withFaults(network, given, parts, offset);
-  } catch (cause) {
-    await network.close(); // a fault setting is out of bounds
-    throw cause;
-  }
 }
 
 /** Adds a role's offset to the port in the option `advertise`. Without a port, the option is returned unchanged. */

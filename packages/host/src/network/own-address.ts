@@ -94,13 +94,13 @@ export async function reachableHost(
   dataDir?: string,
 ): Promise<ChosenHost | undefined> {
   const stored = dataDir === undefined ? undefined : await readStored(dataDir);
-  // Earlier releases did not store their address, and chose it without looking up any names. After an upgrade, choose
-  // in the same way, so that the node keeps the address by which its cluster knows it.
-  const isFromEarlierRelease = stored === undefined && dataDir !== undefined && (await hasHistory(dataDir));
+  // A directory with a history but no address file belongs to a node that chose its address without looking up any
+  // names. Choose in the same way, so that the node keeps the address by which its cluster knows it.
+  const choseWithoutNames = stored === undefined && dataDir !== undefined && (await hasHistory(dataDir));
   return chooseHostAddress({
     family: isIP(bound) === 6 ? 6 : 4,
     kept: stored?.host,
-    peers: async () => (isFromEarlierRelease ? peers?.numeric : await peers?.resolved()) ?? [],
+    peers: async () => (choseWithoutNames ? peers?.numeric : await peers?.resolved()) ?? [],
   });
 }
 
@@ -131,8 +131,7 @@ export type AddressKeeper = NonNullable<Awaited<ReturnType<typeof openAddressKee
  * waits until the node is working with other nodes, which proves that they reach this address, and then writes it.
  * Returns undefined if there is no data directory or no address, or if the address is loopback.
  *
- * Call this before the node's history is opened. A directory that has a history but no `address.json` is taken for one
- * of an earlier release.
+ * Call this before the node's history is opened. A directory with a history but no `address.json` is not a new one.
  */
 export async function openAddressKeeper(
   dataDir: DataDir | undefined,
@@ -146,8 +145,8 @@ export async function openAddressKeeper(
       logger.log('warn', 'node.address-unwritten', { file, problem: problemOf(cause) });
     });
   const stored = await readStored(dataDir.folder);
-  // Mark a new directory with a file that has no address yet. A directory of an earlier release stays unmarked, so that
-  // `reachableHost` keeps choosing in the old way until an address is stored.
+  // Mark a new directory with a file that has no address yet. A used directory stays unmarked, so that
+  // `reachableHost` keeps choosing without names until an address is stored.
   if (stored === undefined && !(await hasHistory(dataDir.folder))) await write(null);
   let writing = Promise.resolve();
   let cancel: Cancel = () => {};

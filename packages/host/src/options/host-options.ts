@@ -7,6 +7,7 @@ import { isRecord } from '@grp/core';
 import {
   checkOptions,
   is,
+  keyCheck,
   nearestName,
   openChecks,
   required,
@@ -20,7 +21,6 @@ import { hostConfig } from '../config.ts';
 import type { HostOptions } from '../host.ts';
 import type { CommonOptions } from './options.ts';
 import { checksOf, copied, isSettings, loadTables, type DeclaredOptions } from '../roles/role-options.ts';
-import { parseKey } from './secrets.ts';
 
 /** The settings of the host itself. In a config file, they are the section `host`. */
 export const hostSettings = {
@@ -39,17 +39,6 @@ export const hostSettings = {
  * be treated as an absent option, or a missing secret would silently switch off the protection.
  */
 const file = is.such('a path', (value) => value === null || typeof value === 'string' || value instanceof URL);
-/**
- * Checks one entry of `keys`. Strings of 24 or 32 characters are refused because they are ambiguous: `keyBytes` takes
- * them as UTF-8, while the same text in a key file is decoded as base64 or hex, which gives a different key.
- */
-const key = is.either(
-  is.bytes,
-  is.such(
-    'the base64 of 32 bytes',
-    (value) => typeof value === 'string' && ![24, 32].includes(value.length) && parseKey(value.trim()) !== undefined,
-  ),
-);
 
 /**
  * The check for each option. Options with `is.anything` are checked where they are used, with a more specific error.
@@ -63,7 +52,7 @@ export const commonChecks: OptionChecks<CommonOptions> = {
   expect: is.anything,
   http: is.string,
   dataDir: is.string,
-  keys: secret(is.listOf(key)),
+  keys: secret(is.listOf(keyCheck)),
   keyring: secret(is.objectWith('seal', 'open', 'keys')),
   keyFile: secret(file),
   oldHandshake: is.oneOf('refuse'),
@@ -95,7 +84,14 @@ export const commonChecks: OptionChecks<CommonOptions> = {
 
 /** Maps option names that people often guess to the real ones, so that the message can suggest them. */
 export const commonRules: OptionRules = {
-  meant: { seeds: 'join', peers: 'join', folder: 'dataDir', port: 'bind', id: 'name' },
+  meant: {
+    seeds: 'join',
+    peers: 'join',
+    folder: 'dataDir',
+    port: 'bind',
+    id: 'name',
+    tlsCa: 'tlsClientCa (for clients) and tlsTrust (for other nodes)',
+  },
 };
 
 /** Checks the timeout of an opener. A numeric string is accepted, because it may come from an environment variable. */

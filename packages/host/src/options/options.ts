@@ -8,7 +8,6 @@
 // means the node itself, which hosts the roles.
 import type { Socket } from 'node:net';
 import type { Clock, ConfigOf, HostPort, Keyring, Logger, NodeId, OpenOptions, Random } from '@grp/core';
-import type { ClusterServer } from '@grp/core/cluster-file';
 import type { ClientListener, Report, Token } from '@grp/core/edge';
 import type { RaftConfig } from '@grp/raft';
 import type { LogConfig } from '@grp/storage';
@@ -21,6 +20,7 @@ import type { NodeEventBody } from '../http/events.ts';
 import type { Membership } from '../roles/membership.ts';
 import type { HostParts, RolePort } from '../network/ports.ts';
 import type { Recorder } from '../data/record.ts';
+import type { ClusterServer } from '../network/cluster-file.ts';
 
 /** What the parts of a host know about each of its roles. */
 export interface ListedRole {

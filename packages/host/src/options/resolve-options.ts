@@ -5,7 +5,6 @@
 // fails early. host-options.ts has already checked the names and types.
 import { isIP } from 'node:net';
 import { Keyring, tryParseAddress, type HostPort } from '@grp/core';
-import type { ClusterServer } from '@grp/core/cluster-file';
 import { guardedLogger, keyBytes } from '@grp/core/edge';
 import { asPassed } from '@grp/core/internal';
 import { allowList } from '@grp/transport-udp/internal';
@@ -27,6 +26,7 @@ import { arrangeRoles, isReplicated, collectPorts } from '../roles/role-list.ts'
 import { checkSettings } from '../roles/role-options.ts';
 import type { Role } from '../roles/role.ts';
 import { readKeyFile, readTokens } from './secrets.ts';
+import type { ClusterServer } from '../network/cluster-file.ts';
 
 /** Resolves the options, and then lets each role check its own. @throws GrpError that names the wrong option or file */
 export async function resolveOptions(
@@ -42,16 +42,7 @@ export async function resolveOptions(
   const listed = await readCluster(asked);
   const { cluster, listenAt, advertiseReason, ...reachable } = await reachableAddresses(asked, listed, logger);
   const given = { ...asked, ...reachable, ...(asked.logger && { logger: asPassed(asked.logger) }) };
-  // The cluster file provides the addresses of Raft (`peer`) and of a role with `isInClusterFile` (`client`). All other
-  // roles need a free port at their offset from the base port.
-  const unlisted = [...ports].filter(([name, port]) => name !== 'raft' && port.isInClusterFile !== true);
-  const uses = { peer: ports.has('raft'), client: [...ports.values()].some((port) => port.isInClusterFile === true) };
-  const { base, http } = await ownAddresses(
-    given,
-    cluster,
-    unlisted.map(([, { offset }]) => offset),
-    { listed: (['peer', 'client'] as const).filter((kind) => uses[kind]) },
-  );
+  const { base, http } = await ownAddresses(given, cluster);
   const offsetMax = Math.max(...Array.from(ports.values(), ({ offset }) => offset));
   checkPorts('bind', base.port, Math.max(offsetMax, httpOffset));
   checkPorts('advertise', tryParseAddress(given.advertise ?? '')?.port ?? 0, offsetMax);

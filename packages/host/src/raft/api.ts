@@ -30,7 +30,6 @@ export const raftApi = {
       'Show the third node as JSON': 'grp raft status --node n3 --json',
     },
     flags: { group },
-    ignoresUnknown: true,
     answer: (raft: RaftRequests, input) => raft.status(input.group),
     text: raftStatusText,
   }),
@@ -153,7 +152,7 @@ export const raftApi = {
   }),
 };
 
-/** Formats the status of a server for a terminal. The last lines are optional, and older nodes omit their fields. */
+/** Formats the status of a server for a terminal. */
 export function raftStatusText(status: RaftStatusDocument): string {
   const { id: name, role, term, leader, commitIndex, appliedIndex, lastIndex, voters, learners, notReady } = status;
   return [

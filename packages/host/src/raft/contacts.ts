@@ -14,11 +14,11 @@ import {
   type Logger,
   type Millis,
 } from '@grp/core';
-import { clusterFileWarnings, parseClusterFile, type ClusterServer } from '@grp/core/cluster-file';
 import { lookupUsualMs, resolveEarly, settlesWithin } from '@grp/core/edge';
 import { addressesOfRole, defaultPort, livingMembers } from '../roles/membership.ts';
 import type { RaftContext } from '../options/options.ts';
 import { raftPort } from '../network/ports.ts';
+import type { ClusterServer } from '../network/cluster-file.ts';
 
 /** The minimum time between two checks of the cluster file. */
 const filePollMs: Millis = 1_000;
@@ -50,10 +50,7 @@ export function followClusterFile(file: string, clock: Clock, logger: Logger) {
         const isFirst = text === undefined;
         // Remember the text before parsing it, so that an invalid file is reported only once.
         text = found;
-        servers = parseClusterFile(found);
-        for (const problem of clusterFileWarnings(found)) {
-          logger.log('warn', 'raft.cluster-file-doubtful', { file, problem });
-        }
+        servers = (await import('../network/cluster-file.ts')).parseClusterFile(found);
         if (!isFirst) logger.log('info', 'raft.cluster-file', { file, servers: servers.length });
       } catch (cause) {
         const problem = causeText(cause);

@@ -33,12 +33,12 @@ export type StopCheckDocument = Awaited<ReturnType<Departure['check']>>;
 /** The response to `retire`, with the schema `grp.node.retire/1`. */
 export type RetireDocument = Awaited<ReturnType<Departure['retire']>>;
 
-/** Fields of the response to `check`. They are optional because nodes of release 0.1.0 do not send them. */
+/** Fields of the response to `check`. */
 interface Verdicts {
-  readonly stop?: StopVerdict;
-  readonly discardDisk?: StopVerdict;
+  readonly stop: StopVerdict;
+  readonly discardDisk: StopVerdict;
   /** The raft groups that the check has looked at. */
-  readonly checked?: readonly string[];
+  readonly checked: readonly string[];
 }
 
 /**

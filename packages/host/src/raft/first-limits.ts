@@ -1,12 +1,11 @@
 // Keeps the "first limits" of a Raft group: the limits that apply until the log has an entry with limits (see
-// agreed-limits.ts). Release 0.1.0 took the limits of kv from each server's options, so its logs do not record them.
+// agreed-limits.ts). Some stored logs of kv were applied with the limits in each server's options, and don't record them.
 // Yet every server must apply those old entries with the same limits, or the replicas diverge.
 //
 // Each server therefore stores the first limits in `first-limits.json` next to its log, and reports them to the other
 // servers. A new server adopts the reported limits before it receives any entry.
 //
-// We don't simply write the limits to the log, because that raises the format level, after which older releases can no
-// longer read the log. The leader does so only if it wants different limits, or if the servers disagree.
+// The leader writes the limits to the log only if it wants different ones, or if the servers disagree.
 import { join } from 'node:path';
 import { isRecord, parseRecord } from '@grp/core';
 import { makeFolder } from '@grp/storage/node';
@@ -75,8 +74,7 @@ export class FirstLimits {
     const { manager } = this.#parts.group();
     return manager.servers().some((id) => {
       const facts = manager.peer(id)?.facts as ServerFacts | undefined;
-      // Skip a server that has not reported yet or runs release 0.1.0, which reports no `wallMs`. That release takes
-      // its limits from its own options.
+      // Skip a server that has not reported yet. A node without the group responds too, but with no `wallMs`.
       if (facts?.wallMs === undefined) return false;
       const theirs = this.#parse(facts.firstLimits);
       // A server with an empty log is not a problem, because it can still adopt our limits.

@@ -8,7 +8,7 @@
 // may still be in the group.
 import { causeText, GrpError, systemClock, type Address, type Clock, type Streams } from '@grp/core';
 import { reportAgeMaxMs } from '@grp/core/judgement';
-import { PeerRequests, wasConnected } from '@grp/raft/protocol';
+import { PeerRequests } from '@grp/raft/protocol';
 import { addressesOfRole, livingMembers } from '../roles/membership.ts';
 import type { Forgetting } from '../roles/running-role.ts';
 import { askNode } from './rpc.ts';

@@ -29,7 +29,7 @@ export interface OpenOptions extends ConsistentState {
    * way (default false).
    */
   readonly isBesideApi?: boolean | undefined;
-  /** Whether the server accepts commands from Raft clients on the Raft port, as `Forwarding` needs (default false). */
+  /** Whether the server accepts commands from Raft clients on the Raft port, as `forward` needs (default false). */
   readonly servesClients?: boolean | undefined;
   /**
    * Set this if the log only describes content that is stored outside it, as with the files of dfs. A copy of the log

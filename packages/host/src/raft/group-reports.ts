@@ -50,7 +50,7 @@ export function withCommand(notReady: NotReady, { group, id, address, dataDir }:
   const when =
     code === 'removed'
       ? 'to bring it back as a learner, which "grp raft promote" makes a voter'
-      : 'if its leader has an older release';
+      : 'if its leader does not add it';
   return { code, reason: `${reason}; ${when}, run this on another server: ${command}`, command };
 }
 

@@ -8,6 +8,7 @@
 // The Raft package is imported lazily, so that importing this file does not load it.
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseRecord, shellWord } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
@@ -20,8 +21,8 @@ import { nodeError } from '../errors.ts';
  * Returns the lineage of a group that was forked for the cluster with this label. It depends only on the label, so all
  * copies compute the same lineage without talking to each other.
  *
- * Release 0.2.0 used a different formula, so this lineage also shows that a later release made the fork. dfs relies on
- * that: all nodes of such a fork send a cluster name when they connect, so it can refuse a file server that sends none.
+ * The formula must not change, because the result is stored in every fork. dfs also recognizes such a fork by it: all of
+ * its nodes send a cluster name when they connect, so dfs can refuse a file server that sends none.
  */
 export function lineageOfFork(label: string): string {
   return checksum(`fork 2 ${label}`).slice(0, 8);

@@ -5,8 +5,8 @@
 // limits from the log: a special entry changes them, and from then on snapshots begin with them. agreed-limits.ts
 // decides when the leader proposes that entry.
 //
-// Until the log contains such an entry, the "first limits" apply. They are normally the defaults, but release 0.1.0
-// took them from each server's options, so they can differ between servers (see first-limits.ts). To detect this, the
+// Until the log contains such an entry, the "first limits" apply. They are normally the defaults, but some stored logs
+// were applied with each server's options, so they can differ between servers (see first-limits.ts). To detect this, the
 // entry also records the limits that the leader was using before it.
 //
 // The entry and the prefix of a snapshot are both encoded as a "frame": the bytes of `marker`, the length of the JSON

@@ -85,7 +85,7 @@ export async function writeNewGroups(
 }
 
 /**
- * The paths at which an interrupted restore may have left drafts of a group. Only earlier releases use the first path.
+ * The paths at which an interrupted restore may have left drafts of a group. The first occurs only in older directories.
  */
 export function restoreDrafts(dataDir: string, group: string): readonly string[] {
   const folder = logFolder(dataDir, group);

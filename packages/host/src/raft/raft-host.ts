@@ -7,12 +7,12 @@
 //
 // If the node is making a recording, this file also passes every Raft message and applied entry to the recorder.
 import { Readable } from 'node:stream';
-import { invariant, type Address } from '@grp/core';
+import type { Address } from '@grp/core';
 import { settlesWithin, type MemorySize } from '@grp/core/edge';
 import type { Registry } from '@grp/core/metrics';
 import { RaftNetwork, type Message, type StateMachine } from '@grp/raft/portable';
 import { addRaftMetrics, encodeJson, groupOfWire } from '@grp/raft/internal';
-import { budgetOf, type GroupLevel } from '@grp/raft/protocol';
+import { budgetOf } from '@grp/raft/protocol';
 import { newestLevel } from '@grp/storage';
 import { raftBackup } from '@grp/storage/internal';
 import { memoryLimits } from '@grp/storage/node';
@@ -95,11 +95,6 @@ export class RaftHost {
     );
   }
 
-  /** The format level of a group, which says what features its log may use. The group must have been opened. */
-  levelOf(group: string): GroupLevel {
-    return this.#opened(group).consistency.level;
-  }
-
   /** The memory that one group's state may use: the node's budget minus what the other groups use now. */
   #bytesLeftFor(name: string): MemorySize {
     let { heapBytes, memoryBytes } = this.#budget;
@@ -109,12 +104,6 @@ export class RaftHost {
       memoryBytes -= used?.memoryBytes ?? 0;
     }
     return { heapBytes: Math.max(0, Math.floor(heapBytes)), memoryBytes: Math.max(0, Math.floor(memoryBytes)) };
-  }
-
-  #opened(name: string): HostedGroup {
-    const group = this.#groups.get(name);
-    invariant(group !== undefined, 'the group was opened');
-    return group;
   }
 
   /**

@@ -2,6 +2,7 @@
 // change or a snapshot.
 import { defined } from '@grp/core';
 import { changeServers, transferLeadership, type Change } from '@grp/raft/internal';
+import { raftError } from '@grp/raft/protocol';
 import { asDocument } from '../api/documents.ts';
 import { nodeError } from '../errors.ts';
 import type { HostedGroup } from './hosted-group.ts';
@@ -36,7 +37,7 @@ export class RaftRequests {
 
   async snapshot(name: string | undefined, timeoutMs = snapshotTimeoutMs): Promise<RaftStatusDocument> {
     const group = this.find(name);
-    if (!(await group.takeSnapshot(timeoutMs))) throw nodeError('RAFT_SNAPSHOT_SLOW', { context: { timeoutMs } });
+    if (!(await group.takeSnapshot(timeoutMs))) throw raftError('RAFT_SNAPSHOT_SLOW', { context: { timeoutMs } });
     return raftStatus(group);
   }
 

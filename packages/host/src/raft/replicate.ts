@@ -8,10 +8,9 @@
 //
 // Two numbers let servers of different releases share a group. The "version" is that of the role's own `apply`, and the
 // "format level" says which of grp's features the log and the snapshots may use.
-import { jsonCodec, silentLogger } from '@grp/core';
+import { jsonCodec } from '@grp/core';
 import { checkOptions, checkValue, is, required, type Report, type SizedState } from '@grp/core/edge';
-import { RaftClient, type StateMachine, type Versions, type WaitOptions } from '@grp/raft/portable';
-import { withoutTracing } from '@grp/raft/internal';
+import type { RaftClient, StateMachine, Versions, WaitOptions } from '@grp/raft/portable';
 import {
   answerLost,
   checkApply,
@@ -21,23 +20,19 @@ import {
   errorOfThrown,
   machineOfState,
   memoryCheck,
-  raftError,
   sizedValues,
   valueMachine,
   type AnswerFormat,
-  type GroupLevel,
   type ConsistentState,
   type StateFunctions,
   type Thrown,
 } from '@grp/raft/protocol';
 import { memoryCapacity } from '../health/capacity.ts';
 import { nodeError } from '../errors.ts';
-import { encrypted } from '../network/encryption.ts';
 import type { RaftContext } from '../options/options.ts';
 import { isRoleReady, type RunningRole } from '../roles/running-role.ts';
-import { differenceWarning, snapshotWarning } from './group-reports.ts';
+import { differenceWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
-import { ownStoreOf } from './own-store.ts';
 
 /**
  * A state machine whose commands and responses are JSON values. Its state may also contain `Map`, `Set` and `bigint`
@@ -98,7 +93,7 @@ export interface Replicated<State, Command, Answer> {
 
 /**
  * The outcome of a command, as it is stored in the client's session and sent over the network. `isApplied` marks a
- * command that took effect although its response was lost. Release 0.1.0 knows only `answer` and `problem`.
+ * command that took effect although its response was lost.
  */
 type Outcome<Answer> =
   | { readonly answer: Answer }
@@ -122,11 +117,6 @@ function unwrapOutcome<Answer>(role: string, outcome: Outcome<Answer>): Answer {
   const { problem, thrown = { message: problem }, isApplied } = outcome;
   const cause = errorOfThrown(thrown);
   throw isApplied ? answerLost(cause) : nodeError('NODE_COMMAND_REFUSED', { context: { role, problem }, cause });
-}
-
-function stoppedError(id: string): Error {
-  const hint = 'Nothing was sent. Start a new node.';
-  return raftError('RAFT_STOPPED', { context: { id, reason: 'its node is closed' }, hint });
 }
 
 const machineChecks = {
@@ -165,40 +155,14 @@ export function replicate<State, Command, Answer>(
   // Build the state machine, and open its group. `consistent` holds the hooks with which the group keeps its replicas
   // consistent, such as those for versions.
   const stateHolder = machineOfState(machine);
-  const levels = (): GroupLevel => group.consistency.level;
-  const { clock, random, network, report } = context;
-  const { stateMachine, ...consistent } = valueMachine(stateHolder, { codec: jsonCodec, report, answers, levels });
+  const { report } = context;
+  const { stateMachine, ...consistent } = valueMachine(stateHolder, { codec: jsonCodec, report, answers });
   const group = open(stateMachine, { ...consistent, sized: sizedOf(machine, stateHolder.state, report) });
   const { versions } = group.consistency;
 
-  const ports = {
-    streams: encrypted(context, network.streams),
-    clock,
-    random: random.fork(`client-${role}`),
-    // Identifies our group, so that the client notices if a different group responds at a known address.
-    ownStore: ownStoreOf(group.server).expected,
-  };
-  let isStopped = false;
-  let current: { readonly client: RaftClient; readonly group: string } | undefined;
-
-  /**
-   * Returns the client for proposals. It is created on first use, and replaced if the group's name in messages changes,
-   * which happens when a new server joins a restored, recovered or forked group. Such a group's name (`wireName`) ends
-   * in a "lineage", a tag that distinguishes it from the original.
-   */
   function client(): RaftClient {
-    const { raft, wireName } = group; // Reading `raft` throws while the server is not running.
-    if (isStopped) throw stoppedError(role);
-    if (current?.group === wireName) return current.client;
-    void current?.client.close();
-    const servers = [...new Set([network.self, ...Object.values(raft.status().configuration.addresses)])];
-    current = {
-      client: withoutTracing(
-        new RaftClient(ports, { servers, group: wireName, label: group.label, logger: silentLogger }),
-      ),
-      group: wireName,
-    };
-    return current.client;
+    void group.raft; // throws while the server is not running
+    return group.server.client();
   }
 
   return {
@@ -221,11 +185,7 @@ export function replicate<State, Command, Answer>(
         return group.server.read(() => copyOfResult(read(stateHolder.state())), options);
       },
     },
-    runWith: (own) =>
-      withGroup(own, group, async () => {
-        isStopped = true;
-        await current?.client.close();
-      }),
+    runWith: (own) => withGroup(own, group),
   };
 }
 
@@ -246,7 +206,7 @@ function sizedOf<State, Command>(
  * Wraps a role so that its group starts before it and stops after it. The role's readiness, warnings and capacities
  * then include those of the group.
  */
-function withGroup(own: RunningRole, group: HostedGroup, closeClient: () => Promise<void>): RunningRole {
+function withGroup(own: RunningRole, group: HostedGroup): RunningRole {
   return {
     ...own,
     async start() {
@@ -257,13 +217,12 @@ function withGroup(own: RunningRole, group: HostedGroup, closeClient: () => Prom
       try {
         await own.stop?.(how);
       } finally {
-        await closeClient();
         await group.stop(how);
       }
     },
     started: () => group.hasStarted && (own.started?.() ?? isRoleReady(own)),
     ready: () => group.notReady() === undefined && isRoleReady(own),
-    warning: () => differenceWarning(group.consistency) ?? snapshotWarning(group.consistency) ?? own.warning?.(),
+    warning: () => differenceWarning(group.consistency) ?? own.warning?.(),
     capacities: () => [...memoryCapacity('state', group.budget?.status, 'delete data'), ...(own.capacities?.() ?? [])],
     notReady: () => group.notReady() ?? own.notReady?.(),
   };

@@ -31,10 +31,7 @@ import type { Forgetting } from '../roles/running-role.ts';
 /** A request between nodes. For a group that was restored, recovered or forked, `group` can be `NAME+LINEAGE`. */
 export type NodeRequest =
   | GroupRequest
-  /**
-   * Asks the receiver to remove the dead `node` from a group that the sender does not run itself. Release 0.1.0 does
-   * not know this request, and closes the stream.
-   */
+  /** Asks the receiver to remove the dead `node` from a group that the sender does not run itself. */
   | { readonly ask: 'forget'; readonly group: string; readonly node: string }
   | { readonly ask: 'founding'; readonly group: string; readonly question: FoundingQuestion };
 
@@ -44,23 +41,17 @@ export interface ServerFacts extends PeerFacts, Verdict, LevelFacts {
   readonly client: string | null;
   /** The address of its HTTP API. Null if it has no API, or if other servers could not reach it. */
   readonly http: string | null;
-  /**
-   * For a server behind NAT, the ports to try if those in `client` and `http` are closed. Releases up to 0.3.0 do not
-   * report this.
-   */
+  /** For a server behind NAT, the ports to try if those in `client` and `http` are closed. */
   readonly otherPorts?: { readonly client?: number; readonly http?: number };
   /** False if its node does not run the membership protocol (SWIM), and therefore cannot serve as a seed. */
   readonly hasSwim?: boolean;
-  /**
-   * How large this group's state may grow in the node's memory, given the node's other states. Release 0.1.0 does not
-   * report this.
-   */
+  /** How large this group's state may grow in the node's memory, given the node's other states. */
   readonly budgetBytes?: number;
-  /** Its clock when it sent these facts, in Unix ms. Release 0.1.0 does not report it. */
+  /** Its clock when it sent these facts, in Unix ms. Absent if the node does not run the group. */
   readonly wallMs?: number;
   /**
    * Those of its first limits that differ from the defaults. The first limits apply until the log contains an entry
-   * with limits (see first-limits.ts). Release 0.2.0 does not report this.
+   * with limits (see first-limits.ts).
    */
   readonly firstLimits?: unknown;
 }

@@ -11,7 +11,6 @@
 // other servers test them (see forwarded-ports.ts). The address as seen from outside is called the "outer" address.
 import { defined, formatAddress, tryParseAddress, type Clock, type HostPort, type Millis } from '@grp/core';
 import type { NodeName, ServerId } from '@grp/core/judgement';
-import type { ClusterServer } from '@grp/core/cluster-file';
 import type { RaftNetwork, RaftStatus } from '@grp/raft';
 import { allServers } from '@grp/raft/internal';
 import type { PeerFacts } from '@grp/raft/protocol';
@@ -21,6 +20,7 @@ import { PeerForwarding } from '../network/forwarded-ports.ts';
 import { advertisedPort } from '../network/ports.ts';
 import type { GroupParts } from './group-options.ts';
 import type { ServerFacts } from './rpc.ts';
+import type { ClusterServer } from '../network/cluster-file.ts';
 
 /** The kinds of address that a server offers to clients. */
 const kinds = ['client', 'http'] as const;

@@ -9,7 +9,7 @@
 // Validation has two steps. `checkRoleOptions` runs synchronously when the factory is called. `checkSettings` checks
 // the contents of the tables later, because a table may have to be imported first.
 import { defineConfig, defined, GrpError, isRecord, type ConfigTable } from '@grp/core';
-import { checkOptions, edgeError, is, nearestName, warn, type Check } from '@grp/core/edge';
+import { checkOptions, is, type Check } from '@grp/core/edge';
 import type { Field, Fields } from '../api/fields.ts';
 import { nodeError } from '../errors.ts';
 
@@ -25,9 +25,8 @@ export interface DeclaredOptions {
   /** The options whose values are tables of settings. The host checks their names and ranges. */
   readonly settings?: Readonly<Record<string, SettingsSource>>;
   /**
-   * All other options, each with its check. An entry with the name of a flag replaces that flag's check. If this field
-   * is present, even as `{}`, an invalid value is refused and an undeclared name causes a warning. If it is absent,
-   * invalid values and likely typos only cause a warning.
+   * All other options, each with its check. An entry with the name of a flag replaces that flag's check. An option that
+   * the definition does not declare is refused.
    */
   readonly options?: Readonly<Record<string, Check>>;
   /** Alternative names for options. Each key is an alias, and its value is the option's main name. */
@@ -69,45 +68,13 @@ export function checksOf({ flags = {}, settings = {}, options, aliases = {} }: D
 }
 
 /**
- * Option names that look like the host's keys, tokens or TLS files. A role that declares `options` only warns about
- * other unknown names, but refuses these, because ignoring one could leave the node unprotected.
- */
-const secretOfHost = /^(?:keys?|keyring|key_?file|token|token_?file|tls.*)$/i;
-
-/**
  * Checks the options that a program gives to a role.
- * @returns the options, with aliases replaced by main names. If the role declares `options`, lists and tables are
- *   copied.
+ * @returns the options, with aliases replaced by main names, and with copies of lists and tables
  * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN, NODE_OPTION_INVALID
  */
 export function checkRoleOptions(definition: DeclaredOptions, given: Given | undefined): Given {
-  const call = `The role ${definition.name}`;
-  const checks = checksOf(definition);
   const options = isRecord(given) ? withMainNames(definition, given) : given;
-  if (definition.options === undefined) return warnOfMistakes(call, options ?? {}, checks);
-  for (const [name, value] of Object.entries(options ?? {})) {
-    if (value !== undefined && !Object.hasOwn(checks, name) && secretOfHost.test(name)) {
-      throw edgeError('OPTION_UNKNOWN', { context: { call, name, advice: 'Give keys, tokens and TLS to the host.' } });
-    }
-  }
-  return mapValues(checkOptions(call, options, checks), copied);
-}
-
-/**
- * Checks the options of a role that does not declare `options`. Such a role may take more options than it has flags,
- * and more values than its flags allow, so nothing is refused. An unknown name causes a warning only if it resembles a
- * known one.
- */
-function warnOfMistakes(call: string, given: Given, checks: Checks): Given {
-  const known = Object.keys(checks);
-  const others = Object.keys(given).filter((name) => nearestName(name, known) === undefined);
-  try {
-    const all = { ...Object.fromEntries(others.map((name) => [name, is.anything])), ...checks };
-    checkOptions(call, given, all, { isKept: true });
-  } catch (cause) {
-    warn(cause as GrpError);
-  }
-  return given;
+  return mapValues(checkOptions(`The role ${definition.name}`, options, checksOf(definition)), copied);
 }
 
 /** Replaces aliases with main names. Throws if an option is given under both names with different values. */

@@ -14,11 +14,11 @@ export interface BlockingHostPlan {
   readonly join: readonly string[];
   readonly http: string;
   readonly raft: object;
-  readonly ttl: number;
+  readonly ttlMs: number;
   readonly blockMs: number;
 }
 
-const { dir, keyFile, join, http, raft, ttl, blockMs } = JSON.parse(process.argv[2] ?? '') as BlockingHostPlan;
+const { dir, keyFile, join, http, raft, ttlMs, blockMs } = JSON.parse(process.argv[2] ?? '') as BlockingHostPlan;
 let loadedCount = 0;
 process.on('worker', (thread: Worker) =>
   thread.on('message', (said) => (loadedCount += Number(said === 'loaded'))).unref(),
@@ -56,7 +56,7 @@ async function work({ signal }: JobContext): Promise<void> {
 }
 
 const ends = Object.entries(stores).map(async ([name, kv]) => {
-  const jobs = openJobs(kv, { host: 'blocked', ttl, blockLimit: name === 'hanging' ? 0.5 : undefined });
+  const jobs = openJobs(kv, { host: 'blocked', ttlMs, blockLimitMs: name === 'hanging' ? 500 : undefined });
   const run = await jobs.once(name, { cron: '0 0 1 1 *', timeZone: 'UTC' }, work);
   await jobs.close();
   return [name, `attempt ${run?.attempt} on ${run?.host}: ${run?.result}`] as const;

@@ -9,7 +9,7 @@ import { watchStarvation } from './serf-starvation.ts';
 watchStarvation((ms) => process.stderr.write(`starved ${ms}\n`));
 const options = JSON.parse(process.argv[2] as string) as NodeOptions;
 const node = await createNode({ ...options, logger: createLogger({ format: 'json', level: 'debug' }) });
-node.onStopped(() => process.exit(0));
+void node.closed.then(() => process.exit(0));
 process.stdin.on('end', () => process.exit(1)).resume();
 node.swim?.on((event) => {
   if (event.type !== 'query') return;

@@ -26,7 +26,6 @@ const skippedMax = 3;
 const agesMax = 16_000;
 /**
  * The special age, in seconds, that marks a failed member as "forced out": removed by `forget` or Serf's `force-leave`.
- * Release 0.6.0 reads it as a real age, and so treats the failure as expired.
  */
 const forcedOutAge = 0xffff_ffff;
 

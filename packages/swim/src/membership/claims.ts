@@ -219,7 +219,7 @@ function tellLeaver(swim: SwimState, { address }: MemberRecord, leave: Uint8Arra
 }
 
 /**
- * Whether the accusation is about a different start of the member from the listed one. Serf agents and grp 0.5.0 do not
+ * Whether the accusation is about a different start of the member from the listed one. Serf agents do not
  * name the start, so their accusations are judged by the incarnation alone.
  */
 export function isOtherStart(record: MemberRecord, { startedAt }: Accusation): boolean {

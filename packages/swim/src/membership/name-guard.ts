@@ -126,7 +126,7 @@ export function agePayload(swim: SwimState): Uint8Array {
   return payload;
 }
 
-/** Decodes an `agePayload`. Returns undefined for the acks of Serf agents and older releases, which contain no age. */
+/** Decodes an `agePayload`. Returns undefined for the acks of Serf agents, which contain no age. */
 export function readAge(payload: Uint8Array): Millis | undefined {
   if (payload[0] !== ageMark || payload.length !== 9) return undefined;
   const ageMs = new DataView(payload.buffer, payload.byteOffset, payload.length).getFloat64(1);

@@ -66,7 +66,7 @@ export function sendPruneIntent(swim: SwimState, name: string): void {
 
 /**
  * Called when a peer's list has this member as down. If this node has pruned the member, the peer has missed the prune,
- * so it is sent again: grp 0.6.0 cannot learn of a prune from a list. This is skipped if the cluster has Serf agents,
+ * so it is sent again. This is skipped if the cluster has Serf agents,
  * because they would remove the member even if it has just returned.
  */
 export function repeatPrune(swim: SwimState, { name, incarnation }: NodeState): void {
