@@ -5,7 +5,7 @@ import type { ChatServer, ForwardingLog, ReplicatedLog } from '@grp/chat';
 import { GrpError, type ErrorKind, type Millis } from '@grp/core';
 import type { RoleContext } from '@grp/host';
 import { encrypted, isLoopback } from '@grp/host/internal';
-import { Forwarding, type GroupLevel, type HostedGroup } from '@grp/host/raft';
+import { Forwarding, type HostedGroup } from '@grp/host/raft';
 
 /** If a leader does not accept forwarded commands (see `takesForwarded`), it is not asked again for this long. */
 const refusedMs: Millis = 60_000;
@@ -50,10 +50,9 @@ export function decodeRefusal(text: string): GrpError | undefined {
 export function forwardingLog(
   context: RoleContext,
   group: HostedGroup,
-  own: ReplicatedLog & { readonly leading: boolean; readonly levels: GroupLevel | undefined },
+  own: ReplicatedLog & { readonly leading: boolean },
 ): ForwardingLog & { close(): void } {
   const { clock, random } = context;
-  const { levels } = own;
   const streams = encrypted(context, context.network().streams);
   const forwarding = new Forwarding({ group, streams, clock, random: random.fork('chat-log') });
   // Set when the leader of `term` has turned out not to accept forwarded commands.
@@ -83,13 +82,6 @@ export function forwardingLog(
     leader: () => own.leader(),
     servers: () => own.servers?.() ?? [],
     storeName: () => group.manager.storeName,
-    levels: levels && {
-      get current() {
-        return levels.current;
-      },
-      // `raise` works only on the leader, whereas `obtain` asks the leader to raise the format level.
-      raise: (level) => (own.leading || !reachesLeader() ? levels.raise(level) : levels.obtain(level)),
-    },
     get serving() {
       return own.serving;
     },

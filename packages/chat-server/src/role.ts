@@ -12,7 +12,6 @@ import type { Registry, RoleStop, Router, RunningRole } from '@grp/host';
 import {
   headerOf,
   isVouchedFor,
-  ownStoreOf,
   servePerRequest,
   type InternalRoleContext,
   type OfflineState,
@@ -50,7 +49,6 @@ export async function openChatRole(context: InternalRoleContext, own: ChatRoleOp
       clientRole: 'chat',
       servesClients: takesForwarded(context.options),
       cacheBytesMax,
-      commandVersion: 2,
       leveled,
       checked: checkedChat(machine),
       sized: machine.sized,
@@ -62,7 +60,6 @@ export async function openChatRole(context: InternalRoleContext, own: ChatRoleOp
   const log = replicatedLog(group, {
     clock,
     leader: () => group.leaderClientAddress(),
-    levels: context.raft().levelOf(chatGroup),
     // A command that has waited for a leadership handover is checked again, because the log may have changed.
     recheck: (command) => (leadingTerm(group) === undefined ? undefined : server.admit?.(command)),
   });
@@ -90,7 +87,7 @@ export async function openChatRole(context: InternalRoleContext, own: ChatRoleOp
   const { port } = await server.start();
   return {
     ...lifecycleOf(group),
-    local: { ...server.local, ownStore: ownStoreOf(group.server).expected },
+    local: { ...server.local, ownStore: group.server.ownStore.expected },
     port,
     async start() {
       closed.watch();

@@ -134,7 +134,7 @@ export class ArchiveReader {
    * @throws GrpError CHAT_ARCHIVE_INVALID, CHAT_ARCHIVE_NEWER
    */
   push(line: string): void {
-    checkValue('ArchiveReader.push', 'line', line, is.either(is.string, is.bytes));
+    checkValue('ArchiveReader.push', 'line', line, is.string);
     this.#lineNumber++;
     if (this.#isEnded && /^\s*$/.test(line)) return; // Text editors may add blank lines at the end.
     const fields = this.#parse(line);

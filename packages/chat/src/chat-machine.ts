@@ -64,8 +64,8 @@ export class ChatMachine {
 
   /**
    * Call this when the log applies an entry that raises its format level. It raises `view.version` to the newest
-   * version of the chat's format (1, 2 or 4) that does not exceed `level`. Releases that do not know that version
-   * refuse the chat's snapshots from then on.
+   * version of the chat's format (1, 2 or 4) that does not exceed `level`. The version changes what later entries do,
+   * so every replica must call this at the same position in the log.
    */
   raiseLevel(level: number): void {
     checkValue('ChatMachine.raiseLevel', 'level', level, is.whole({ max: Infinity }));

@@ -101,11 +101,6 @@ const texts = {
   },
 
   // The servers, and the requests and connections to them.
-  CHAT_UPGRADE_NEEDED: {
-    kind: 'no-quorum',
-    message: '$problem',
-    hint: 'Upgrade and start all servers of the chat.',
-  },
   CHAT_FULL: {
     kind: 'failure',
     message: 'The chat accepts no more data: $problem. Nothing was lost.',

@@ -32,29 +32,6 @@ export interface ReplicatedLog {
    * requests whichever chat they are meant for.
    */
   storeName?(): string;
-  /**
-   * Returns the newest version of commands that all servers understand. During an upgrade, the server refuses requests
-   * that need a newer version. If both this method and `levels` are absent, all servers are assumed to run this
-   * release.
-   * @deprecated Use `levels`, which takes precedence if both are present.
-   */
-  commandVersion?(): number;
-  /**
-   * The log's format level, which keeps servers from writing commands that older servers cannot read. Private rooms and
-   * invitations need level 2. Deleting rooms and setting a retention need level 4. If both this property and
-   * `commandVersion` are absent, all servers are assumed to run this release.
-   */
-  readonly levels?:
-    | {
-        readonly current: number;
-        /**
-         * Raises the level and resolves with undefined if all servers support it. Otherwise, resolves with a `problem`
-         * that names the servers that prevent it.
-         * @throws GrpError as `propose`
-         */
-        raise(level: number): Promise<{ readonly problem: string } | undefined>;
-      }
-    | undefined;
   /** False while this server is recovering. It then refuses all requests except `ListServers`. */
   readonly serving: boolean;
 }

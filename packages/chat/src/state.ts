@@ -56,7 +56,7 @@ export const overheadBytes = 200;
 const tombstoneBytes = 64;
 
 /** The format version of commands and snapshots that introduced private rooms and invitations. */
-export const invitedVersion = 2;
+const invitedVersion = 2;
 /**
  * The newest format version. It adds deleting rooms, forgetting messages, and moving the time of the log backwards.
  * Version numbers match the log's format levels. The chat has no version 3.
@@ -102,8 +102,8 @@ export class ChatState implements ChatView {
   readonly endings: Endings = { privateRooms: new Set(), accounts: new Map() };
   readonly retention = new Retention();
   /**
-   * The format version, which `raise` increases. It is written to snapshots, so that releases which do not know it
-   * refuse them.
+   * The format version, which selects the rules by which entries are applied. It must start at 1, so that stored logs
+   * keep their meaning. A server raises it with a command before its first write (`Upkeep.upgrade`).
    */
   version = 1;
   /** The number of messages that are deleted but not yet forgotten. */

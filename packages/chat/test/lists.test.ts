@@ -64,7 +64,7 @@ describe('rooms', () => {
       state.addMember(counted(state.restoreRoom(`team-${at}`, 0, true)), 2_000 + at, 0);
     }
     await ann.createRoom('ours');
-    state.restoreRoom('@1:1001', 0);
+    state.restoreRoom(`@${state.account('ann')?.index}:1001`, 0);
 
     const reads = await readsDuring(async () => {
       expect((await ann.rooms()).map(({ name }) => name)).toEqual(['general', 'ours', '@bob']);
@@ -74,7 +74,7 @@ describe('rooms', () => {
     expect(reads).toBeLessThan(10);
   });
 
-  /** A position counts the rooms of everybody. Servers of earlier releases number them in the same way. */
+  /** A position counts the rooms of everybody. */
   function expectSameAsScan(state: ChatState): void {
     for (const account of state.accounts()) {
       const placed = [...state.rooms()].map((room, position) => ({ room, position }));

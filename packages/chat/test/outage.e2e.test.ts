@@ -223,15 +223,15 @@ test('a server that wants a certificate from its clients is reported as that, at
   const server = createChatServer({ bind, machine, log: new LocalLog(machine), clock: systemClock(), tls });
   const { port } = await server.start();
   endings.push(() => server.close(0));
-  const ask = async (authority: ReturnType<typeof credentials.createSsl>): Promise<unknown> => {
-    const client = new ChatClient({ servers: [`localhost:${port}`], credentials: authority });
+  const ask = async (own: object): Promise<unknown> => {
+    const client = new ChatClient({ servers: [`localhost:${port}`], tls: { ca: String(cert), ...own } });
     endings.push(() => client.close());
     return client.register('ann', 'password of ann');
   };
   const begun = performance.now();
-  await expect(ask(credentials.createSsl(cert))).rejects.toThrow(/certificate required/);
+  await expect(ask({})).rejects.toThrow(/certificate required/);
   expect(performance.now() - begun).toBeLessThan(8_000 + busyMs); // the client would wait for 30 s
-  await expect(ask(credentials.createSsl(cert, key, cert))).resolves.toBeUndefined();
+  await expect(ask({ cert: String(cert), key: String(key) })).resolves.toBeUndefined();
 });
 
 test('an attempt outlasts its timeout while its response arrives', async () => {

@@ -1,11 +1,14 @@
 // A server without its port, in virtual time: wrong clocks, retention, deleted rooms, and a full chat.
 import { GrpError, silentLogger, type Clock } from '@grp/core';
+import { encodeShape } from '@grp/core/wire';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import * as fc from 'fast-check';
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { archiveLines, ArchiveReader } from '../src/archive.ts';
 import { ChatMachine } from '../src/chat-machine.ts';
 import { serverConfig, type StateConfig } from '../src/config.ts';
+import { Command } from '../src/log-messages.ts';
 import { floorsMax, forgottenAtOnceMax, Retention } from '../src/retention.ts';
 import { ChatOperations, type Caller } from '../src/server/operations.ts';
 import { Upkeep } from '../src/server/upkeep.ts';
@@ -19,7 +22,7 @@ const { signal } = new AbortController();
 
 function open(limits: Partial<StateConfig> = {}) {
   const manual = new ManualClock();
-  const world = { aheadMs: 0, hasOlderServer: false, budgetBytes: Infinity };
+  const world = { aheadMs: 0, budgetBytes: Infinity };
   const clock: Clock = {
     now: () => manual.now(),
     wallMs: () => 50 * yearMs + manual.now() + world.aheadMs,
@@ -27,12 +30,7 @@ function open(limits: Partial<StateConfig> = {}) {
   };
   const machine = new ChatMachine(limits);
   const view = () => machine.view;
-  const raise = async (level: number) => {
-    if (world.hasOlderServer && level > 2) return { problem: 'b has an older release' };
-    machine.raiseLevel(level);
-    return undefined;
-  };
-  const log = Object.assign(new LocalLog(machine), { levels: { current: 1, raise } });
+  const log = new LocalLog(machine);
   const store = log.propose.bind(log);
   log.propose = async (command) => {
     const take = (bytes: number): boolean => bytes <= Math.max(0, world.budgetBytes - machine.sized.usedBytes());
@@ -59,25 +57,70 @@ function open(limits: Partial<StateConfig> = {}) {
     const { messages } = await chat.history({ room, fromSequence: 1, limit: 0, local: false }, caller);
     return messages.map(({ message }) => message.text);
   };
-  return { world, clock, machine, view, chat, id, login, pass, texts };
+  return { world, clock, log, machine, view, chat, id, login, pass, texts };
 }
 
+describe('a chat of version 1', () => {
+  /** Proposes the commands of another server, which leaves the version alone. */
+  async function oldChat(atMs: number) {
+    const opened = open();
+    const change = { case: 'register', value: { name: 'ann', passwordHash: '$hash' } } as const;
+    await opened.log.propose(encodeShape(Command, { requestId: opened.id(), atMs, change }));
+    return opened;
+  }
+
+  test('is left alone until the first write, which exactly one more entry precedes', async () => {
+    const { view, login, pass } = await oldChat(50 * yearMs);
+    await pass(2 * hourMs);
+    expect(view()).toMatchObject({ version: 1, appliedIndex: 1 });
+    await Promise.all([login('ann'), login('ann')]);
+    expect(view()).toMatchObject({ version: 4, appliedIndex: 4 });
+    await login('ann');
+    expect(view().appliedIndex).toBe(5);
+  });
+
+  test('whose time is stuck in the future returns to the present, so that a login works', async () => {
+    const { clock, chat, id, login } = await oldChat(51 * yearMs);
+    expect((await chat.send(id(), 'general', 'one', await login('ann'))).message.atMs).toBe(clock.wallMs());
+  });
+
+  test('keeps the order of writes if it has applied the upgrade before the response arrives', async () => {
+    const { log, view, chat, id } = await oldChat(50 * yearMs);
+    const propose = log.propose.bind(log);
+    const response = Promise.withResolvers<void>();
+    log.propose = (command) => propose(command).then((result) => response.promise.then(() => result));
+    const register = (name: string) => chat.register(id(), name, 'a long password', { token: undefined, signal });
+    const first = register('bob');
+    await setImmediate();
+    expect(view().version).toBe(4);
+    const second = register('cleo');
+    await setImmediate();
+    response.resolve();
+    await Promise.all([first, second]);
+    expect([...view().accounts()].map(({ name }) => name)).toEqual(['ann', 'bob', 'cleo']);
+  });
+});
+
 describe('a wrong clock', () => {
-  test('does not stop logins while an older server keeps the time of the log ahead, which returns after the upgrade', async () => {
-    const { world, clock, view, chat, id, login, pass } = open();
-    Object.assign(world, { aheadMs: yearMs, hasOlderServer: true });
+  test('that was far ahead leaves no session that lasts too long', async () => {
+    const { world, clock, view, login, pass } = open();
+    world.aheadMs = yearMs;
     await login('ann');
     world.aheadMs = 0;
-    const ann = await login('ann');
-    await chat.send(id(), 'general', 'one', ann);
-    expect(view().version).toBe(1);
-    world.hasOlderServer = false;
-    await pass(minuteMs);
-    expect((await chat.send(id(), 'general', 'two', ann)).message.atMs).toBe(clock.wallMs());
     await pass(2 * hourMs);
+    expect([...view().sessions()]).toHaveLength(1);
     for (const { expiresAtMs } of view().sessions()) {
       expect(expiresAtMs).toBeLessThanOrEqual(clock.wallMs() + 30 * dayMs);
     }
+  });
+
+  test('that was a few minutes ahead does not stop an operator from resetting a password', async () => {
+    const { world, view, chat, login } = open();
+    world.aheadMs = 9 * minuteMs;
+    await login('ann');
+    world.aheadMs = 0;
+    await chat.resetPassword('ann', 'another password', signal);
+    expect([...view().sessions()]).toEqual([]);
   });
 
   test.each([0, 30])(
@@ -184,7 +227,7 @@ describe('retention', () => {
     for (const room of rooms) await chat.send(id(), room, 'old', ann);
     await pass(2 * hourMs);
     await chat.setRetention(undefined, 0, signal);
-    expect([view().version, await left()]).toEqual([1, [1, 1, 1]]);
+    expect([view().retention.ages.size, await left()]).toEqual([0, [1, 1, 1]]);
     await chat.setRetention('alerts', hourMs, signal);
     await chat.setRetention('general', yearMs, signal);
     await chat.setRetention(undefined, 3 * hourMs, signal);
@@ -233,14 +276,10 @@ describe('a room', () => {
   const room = 'plans';
 
   test('is deleted only by its owner or the operator, and a new one of its name has nothing of it', async () => {
-    const { world, view, chat, id, login, texts } = open();
+    const { chat, id, login, texts } = open();
     const [ann, bob] = [await login('ann'), await login('bob')];
     for (const caller of [ann, bob]) await chat.send(id(), room, 'old', caller);
     await expect(chat.deleteRoom(id(), room, bob)).rejects.toMatchObject({ code: 'CHAT_ROOM_NOT_YOURS' });
-    world.hasOlderServer = true;
-    await expect(chat.deleteRoom(id(), room, ann)).rejects.toMatchObject({ code: 'CHAT_UPGRADE_NEEDED' });
-    expect(view().version).toBe(1);
-    world.hasOlderServer = false;
     const repeated = id();
     await chat.deleteRoom(repeated, room, ann);
     expect((await chat.send(id(), room, 'new', bob)).message.sequence).toBe(3);
@@ -274,7 +313,6 @@ describe('a room', () => {
   test('without members is deleted when its last link expires, but not when the clock jumps', async () => {
     const { world, clock, view, chat, id, login, pass } = open();
     const ann = await login('ann');
-    await chat.setRetention(undefined, yearMs, signal); // raises the format level
     await chat.change(id(), { case: 'createRoom', value: { room } }, ann);
     await chat.invite(id(), { room, token: 'x'.repeat(22), expiresAtMs: clock.wallMs() + hourMs }, ann);
     await chat.change(id(), { case: 'leave', value: { room } }, ann);

@@ -16,12 +16,16 @@ import { chatError } from '../errors.ts';
 import { bytesOfKey } from '../fields.ts';
 import type { Account, Invitation } from '../model.ts';
 import { deletedHash, isDeleted } from '../deleted-accounts.ts';
+import { clockErrorMaxMs } from '../retention.ts';
 import type { ChatView } from '../view.ts';
 import { uninvite } from './invitations.ts';
 import { hashOf, newToken, requireToken, type Caller, type Proposer } from './proposer.ts';
 
-/** The lifetime of a session that the server opens in order to act as an account. */
-const ownSessionMs = 60_000;
+/**
+ * The lifetime of a session that the server opens in order to act as an account. Sessions expire by the log's time,
+ * which can be up to `clockErrorMaxMs` ahead of this server's clock.
+ */
+const ownSessionMs = clockErrorMaxMs + 60_000;
 /**
  * How many times a step is attempted. It can fail if the user changes their password meanwhile, or logs in so often
  * that the step's session is evicted.

@@ -6,11 +6,9 @@
 //   (gate.ts), which checks the access rules. "The state" (../state.ts) then applies it on every server, and may still
 //   refuse it. Passwords are checked and hashed here, so the log contains only hashes.
 //
-// Three concerns recur:
+// Two concerns recur:
 // - Clients retry a change with the same request id. If the first attempt has taken effect, the retry should succeed
 //   even though its preconditions no longer hold, so several checks make an exception for `#hasTakenEffect`.
-// - The log's "format level" says which commands it may contain. The first request that needs a newer command raises
-//   the level. This rules out a downgrade of the servers, so the client's session is checked beforehand.
 // - A room has a name in the state and a "label", which is its name for the caller. They differ for a conversation
 //   between two accounts, which the state calls `@3:17` and the caller `@bob`.
 //
@@ -42,7 +40,6 @@ import {
 } from '../model.ts';
 import type { PasswordHasher } from '../ports.ts';
 import { allRooms, clockErrorMaxMs } from '../retention.ts';
-import { invitedVersion, newestVersion } from '../state.ts';
 import type { ChatView } from '../view.ts';
 import { incarnationOf, isHonoured, roomNameOf } from './access.ts';
 import { closeAccount, closeByName, resetPassword } from './closing.ts';
@@ -135,9 +132,7 @@ interface UserPageOptions {
   readonly registeredByMs?: number | undefined;
 }
 
-/** The commands that need format level 2 (`invitedVersion`). */
-const privateRoomCases = ['createRoom', 'setMember', 'invite', 'uninvite'] as const;
-type Case = 'deleteMessage' | 'markRead' | 'leave' | 'deleteRoom' | (typeof privateRoomCases)[number];
+type Case = 'deleteMessage' | 'markRead' | 'leave' | 'deleteRoom' | 'createRoom' | 'setMember' | 'uninvite';
 type Changes = Extract<Command['change'], { readonly case: Case }>;
 /** A command for `change`, without the `tokenHash`, which that method fills in. */
 type Change = Changes extends infer One
@@ -235,7 +230,6 @@ export class ChatOperations {
     const caller = { token: undefined, signal };
     await this.#options.log.readBarrier(caller);
     this.#namedRoom(room); // throws if there is no such room
-    await this.#raiseLevel(newestVersion, 'Rooms cannot be deleted');
     await this.#proposer.propose(randomBytes(16), { case: 'purgeRoom', value: { room, ifAbandoned: false } }, caller);
   }
 
@@ -254,7 +248,6 @@ export class ChatOperations {
       startMs: upkeep.steadyMs(),
     };
     if (ageMs === 0 && !view().retention.ages.has(value.room)) return;
-    await this.#raiseLevel(newestVersion, 'A retention cannot be set');
     await this.#proposer.propose(randomBytes(16), { case: 'setRetention', value }, caller);
     await upkeep.forgetOld();
   }
@@ -344,7 +337,6 @@ export class ChatOperations {
       const intent = { case: 'send', tokenHash, room, incarnation: incarnation || undefined } as const;
       return this.#proposer.submit(
         { command: encodeSend(asked, { atMs, tokenHash, incarnation }), intent, caller },
-        atMs,
         (done) => sentMessage(this.#options.view(), asked, room, done),
       );
     } catch (cause) {
@@ -354,17 +346,13 @@ export class ChatOperations {
 
   /** Joins a room. @param token the token of an invitation, or '' to join by name */
   async join(requestId: Uint8Array, room: string, token: string, caller: Caller): Promise<void> {
-    await (token === '' ? this.#freeName(room, caller) : this.#raiseForPrivateRooms(caller));
+    if (token === '') await this.#freeName(room, caller);
     const value = { tokenHash: hashOf(requireToken(caller)), room, ...(token !== '' && { invitation: hashOf(token) }) };
     await this.#proposer.propose(requestId, { case: 'join', value }, caller);
   }
 
-  /**
-   * Proposes a command in the caller's session. If that leaves a private room abandoned, deletes the room afterwards.
-   * @throws GrpError CHAT_UPGRADE_NEEDED if the command is in `privateRoomCases` and the format level cannot be raised
-   */
+  /** Proposes a command in the caller's session. If that leaves a private room abandoned, deletes the room afterwards. */
   async change(requestId: Uint8Array, change: Change, caller: Caller): Promise<void> {
-    if (privateRoomCases.some((one) => one === change.case)) await this.#raiseForPrivateRooms(caller);
     // The gate lets `uninvite` pass for a closed account, because closing needs it. So refuse such a caller here.
     if (change.case === 'uninvite') await this.#authenticate(caller);
     if (change.case === 'createRoom') await this.#freeName(change.value.room, caller);
@@ -378,13 +366,12 @@ export class ChatOperations {
   /** Deletes a room that the caller owns. */
   async deleteRoom(requestId: Uint8Array, room: string, caller: Caller): Promise<void> {
     const { view } = this.#options;
-    // The state checks the owner too, but only after two side effects that a refused request must not have: raising the
-    // format level, and making the room's messages wait at the gate (gate.ts).
+    // The state checks the owner too, but only after the command has made the room's messages wait at the gate
+    // (gate.ts). A refused request must not have that effect.
     const { account } = await this.#authenticate(caller);
     if (!this.#hasTakenEffect(requestId) && view().ownerOf(this.#namedRoom(room)) !== account.index) {
       throw chatError('CHAT_ROOM_NOT_YOURS');
     }
-    await this.#raiseLevel(newestVersion, 'Rooms cannot be deleted');
     await this.change(requestId, { case: 'deleteRoom', value: { room } }, caller);
   }
 
@@ -403,7 +390,6 @@ export class ChatOperations {
     caller: Caller,
   ): Promise<void> {
     if (!/^[\w-]{22,128}$/.test(token)) throw invalid('the token of an invitation has 22 to 128 letters and digits');
-    await this.#raiseForPrivateRooms(caller);
     // A retry gets the original response, even if its session has ended since.
     await this.#authenticate(caller).catch((cause: unknown) => {
       if (!this.#hasTakenEffect(requestId)) throw cause;
@@ -579,33 +565,6 @@ export class ChatOperations {
   async admit(caller: Caller): Promise<void> {
     requireToken(caller);
     if (this.#findSession(caller) === undefined) await this.#authenticate(caller);
-  }
-
-  /** Raises the format level to 2 if necessary. Older releases would refuse or misread the commands of that level. */
-  async #raiseForPrivateRooms(caller: Caller): Promise<void> {
-    const { log, upkeep } = this.#options;
-    if (upkeep.has(invitedVersion)) return;
-    // Raising the level rules out a downgrade, so an anonymous request must not trigger it. Without `log.levels`, the
-    // level cannot be raised, so this check is not needed.
-    if (log.levels !== undefined) await this.#authenticate(caller);
-    await this.#raiseLevel(invitedVersion, 'Private rooms cannot be used');
-  }
-
-  /**
-   * Raises the log's format level to `version`, unless it is that high already.
-   * @param what the start of the error message, such as "Rooms cannot be deleted"
-   * @throws GrpError CHAT_UPGRADE_NEEDED if a server is down or runs an older release
-   */
-  async #raiseLevel(version: number, what: string): Promise<void> {
-    const { log, upkeep } = this.#options;
-    if (upkeep.has(version)) return;
-    let problem = 'Some servers of the chat do not run, or have an older release that does not know this yet.';
-    if (log.levels !== undefined) {
-      const refusal = await log.levels.raise(version);
-      if (refusal === undefined) return;
-      problem = `${what} yet: ${refusal.problem}.`;
-    }
-    throw chatError('CHAT_UPGRADE_NEEDED', { context: { problem } });
   }
 
   /** Waits until this replica is current, and checks the session there. @throws GrpError CHAT_NOT_LOGGED_IN */

@@ -15,7 +15,6 @@ import { limitReached } from '../fullness.ts';
 import { Command, decodeOutcome } from '../log-messages.ts';
 import type { Account, Outcome, OutcomeError } from '../model.ts';
 import type { ReplicatedLog } from '../ports.ts';
-import { newestVersion } from '../state.ts';
 import type { ChatView } from '../view.ts';
 import { intentOf, type Intent } from './access.ts';
 import type { Proposal } from './gate.ts';
@@ -65,12 +64,7 @@ export class Proposer {
     lifeMs: number,
     caller: Caller,
   ): Promise<number> {
-    const { upkeep, view, nowMs } = this;
-    if (upkeep.isTimeStuck(nowMs())) await upkeep.mendTime();
-    // Sessions expire by the log's time. Before `newestVersion`, that time cannot go back, so a wrong clock may have
-    // left it far in the future. Count from there, or the session could be expired from the start.
-    const expiresAtMs = lifeMs + (view().version < newestVersion ? Math.max(nowMs(), view().nowMs) : nowMs());
-
+    const expiresAtMs = this.nowMs() + lifeMs;
     const value = { name, tokenHash: hashOf(requireToken(caller)), expiresAtMs, accountIndex, passwordIndex };
     // A login is not deduplicated. A client that retries gets a new token, and the unused session eventually expires.
     await this.propose(randomBytes(16), { case: 'login', value }, caller);
@@ -85,23 +79,20 @@ export class Proposer {
 
   async propose(requestId: Uint8Array, change: Command['change'], caller: Caller): Promise<void> {
     checkRequestId(requestId);
-    const atMs = this.nowMs();
-    const command = encodeShape(Command, { requestId, atMs, change });
-    await this.submit({ command, intent: intentOf(change), caller }, atMs, () => {});
+    const command = encodeShape(Command, { requestId, atMs: this.nowMs(), change });
+    await this.submit({ command, intent: intentOf(change), caller }, () => {});
   }
 
   /**
    * Proposes an encoded command, and resolves with what `take` makes of its outcome. Every chat message comes through
    * here, so the successful path avoids the extra promises of `async`.
-   * @param atMs the wall-clock time that the command is stamped with
    * @throws GrpError if the gate, the log or the state refuses the command
    */
-  submit<Result>(proposal: Proposal, atMs: number, take: (done: Success) => Result): Promise<Result> {
+  submit<Result>(proposal: Proposal, take: (done: Success) => Result): Promise<Result> {
     const { log, upkeep } = this;
     upkeep.beginSteadyTime();
-    const proposed = upkeep.isTimeStuck(atMs)
-      ? upkeep.mendTime().then(() => upkeep.gate.propose(log, proposal))
-      : upkeep.gate.propose(log, proposal);
+    const proposed =
+      upkeep.upgrade()?.then(() => upkeep.gate.propose(log, proposal)) ?? upkeep.gate.propose(log, proposal);
 
     const refused = (refusal: Refusal): Promise<Result> => this.#afterRefusal(refusal, proposal).then(take);
     return proposed.then(

@@ -148,14 +148,14 @@ export interface ChatServer {
   closeAccount(name: string, signal: AbortSignal): Promise<void>;
   /**
    * Deletes a room with its messages, whoever owns it. Expose this to operators only.
-   * @throws GrpError CHAT_ROOM_UNKNOWN, CHAT_UPGRADE_NEEDED, and errors of the log
+   * @throws GrpError CHAT_ROOM_UNKNOWN, and errors of the log
    */
   deleteRoom(room: string, signal: AbortSignal): Promise<void>;
   /**
    * Makes the chat discard messages that are older than `ageMs`, from now on. An `ageMs` of 0 removes the limit.
    * Without `room`, the limit applies to all rooms and conversations. If a room also has a limit of its own, the
    * shorter one wins. Expose this to operators only.
-   * @throws GrpError CHAT_ROOM_UNKNOWN, CHAT_UPGRADE_NEEDED, and errors of the log
+   * @throws GrpError CHAT_ROOM_UNKNOWN, and errors of the log
    */
   setRetention(
     retention: { readonly room?: string | undefined; readonly ageMs: number },

@@ -6,17 +6,12 @@
 //
 // Three kinds of time are involved:
 // - The wall clock of this server, which may be wrong or may jump.
-// - The log's time (`view.nowMs`), which follows the timestamps of the commands. Before the state reaches
-//   `newestVersion`, it can only move forward, so a single command from a clock that is far ahead leaves it stuck in
-//   the future.
+// - The log's time (`view.nowMs`), which follows the timestamps of the commands. A single command from a wrong clock
+//   moves it.
 // - The "steady time" (`steadyMs`), which starts at the log's time and follows the wall clock at a limited speed. It is
 //   used where a jump of the clock would otherwise destroy data: to clean up expired invitations and abandoned rooms,
 //   and to start the "retention clock" when the first retention period is set. That clock is the part of the replicated
 //   state against which the age of messages is measured (../retention.ts).
-//
-// The commands in this file need `newestVersion`. The log's format level, which says what commands it may contain, can
-// be raised that far only if all servers are running and understand it. Until then, the housekeeping is skipped.
-// The state's own format version (`view.version`) rises with that level, or when it applies a command that needs it.
 import { causeText, GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
 import { encodeShape } from '@grp/core/wire';
 import { randomBytes } from 'node:crypto';
@@ -41,8 +36,6 @@ interface UpkeepOptions {
 const roundMs = 60_000;
 /** How often the server looks for sessions that expire too far in the future (see `#sessionsEnd`). */
 const sessionsCheckMs = 3_600_000;
-/** After an attempt to raise the format level has been refused, the next attempt waits for this long. */
-const askAgainMs = 10_000;
 
 /** Proposes a server's housekeeping commands. */
 export class Upkeep {
@@ -50,10 +43,8 @@ export class Upkeep {
   readonly gate: Gate;
   readonly #options: UpkeepOptions;
   #cancel: Cancel | undefined;
-  /** When raising the format level was last refused, on the monotonic clock. */
-  #refusedAt = -Infinity;
-  /** The run of `mendTime` that is in progress. Concurrent callers share it. */
-  #repairing: Promise<void> | undefined;
+  /** The run of `upgrade` that is in progress. Concurrent callers share it. */
+  #upgrading: Promise<void> | undefined;
   /** The run of `freeSpace` that is in progress. Concurrent callers share it. */
   #freeing: Promise<boolean> | undefined;
   /** How many deleted messages the last `freeSpace` could not drop. It does not try again until the count changes. */
@@ -100,13 +91,6 @@ export class Upkeep {
     this.#cancel = undefined;
   }
 
-  /** Whether commands of this version may be proposed without raising the format level first. */
-  has(version: number): boolean {
-    const { log, view } = this.#options;
-    // `commandVersion` is the deprecated predecessor of `levels`. With neither, all servers are assumed to be current.
-    return Math.max(view().version, log.levels?.current ?? log.commandVersion?.() ?? newestVersion) >= version;
-  }
-
   /**
    * Initializes the steady time from the log's time, unless that has been done. Call this before each proposal, because
    * the log's time is no longer an independent reference once this server's clock has been written to it.
@@ -131,38 +115,28 @@ export class Upkeep {
   }
 
   /**
-   * Whether the log's time is ahead of `wallMs` by more than clocks normally differ, and the state's version is too old
-   * to let it go back.
+   * Brings the state to `newestVersion` with an `upkeep` command, which every replica treats as the switch to that
+   * version's rules. Call this before each proposal, and wait for the result. It is undefined if there is no need to
+   * wait.
+   *
+   * A caller also waits if the replica has just applied the command, so that its proposal does not overtake those that
+   * are still waiting.
    */
-  isTimeStuck(wallMs: number): boolean {
-    const { version, nowMs } = this.#options.view();
-    return version < newestVersion && nowMs > wallMs + clockErrorMaxMs;
-  }
-
-  /**
-   * Unsticks the log's time by raising the format level and proposing a command with the current time. Does nothing if
-   * the level cannot be raised.
-   */
-  mendTime(): Promise<void> {
-    const { view, clock, logger } = this.#options;
-    const repair = async (): Promise<void> => {
-      const aheadMs = Math.round(view().nowMs - clock.wallMs());
-      if (!(await this.#raiseToNewest())) return;
-      await this.#proposeUpkeep({});
-      logger.log('warn', 'chat.time-set-back', { aheadMs, hint: 'The clock of a server is or was wrong.' });
-    };
-    this.#repairing ??= repair().finally(() => (this.#repairing = undefined));
-    return this.#repairing;
+  upgrade(): Promise<void> | undefined {
+    if (this.#options.view().version < newestVersion) {
+      this.#upgrading ??= this.#proposeUpkeep({}).finally(() => (this.#upgrading = undefined));
+    }
+    return this.#upgrading;
   }
 
   /**
    * Makes room in a full chat by dropping the deleted messages at the start of each room. Resolves with false if it did
-   * not try, because no messages were deleted since the last time or the format level cannot be raised.
+   * not try, because no messages were deleted since the last time.
    */
   freeSpace(): Promise<boolean> {
     const { view } = this.#options;
     const free = async (): Promise<boolean> => {
-      if (view().deletedMessages === this.#deletedLeft || !(await this.#raiseToNewest())) return false;
+      if (view().deletedMessages === this.#deletedLeft) return false;
       await this.#proposeUpkeep({ dropsDeleted: true });
       await this.forgetOld({ dropsDeleted: true });
       this.#deletedLeft = view().deletedMessages;
@@ -174,7 +148,7 @@ export class Upkeep {
 
   /** Deletes the room if it is abandoned, so that its name can be used again. */
   async freeName(wanted: string): Promise<void> {
-    if (this.isAbandoned(wanted) && (await this.#raiseToNewest())) {
+    if (this.isAbandoned(wanted)) {
       await this.#propose({ case: 'purgeRoom', value: { room: wanted, ifAbandoned: true } });
     }
   }
@@ -202,9 +176,9 @@ export class Upkeep {
     // Read the steady time in every round. The step that it may take grows with the time since the last reading, so
     // after a long gap it could jump.
     const steadyMs = this.steadyMs();
-    if (log.serving && this.has(newestVersion)) await this.#deleteAbandoned(steadyMs);
+    if (log.serving) await this.#deleteAbandoned(steadyMs);
 
-    if (!log.serving || view().version < newestVersion) return;
+    if (!log.serving) return;
     const sessionsEndMs = this.#sessionsEnd();
     if (view().retention.ages.size === 0 && sessionsEndMs === 0) return;
     await this.#proposeUpkeep({ elapsedMs: roundMs, sessionsEndMs });
@@ -236,28 +210,7 @@ export class Upkeep {
     return wereTooLong && areTooLong ? endMs : 0;
   }
 
-  /**
-   * Raises the format level to `newestVersion` if necessary. Resolves with false if that is not possible, because a
-   * server is down or runs an older release.
-   */
-  async #raiseToNewest(): Promise<boolean> {
-    const { log, clock, logger } = this.#options;
-    if (this.has(newestVersion)) return true;
-    if (log.levels === undefined || clock.now() < this.#refusedAt + askAgainMs) return false;
-    const refusal = await log.levels.raise(newestVersion);
-    if (refusal === undefined) return true;
-    this.#refusedAt = clock.now();
-    logger.log('warn', 'chat.upkeep-failed', { problem: refusal.problem });
-    return false;
-  }
-
-  /**
-   * Proposes an `upkeep` command, which discards a batch of expired messages. Its fields ask for more, and are off by
-   * default:
-   * - `elapsedMs` is the real time that has passed, which limits how far the retention clock advances.
-   * - `sessionsEndMs`, unless it is 0, makes all sessions expire by that time.
-   * - `dropsDeleted` also discards the deleted messages at the start of each room.
-   */
+  /** Proposes an `upkeep` command, which discards a batch of expired messages. Its fields ask for more. */
   #proposeUpkeep(value: Partial<ChangeOf<'upkeep'>>): Promise<void> {
     return this.#propose({ case: 'upkeep', value: { elapsedMs: 0, sessionsEndMs: 0, dropsDeleted: false, ...value } });
   }
