@@ -34,25 +34,21 @@ export async function asked<Kind extends MetaReply['kind']>(
 ): Promise<Extract<MetaReply, { kind: Kind }>> {
   const begun = clock.now();
   for (;;) {
-    const reply = await client.request(request, signal);
+    const reply = await client.request(request, { signal });
     if (reply?.kind === kind) return reply as Extract<MetaReply, { kind: Kind }>;
     if (reply?.kind === 'not-found') {
       const { name, version }: { kind: string; name?: string; version?: number | undefined } = request;
       throw dfsError('DFS_NOT_FOUND', { context: defined({ name, version }) });
     }
-    throwIfFinal(reply);
+    // Retrying would not fix a conflict, or certain failures.
+    const final = reply?.kind === 'failed' || reply?.kind === 'conflict' ? finalFailure(reply) : undefined;
+    if (final !== undefined) throw dfsError(final.code, { context: final.context });
     const waitedMs = clock.now() - begun;
     if (waitedMs > askTimeoutMs || signal?.aborted === true) {
       throw hasLeader(group) ? unansweredError(reply, Math.round(waitedMs)) : noQuorum(group);
     }
     await sleep(clock, askPauseMs, signal);
   }
-}
-
-/** Throws a `GrpError` if the reply is a conflict, or a failure that a retry would not fix. */
-export function throwIfFinal(reply: MetaReply | undefined): void {
-  const final = reply?.kind === 'failed' || reply?.kind === 'conflict' ? finalFailure(reply) : undefined;
-  if (final !== undefined) throw dfsError(final.code, { context: final.context });
 }
 
 /** Resolves like `result`, but turns the error DFS_NOT_FOUND into undefined. */

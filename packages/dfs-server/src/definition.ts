@@ -4,6 +4,7 @@ import { filesGroup } from '@grp/core/judgement';
 import type { DfsClient } from '@grp/dfs/node';
 import { defineRole } from '@grp/host';
 import { invalidOption } from '@grp/host/api';
+import type { InternalRoleContext } from '@grp/host/internal';
 import { swim } from '@grp/swim-server';
 import { dfsServerConfig } from './config.ts';
 import { dfsHelp, type DfsRoleOptions } from './options.ts';
@@ -41,5 +42,5 @@ export const dfs = defineRole<DfsRoleOptions, DfsClient>({
     }
   },
   module: import.meta.url,
-  open: async (context, options) => (await import('./role.ts')).openDfsRole(context, options),
+  open: async (context: InternalRoleContext, options) => (await import('./role.ts')).openDfsRole(context, options),
 });

@@ -25,7 +25,6 @@ import { isFinalName, type OwnStore } from '@grp/core/internal';
 import {
   clientConfig,
   createMetaService,
-  dfsError,
   DfsMeta,
   serviceConfig,
   type FileServer as KnownServer,
@@ -34,7 +33,14 @@ import {
   type MetaService,
   type RepairStatus,
 } from '@grp/dfs/portable';
-import { NodeGate, Registration, UnnamedContent, withGate, type ClusterName } from '@grp/dfs/internal';
+import {
+  NodeGate,
+  Registration,
+  UnnamedContent,
+  withGate,
+  type ClusterName,
+  type LocalClientOptions,
+} from '@grp/dfs/internal';
 import {
   createFileServer,
   DfsClient,
@@ -45,22 +51,14 @@ import {
   type BlobStore,
   type FileServer,
 } from '@grp/dfs/node';
-import {
-  answerLocally,
-  decodeReply,
-  describeEntry,
-  encodeRequest,
-  hasQuota,
-  missingCopies,
-  quotaLevel,
-} from '@grp/dfs/protocol';
-import type { RoleContext, RoleStop, Unready } from '@grp/host';
+import { answerLocally, decodeReply, describeEntry, encodeRequest, missingCopies } from '@grp/dfs/protocol';
+import type { RoleStop, Unready } from '@grp/host';
 import {
   encrypted,
   isLoopback,
   listenError,
-  ownStoreOf,
   type Endpoints,
+  type InternalRoleContext,
   type ResolvedOptions,
 } from '@grp/host/internal';
 import {
@@ -70,10 +68,9 @@ import {
   newcomer,
   replicatedLog,
   type Beginning,
-  type GroupLevel,
   type HostedGroup,
 } from '@grp/host/raft';
-import { Access, S3Server, type ObjectStore } from '@grp/s3';
+import { Access, S3Server } from '@grp/s3';
 import type { Swim } from '@grp/swim';
 import type { Network } from '@grp/transport-udp';
 import type { DfsSource } from './asked.ts';
@@ -94,7 +91,7 @@ import { smallFile } from './small-file.ts';
 import { checkedMeta, limitedMeta } from './state.ts';
 
 /** What the host gives the role, plus the role's opened port (`network`), options (`own`) and resolved settings. */
-export interface DfsContext extends Omit<RoleContext, 'network'> {
+export interface DfsContext extends Omit<InternalRoleContext, 'network'> {
   readonly network: Network;
   readonly own: DfsRoleOptions;
   readonly config: DfsServerConfig;
@@ -182,14 +179,12 @@ export class DfsPart {
     // The metadata's Raft group and its service.
     this.limits = this.#openGroup();
     this.group = this.limits.group;
-    this.#ownStore = ownStoreOf(this.group.server);
+    this.#ownStore = this.group.server.ownStore;
     /** How the master sends its orders to file servers. `tapOrders` adds them to the node's recording, if any. */
     const orders = fileServerOrders(this.transfers);
     const { reads, s3Domains: domains } = own;
-    /** Reads and raises the log's "format level", which determines the features that the log may use. */
-    const levels = context.raft().levelOf(filesGroup);
     this.service = createMetaService({
-      log: replicatedLog(this.group, { clock, reads, levels, leader: () => this.#leaderAddress() }),
+      log: replicatedLog(this.group, { clock, reads, leader: () => this.#leaderAddress() }),
       meta: this.meta,
       membership: this.peers,
       retiring: () => this.registration.retiring(),
@@ -223,7 +218,7 @@ export class DfsPart {
     this.client = this.#openClient();
     this.objects = { client: this.#openClient({ anyNames: true }), group: this.group };
     this.replicas = new OwnReplicas({ node: name, store, clock, stallMs: clientConfig.resolve(own.client).stallMs });
-    const objects = guardQuotas(this.#openObjectStore(), levels);
+    const objects = this.#openObjectStore();
     // Do not ask S3 clients for a TLS certificate. They authenticate by signing requests, and most cannot send one.
     const listener = context.clients.listener('s3', { asksCertificate: false });
     this.s3 =
@@ -474,21 +469,19 @@ export class DfsPart {
       hasContentElsewhere: true,
       // If two groups with the same name meet, an unused one gives way to one with data.
       isUnused: () => this.meta.isUnused,
-      // These let the group compare the replicas of the metadata, measure its size, and track its format level.
+      // These let the group compare the replicas of the metadata, and measure its size.
       checked: checkedMeta(this.meta),
       sized: this.meta.sized,
-      leveled: { level: () => this.meta.level, raise: (level) => this.meta.raiseLevel(level) },
       voterCount: this.#context.own.voters?.length || undefined,
-      // Servers of older releases ask to be added to the group by announcing themselves through SWIM.
-      announced: () => this.peers.servers(),
+      wasAlwaysAutomatic: true,
     });
   }
 
   /** Creates a client that can use this node's file server (`local`, `near`) and blob store directly. */
-  #openClient(options: Partial<ConstructorParameters<typeof DfsClient>[0]> = {}): DfsClient {
+  #openClient(options: Partial<LocalClientOptions> = {}): DfsClient {
     const { peers } = this;
     const { name, clock, own, logger } = this.#context;
-    return new DfsClient({
+    const all: LocalClientOptions = {
       replicas: own.replicas ?? own.service?.replicasDefault,
       config: own.client ?? {},
       transfer: own.transfer ?? {},
@@ -503,7 +496,8 @@ export class DfsPart {
       onError: this.#context.report,
       onFatal: this.#context.fail,
       ...options,
-    });
+    };
+    return new DfsClient(all);
   }
 
   #openUnnamed(files: Readonly<Record<'record' | 'unnamed', string>>): UnnamedContent {
@@ -527,9 +521,9 @@ export class DfsPart {
       store: this.store,
       sha256Of: (blob) => this.meta.state.blobs.sha256Of(blob),
       // Send nothing while the surrounding nodes may belong to another store. That store's master would order this
-      // server to delete its blobs, and releases up to 0.4.0 do not compare store ids to prevent it.
+      // server to delete its blobs, and comparing store ids does not prevent that while an id is not final.
       ask: async (request) =>
-        this.group.mayBeStranger ? undefined : this.client.request(request, this.#stopping.signal),
+        this.group.mayBeStranger ? undefined : this.client.request(request, { signal: this.#stopping.signal }),
       clock,
       random: random.fork('dfs-life'),
       logger,
@@ -547,7 +541,9 @@ export class DfsPart {
 
   /** Asks the master for the status of its repairs. Returns undefined if it does not respond. */
   async #repairStatus(): Promise<RepairStatus | undefined> {
-    const reply = await this.client.request({ kind: 'repair-status' }, this.#stopping.signal).catch(() => undefined);
+    const reply = await this.client
+      .request({ kind: 'repair-status' }, { signal: this.#stopping.signal })
+      .catch(() => undefined);
     return reply?.kind === 'repair-status-reply' ? reply.status : undefined;
   }
 
@@ -583,7 +579,7 @@ export class DfsPart {
       logger,
       onError,
       incarnation: () => this.registration.incarnation,
-      ask: (request) => this.client.request(request, this.#stopping.signal),
+      ask: (request) => this.client.request(request, { signal: this.#stopping.signal }),
       isCorrupt: (blob) => corrupt.has(blob),
       mayBeWrongDisk: () => this.unnamed.isKeeping,
     });
@@ -662,27 +658,6 @@ export class DfsPart {
     ]);
     return isListed;
   }
-}
-
-/**
- * Wraps the store so that setting a bucket's quota fails unless all servers support quotas, which need a higher format
- * level of the log. This node has to check that itself, because a leader that runs the last release before 0.1.0 would
- * store the quota and then ignore it.
- */
-function guardQuotas(store: ObjectStore, levels: GroupLevel): ObjectStore {
-  const requireLevel = async (): Promise<void> => {
-    // `raise` returns a refusal if a server does not support the level. If all do, it throws on a node that is not the
-    // leader. That error is ignored, because the leader raises the level when it gets the put.
-    const refusal = await levels.raise(quotaLevel).catch(() => undefined);
-    if (refusal !== undefined) throw dfsError('DFS_REQUEST_INVALID', { context: { problem: refusal.problem } });
-  };
-  return {
-    ...store,
-    put: (name, content, how) =>
-      hasQuota({ name, attributes: how.attributes })
-        ? requireLevel().then(() => store.put(name, content, how))
-        : store.put(name, content, how),
-  };
 }
 
 const votersDefault = 3;

@@ -8,22 +8,16 @@ import type { DfsClient } from '@grp/dfs/node';
 import { createHost, type Host, type HostOptions, type Role } from '@grp/host';
 import { nodeError, withOptionNames } from '@grp/host/api';
 import { isRoleList, isWaitMs, splitOptions } from '@grp/host/internal';
-import { dfsServerConfig } from './config.ts';
 import { dfs } from './definition.ts';
 import type { DfsRoleOptions } from './options.ts';
 
 /** The options of `openDfs`. It also accepts those of `createHost` and of the role `dfs`. */
 export interface OpenDfsOptions
-  extends Omit<HostOptions, 'roles' | 'dataDir' | 'config'>, Omit<DfsRoleOptions, 'config' | 'limits'> {
+  extends Omit<HostOptions, 'roles' | 'dataDir' | 'config'>, Omit<DfsRoleOptions, 'config'> {
   /** The directory for this server's replicas and metadata. Only one process can use it. */
   readonly dataDir: string;
   /** Settings of `hostConfig` and `dfsServerConfig`. */
   readonly config?: (HostOptions['config'] & DfsRoleOptions['config']) | undefined;
-  /**
-   * Limits of the file store (see `metaConfig`). Give all servers the same values. The settings of `dfsServerConfig`
-   * are accepted here too, but `config` takes precedence.
-   */
-  readonly limits?: (DfsRoleOptions['limits'] & DfsRoleOptions['config']) | undefined;
   /** Further roles, such as `httpApi()` for the command line, or `swim()` with options (default: none). */
   readonly roles?: readonly Role[] | undefined;
   /** How long to wait for the other servers (default 60 s). */
@@ -57,14 +51,8 @@ const pollIntervalMs = 20;
 export async function openDfs(options: OpenDfsOptions): Promise<Dfs> {
   const own = { roles: isRoleList, timeoutMs: isWaitMs };
   const { all, host, role } = await splitOptions('openDfs', options, dfs.definition, own);
-  const { roles = [], timeoutMs = 60_000, limits = {}, signal } = all;
-  const settings = Object.entries(limits);
-  const isServerSetting = (name: string): boolean => Object.hasOwn(dfsServerConfig.table, name);
-  const main = dfs({
-    ...role,
-    limits: Object.fromEntries(settings.filter(([name]) => !isServerSetting(name))),
-    config: { ...Object.fromEntries(settings.filter(([name]) => isServerSetting(name))), ...(role['config'] as {}) },
-  });
+  const { roles = [], timeoutMs = 60_000, signal } = all;
+  const main = dfs(role);
   return opening(signal, async () =>
     startServer(await createHost({ ...host, roles: [main, ...roles] }), timeoutMs, signal),
   );

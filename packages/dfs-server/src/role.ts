@@ -11,9 +11,9 @@ import { join } from 'node:path';
 import { invariant } from '@grp/core';
 import { declareAllDown, dfsError, DfsMeta, serviceConfig, type RepairStatus } from '@grp/dfs/portable';
 import { openBlobStore, type DfsClient } from '@grp/dfs/node';
-import { serve, type Registry, type RoleContext, type Router, type RunningRole } from '@grp/host';
+import { serve, type Registry, type Router, type RunningRole } from '@grp/host';
 import { byLabel, httpError, nodeError } from '@grp/host/api';
-import { storeRecordName, type OfflineState } from '@grp/host/internal';
+import { storeRecordName, type InternalRoleContext, type OfflineState } from '@grp/host/internal';
 import { LimitedState } from '@grp/host/raft';
 import { hasRight, type Access } from '@grp/s3';
 import { swim } from '@grp/swim-server';
@@ -27,7 +27,7 @@ import { fileIn, fileRoutes, Transfers } from './http/file-routes.ts';
 import { inventoryRoute } from './http/inventory.ts';
 import { markNewDisk } from './servers/new-disk.ts';
 import type { DfsRoleOptions } from './options.ts';
-import { dfsApi } from './http/routes.ts';
+import { dfsApi, filesRoute } from './http/routes.ts';
 import { endKeys, s3Api } from './http/s3-routes.ts';
 import { dfsCapacities, limitedMeta } from './state.ts';
 
@@ -37,7 +37,7 @@ const folder = 'dfs';
  * Opens the blob store in the node's data directory and creates the role's components, without starting them.
  * @param own the options of this role
  */
-export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promise<RunningRole<DfsClient>> {
+export async function openDfsRole(host: InternalRoleContext, own: DfsRoleOptions): Promise<RunningRole<DfsClient>> {
   const context = { ...host, own, network: host.network(), config: dfsServerConfig.resolve(own.config) };
   const { dataDir, logger } = context;
   const member = host.service(swim);
@@ -215,7 +215,7 @@ interface RouteContext extends Pick<DfsContext, 'name' | 'config' | 'clock' | 'l
 /** Registers the routes under `/v1/dfs/`. Those for backup and restore are only for operators. */
 export function dfsRoutes(app: FastifyInstance, part: DfsPart, context: RouteContext): void {
   const { config, clock, logger, recorder, userOf } = context;
-  serve(app, dfsApi, new DfsRequests(part, context), clock);
+  serve(app, { ...dfsApi, filesRoute }, new DfsRequests(part, context), clock);
   inventoryRoute(app, part, clock);
   const transfers = new Transfers(config);
   fileRoutes(app, { part, transfers, clock, logger, recorder, userOf });

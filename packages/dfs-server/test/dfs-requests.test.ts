@@ -36,7 +36,7 @@ test('values of a query are checked, and so are its names: a mistyped condition 
 
 test.each([
   ['/v1/dfs/ls?limit=5', {}],
-  ['/v1/dfs/list?prefix=', {}],
+  ['/v1/dfs/ls?prefix=', {}],
   ['/v1/dfs/files?local', { local: true }],
   ['/v1/dfs/ls?local=0&after=a', {}],
 ])('%s lists files', async (url, more) => {
@@ -54,6 +54,7 @@ test.each([
   ['/v1/dfs/versions?name=../a', 'DFS_NAME_INVALID', ''],
   ['/v1/dfs/stat?name=a&verify=maybe', 'NODE_REQUEST_INVALID', 'verify'],
   ['/v1/dfs/stat?name=a&local', 'NODE_REQUEST_INVALID', 'local'],
+  ['/v1/dfs/repair?pretty', 'NODE_REQUEST_INVALID', 'pretty'],
   ['/v1/dfs/inventory?x', 'NODE_REQUEST_INVALID', 'x'],
   ['/v1/dfs/files/a?versoin=1', 'NODE_REQUEST_INVALID', 'versoin'],
 ])('%s is refused, and the response says why', async (url, code, part) => {
@@ -65,12 +66,12 @@ test.each([
   ]);
 });
 
-test('released programs begin a check without a body, and may ask for the state of the repair with more than it takes', async () => {
+test('a check begins on this node, and the state of the repair can be read', async () => {
   const { app, state } = fileApi();
-  const begun = await app.inject({ method: 'POST', url: '/v1/dfs/repair' });
+  const begun = await app.inject({ method: 'POST', url: '/v1/dfs/repair', body: {} });
   expect([begun.statusCode, begun.json()]).toEqual([200, { schema: 'grp.dfs.repair-begun/1', node: 'n1' }]);
   state.answer = { kind: 'repair-status-reply', status: { idle: true, servers: [] } } as never;
-  const status = await app.inject({ method: 'GET', url: '/v1/dfs/repair?pretty' });
+  const status = await app.inject({ method: 'GET', url: '/v1/dfs/repair' });
   expect([status.statusCode, status.json()]).toMatchObject([200, { idle: true, servers: [] }]);
 });
 
@@ -79,7 +80,7 @@ test('a check of all servers names those that it could not ask', async () => {
   expect(begun.json()).toMatchObject({
     checking: ['n1', 'n2'],
     notAsked: [
-      { node: 'n3', problem: 'older' },
+      { node: 'n3', problem: 'silent' },
       { node: 'n4', problem: 'silent' },
       { node: 'n5', problem: 'down' },
     ],

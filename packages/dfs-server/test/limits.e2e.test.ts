@@ -9,7 +9,7 @@ test('the limits of a file store can rise, and earlier entries keep their result
   const [port] = await freePorts(1, 9);
   const at = { bind: `127.0.0.1:${port}`, dataDir: await temporaryFolder(), service: { replicasDefault: 1 } };
   {
-    await using files = await openDfs({ ...at, limits: { filesMax: 1, transfersMax: 8 } });
+    await using files = await openDfs({ ...at, limits: { filesMax: 1 }, config: { transfersMax: 8 } });
     await files.put('a', content);
     await expect(files.put('b', content)).rejects.toMatchObject({ code: 'DFS_FULL' });
   }

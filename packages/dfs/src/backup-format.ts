@@ -27,9 +27,9 @@ export interface StoreFacts {
   readonly bytes: number;
   /** When the backup was taken, in ISO 8601. */
   readonly at: string;
-  /** The position of the metadata log when the backup was taken. Absent in backups of releases up to 0.3.0. */
+  /** The position of the metadata log when the backup was taken. Not every stored backup has it. */
   readonly position?: number;
-  /** True if the S3 access keys come before all other files. Releases up to 0.3.0 may list them anywhere. */
+  /** True if the S3 access keys come before all other files. Otherwise, they may be anywhere. */
   readonly keysFirst?: boolean;
 }
 
@@ -99,8 +99,8 @@ export type StoreRecord =
 /** What the target store already contains. A restore compares this with its backup. */
 export interface RestoreLookup {
   /**
-   * For each requested name, its versions, oldest first. `attributes` is included only for buckets. Releases after
-   * 0.5.0 add the file's `keep` to the newest version.
+   * For each requested name, its versions, oldest first. `attributes` is included only for buckets, and the file's
+   * `keep` only with the newest version.
    */
   readonly files: readonly (readonly (Omit<VersionFacts, 'replicas'> & { readonly keep?: number })[])[];
   /** If false, the store has never had an S3 access key, so none of the backup's keys can have been revoked in it. */

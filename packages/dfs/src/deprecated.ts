@@ -22,8 +22,6 @@ export {
   /** @deprecated Import it from `@grp/dfs/protocol`. */
   GetMachine,
   /** @deprecated Import it from `@grp/dfs/protocol`. */
-  hasQuota,
-  /** @deprecated Import it from `@grp/dfs/protocol`. */
   inlineBytesMax,
   /** @deprecated Import it from `@grp/dfs/protocol`. */
   inlineFor,
@@ -49,8 +47,6 @@ export {
   placeReplicas,
   /** @deprecated Import it from `@grp/dfs/protocol`. */
   PutMachine,
-  /** @deprecated Import it from `@grp/dfs/protocol`. */
-  quotaLevel,
   /** @deprecated Import it from `@grp/dfs/protocol`. */
   RequestMachine,
   /** @deprecated Import it from `@grp/dfs/protocol`. */

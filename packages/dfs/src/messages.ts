@@ -1,5 +1,6 @@
 // The requests and replies of the metadata service. Each "shape" below defines both a TypeScript type and its Protocol
-// Buffers encoding. The numbers are field numbers, and must match proto/grp/dfs/v1/service.proto.
+// Buffers encoding. The numbers are field numbers, which must never be changed or reused. A reader skips unknown
+// fields, but refuses a request or reply of an unknown kind. A `hex` field, such as a blob id, is raw bytes on the wire.
 //
 // A put sends `open-put` to learn where its content should go, sends the content to those file servers, and then sends
 // their acknowledgements in `commit-put`. A get sends `lookup`, and reads from a server in the reply. A file server
@@ -56,7 +57,7 @@ export interface Conditions {
 
 /**
  * The state of a bucket as an S3 server last saw it. A write with this condition succeeds only if the bucket is still
- * in that state. Leaders up to 0.5.0 ignore the condition.
+ * in that state.
  */
 export interface BucketCondition {
   readonly name: string;
@@ -149,7 +150,7 @@ export const requestShape = union({
       ifBucket: optional(nested(20, bucketShape)),
       /**
        * A log position from before the first attempt at this write. If the log may have forgotten request ids since
-       * then, the leader cannot recognize a retry, and replies `too-old`. Leaders up to 0.7.0 ignore this field.
+       * then, the leader cannot recognize a retry, and replies `too-old`.
        */
       since: optional(uint(21)),
     }),
@@ -171,7 +172,7 @@ export const requestShape = union({
       name: text(1),
       version: optional(uint(2)),
       inlineMax: optional(uint(3)),
-      /** True if the client can read a file that is stored in parts. Otherwise, the lookup of such a file fails. */
+      /** Always send true. Otherwise, a node of release 0.9.0 refuses the lookup of a file that is stored in parts. */
       readsParts: optional(bool(4)),
     }),
   ],
@@ -213,10 +214,7 @@ export const requestShape = union({
     message({
       node: optional(text(1)),
       intent: optional(text(2)),
-      /**
-       * Asks instead which replicas of these blobs are corrupt. The reply is `corrupt-listed`. Masters up to 0.5.0
-       * ignore this field.
-       */
+      /** Asks instead which replicas of these blobs are corrupt. The reply is `corrupt-listed`. */
       corruptOf: optional(nested(3, blobIds)),
     }),
   ],
@@ -258,9 +256,8 @@ export const requestShape = union({
       node: text(1),
       incarnation: uint(2),
       freeBytes: uint(3),
-      /** True if the server stores the small files that arrive inside log entries. Older releases do not. */
+      /** This field and `keepsDetails` are always true. Only a leader of release 0.9.0 reads them. */
       storesInline: optional(bool(4)),
-      /** True if the server's replica of the metadata keeps attributes and parts. Older releases do not. */
       keepsDetails: optional(bool(5)),
       /** True if the server is being retired, so the master must move its replicas to other servers. */
       isRetiring: optional(bool(6)),
@@ -303,7 +300,7 @@ export const requestShape = union({
       attributes: text(3),
       /**
        * The request succeeds only if the version still has these attributes. An empty string means that it must have
-       * none. Leaders up to 0.5.0 ignore this field and `requestId`.
+       * none.
        */
       ifAttributes: optional(text(4)),
       /** A repeated request with the same id gets `conflict`. */
@@ -500,7 +497,7 @@ export const replyShape = union({
    * - `copies` counts the replicas that were checked, and `damaged` those that are corrupt.
    * - `lostFiles` counts the server's data files that were removed or replaced from outside, and that it wrote again.
    * - `problem` says why the server could not read everything.
-   * - `unrepairable` lists the versions whose last replica is among the damaged ones.
+   * - `unrepairable` lists up to 20 versions whose last replica is among the damaged ones.
    */
   'copies-checked': [
     20,

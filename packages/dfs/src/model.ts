@@ -109,7 +109,7 @@ export interface ServerView {
    */
   readonly epoch: number;
   readonly servers: readonly FileServer[];
-  /** The replication factor for puts that specify none. Servers of older releases do not send it. */
+  /** The replication factor for puts that specify none. Only the reply to `servers` has it. */
   readonly replicasDefault?: number | undefined;
 }
 
@@ -125,16 +125,13 @@ export interface RepairStatus {
   readonly blobs: number;
   /** Blobs with fewer good replicas than their replication factor, or than the number of servers if that is lower. */
   readonly underReplicated: number;
-  /**
-   * Blobs with surplus replicas, not counting those that are being moved. Absent if there are none, or if the server is
-   * older than 0.4.0.
-   */
+  /** Blobs with surplus replicas, not counting those that are being moved. Absent if there are none. */
   readonly overReplicated?: number | undefined;
   /** Blobs without a good replica. They cannot be read until a holder returns, or a backup is restored. */
   readonly lost: number;
   /**
    * Blobs with a corrupt replica. This field, `misplaced`, `blocked` and `unrepairable` are absent if there are no such
-   * blobs, or if the server's release is 0.4.0 or older.
+   * blobs.
    */
   readonly corrupt?: number | undefined;
   /** Blobs with enough replicas, but in too few zones. */
@@ -144,8 +141,8 @@ export interface RepairStatus {
   /** Up to 20 of the lost blobs that have corrupt replicas. */
   readonly unrepairable?: { readonly blobs: readonly BlobId[] } | undefined;
   /**
-   * An estimate of how many replicas must still move until the servers are balanced. Absent if there are none, while
-   * the balancer waits for a repair, or if the server's release is 0.8.0 or older.
+   * An estimate of how many replicas must still move until the servers are balanced. Absent if there are none, or
+   * while the balancer waits for a repair.
    */
   readonly movesRemaining?: number | undefined;
   /** Copies in progress. This count and the next three include the balancer's moves. */

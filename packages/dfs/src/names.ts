@@ -3,6 +3,7 @@
 // There are two levels of validity. `nameProblem` accepts ordinary names, which are safe to use as relative paths.
 // `storedNameProblem` accepts everything that the store can contain, which also includes S3 objects with arbitrary
 // keys, and the store's internal files under `/s3/`. See docs/adr/0016-objects-are-files.md.
+import { fromUtf8 } from '@grp/core/wire';
 import { dfsError } from './errors.ts';
 
 /** The maximum length of a file name in bytes of UTF-8. S3 has the same limit for its keys. */
@@ -99,12 +100,8 @@ function throwIfInvalid(name: unknown, problem: string | undefined): void {
  * @throws GrpError DFS_NAME_INVALID if the bytes are not valid UTF-8, or the name is invalid
  */
 export function nameFromBytes(bytes: Uint8Array, isAny = false): string {
-  let name: string;
-  try {
-    name = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch (cause) {
-    throw dfsError('DFS_NAME_INVALID', { context: { problem: 'it is not valid UTF-8' }, cause });
-  }
+  const name = fromUtf8(bytes);
+  if (name === undefined) throw dfsError('DFS_NAME_INVALID', { context: { problem: 'it is not valid UTF-8' } });
   (isAny ? assertStoredName : assertName)(name);
   return name;
 }

@@ -21,23 +21,6 @@ export interface ReplicatedLog {
    * with a lease knows this without asking others. If the method is absent, every read uses a barrier.
    */
   isCurrent?(): boolean;
-  /**
-   * The log's format level, which says which features its entries may use, and so which releases can read it. For
-   * example, S3 objects and files with more than 1,000 versions need level 2. If `levels` is absent, the leader relies
-   * on the file servers' heartbeats instead, and refuses objects while a running server cannot keep them.
-   */
-  readonly levels?:
-    | {
-        readonly current: number;
-        /**
-         * Raises the level and resolves with undefined, if all servers can read the new level. Otherwise, `problem`
-         * names the servers that prevent it, and `isFinal` is true if one of them has an older release, so that a retry
-         * would not help.
-         * @throws GrpError as `propose`
-         */
-        raise(level: number): Promise<{ readonly problem: string; readonly isFinal: boolean } | undefined>;
-      }
-    | undefined;
   /** The address of the dfs port of the server that leads, if that is known. */
   leader(): string | undefined;
   /** True while this server leads. */

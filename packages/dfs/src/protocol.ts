@@ -29,7 +29,6 @@ export { keepsAll, safeRules, writeQuorumOf, type MetaRules } from './meta/recor
 export { replicationOf, type Replication } from './meta/replication.ts';
 export { assertStoredName, nameBytesMax, nameFromBytes, nameProblem, ownPrefix } from './names.ts';
 export { placeReplicas, type PlacementOptions } from './placement.ts';
-export { hasQuota, quotaLevel } from './service/levels.ts';
 export { RequestMachine, type RequestMachineOptions } from './service/request-machine.ts';
 export { MetaMachines, type MetaPorts } from './service/service.ts';
 export type { LogFailure, MasterRequest, RequestEffect, RequestInput } from './service/requests.ts';

@@ -39,7 +39,7 @@ function outcome(options: Partial<PutOptions>, meanwhile: (scene: Scene) => void
   const random = seededRandom(1);
   const free = () => new Map(isFull ? servers.map((id) => [id, 0]) : []);
   const config = serviceConfig.defaults;
-  const service = new RequestMachine({ meta: log.meta, config, random, free, storesInline: () => true });
+  const service = new RequestMachine({ meta: log.meta, config, random, free, hasHeartbeat: () => true });
   service.step([{ type: 'leadership', leading: true, serving: true, leader: 'h:1' }], now);
   const respond = (request: MetaRequest): MetaReply => {
     let [effect] = service.step([{ type: 'request', ticket: 1, request, wallMs: 5, isCurrent: true }], now);

@@ -105,7 +105,7 @@ function put(number: number, extra: Partial<Extract<MetaRequest, { kind: 'commit
 
 class Service {
   readonly log = new Log();
-  readonly storing = new Set(['n1', 'n2', 'n3']);
+  readonly heard = new Set(['n1', 'n2', 'n3']);
   readonly machine: RequestMachine;
 
   constructor(settings: Parameters<typeof serviceConfig.resolve>[0] = {}) {
@@ -115,7 +115,7 @@ class Service {
       config: serviceConfig.resolve(settings),
       random: seededRandom(1),
       free: () => new Map(),
-      storesInline: (server) => this.storing.has(server),
+      hasHeartbeat: (server) => this.heard.has(server),
     });
     this.lead(true);
   }
@@ -151,9 +151,9 @@ describe('the leader', () => {
     expect(service.log.meta.state.inline.get(blobId(1))).toEqual(content);
   });
 
-  test('wants the content at the servers first if one of them is of an older release', () => {
+  test('wants the content at the servers first if one of them has not sent it a heartbeat yet', () => {
     const service = new Service();
-    service.storing.delete('n2');
+    service.heard.delete('n2');
     expect(service.reply(put(1))).toMatchObject({ kind: 'stale-epoch', valid: [], view: { servers: [{}, {}, {}] } });
   });
 
@@ -315,7 +315,7 @@ describe('a client', () => {
       expect(machine.step([{ type: 'reply', call, reply }], 0).at(-1)).toMatchObject({ type: 'take', content });
       return machine.step([{ type: 'taken', isGood }], 0).at(-1);
     });
-    const request = { kind: 'lookup', name: 'a' };
+    const request = { kind: 'lookup', name: 'a', readsParts: true };
     expect(last).toEqual([{ type: 'closed' }, { type: 'request', call: expect.any(Number), request }]);
   });
 });

@@ -22,7 +22,7 @@ export class Master {
     const config = masterConfig.resolve({ rebalanceIntervalMs: 86_400_000, ...settings });
     this.machine = new MasterMachine({ meta: this.log.meta, config, service: { reserveBytes: 0 } });
     this.up(...Array.from({ length: servers }, (_, index) => index + 1));
-    this.give({ type: 'lead', leading: true, wallMs: 0 });
+    this.give({ type: 'lead', leading: true });
     for (let number = 1; number <= servers; number++) this.beat(number);
   }
 

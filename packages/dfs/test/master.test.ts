@@ -214,7 +214,7 @@ describe('reports', () => {
   test('count under the new names of all servers, while the log still counts the old ones', () => {
     const master = new Master(3);
     master.put(1, 1, 2, 3);
-    master.give({ type: 'lead', leading: false, wallMs: 0 }, { type: 'lead', leading: true, wallMs: 0 });
+    master.give({ type: 'lead', leading: false }, { type: 'lead', leading: true });
     master.up(4, 5, 6);
 
     for (const number of [4, 5, 6]) {
@@ -285,7 +285,7 @@ describe('reports', () => {
     const master = new Master(4);
     master.put(1, 1, 2, 3);
     const blobs = [{ ...held, blob: blobId(1) }];
-    master.give({ type: 'lead', leading: false, wallMs: 0 }, { type: 'lead', leading: true, wallMs: 0 });
+    master.give({ type: 'lead', leading: false }, { type: 'lead', leading: true });
     const report = { kind: 'hold-report', node: 'n4', incarnation: 4, asOf: 5, blobs } as const;
     for (const number of [1, 2, 4]) master.beat(number);
     master.ask(report);
@@ -320,7 +320,7 @@ describe('reports', () => {
     expect(master.ask(report)).toMatchObject({ kind: 'failed', code: 'DFS_META_NO_QUORUM' });
     const effects = master.machine.step([{ type: 'request', ticket: 7, request: report }], master.now);
     expect(effects.map(({ type }) => type)).toEqual(['propose']);
-    master.give({ type: 'lead', leading: false, wallMs: 0 });
+    master.give({ type: 'lead', leading: false });
     expect(master.of('reply').at(-1)).toEqual({ type: 'reply', ticket: 7, reply: { kind: 'not-leader' } });
   });
 
@@ -578,7 +578,7 @@ test('a server that joins takes its share', () => {
 
 test('a master that is no longer one does nothing more', () => {
   const master = new Master(4);
-  master.give({ type: 'lead', leading: false, wallMs: 0 });
+  master.give({ type: 'lead', leading: false });
   master.up(1, 2);
   expect(master.machine.nextDeadline()).toBeUndefined();
   master.wait(60_000);
@@ -685,7 +685,7 @@ describe('a removed file', () => {
     remove(master, 2, 100 * year);
     master.wait(100_000);
     remove(master, 3, 1);
-    master.give({ type: 'lead', leading: true, wallMs: 200 * year });
+    master.give({ type: 'lead', leading: true });
     master.wait(59_000);
     expect(purged(master)).toEqual([]);
     master.wait(13_000);

@@ -36,7 +36,7 @@ function leader() {
   overwrite(2 * requestsMax);
 
   const options = { meta: log.meta, config: serviceConfig.defaults, random: seededRandom(1), free: () => new Map() };
-  const service = new RequestMachine({ ...options, storesInline: () => true });
+  const service = new RequestMachine({ ...options, hasHeartbeat: () => true });
   const proposed: Extract<RequestEffect, { type: 'propose' }>[] = [];
   const replies: MetaReply[] = [];
   const step = (input: RequestInput): void => {

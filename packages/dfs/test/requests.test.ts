@@ -11,17 +11,14 @@ import { blobId, Log, sha256 } from './support.ts';
 class Service {
   readonly log = new Log();
   readonly machine: RequestMachine;
-  /** What each server has said about attributes. By default, all of them keep some. */
-  readonly keepsDetails = new Map<string, boolean | undefined>();
   running: readonly string[] = [];
   now = 0;
 
   constructor(settings: Parameters<typeof serviceConfig.resolve>[0] = {}) {
     this.log.join(4);
     const config = serviceConfig.resolve(settings);
-    const keepsDetails = (id: string) => (this.keepsDetails.has(id) ? this.keepsDetails.get(id) : true);
     const given = { meta: this.log.meta, config, random: seededRandom(1), free: () => new Map() };
-    this.machine = new RequestMachine({ ...given, keepsDetails, running: () => this.running });
+    this.machine = new RequestMachine({ ...given, running: () => this.running });
     this.give({ type: 'leadership', leading: true, serving: true, leader: 'h:1' });
   }
 
@@ -94,17 +91,6 @@ describe('commands', () => {
     expect(repliesOf(service.give(...asked))).toMatchObject([
       { kind: 'failed', code: 'DFS_BUSY', outcomeUnknown: false },
     ]);
-  });
-
-  test('with attributes wait for servers that are silent only until the store has some', () => {
-    const service = new Service();
-    const put = (number: number) => service.ask(number, { ...service.commit(number), attributes: 'x' } as MetaRequest);
-    service.keepsDetails.set('n3', undefined);
-    expect(repliesOf(service.give(put(1)))).toMatchObject([{ code: 'DFS_BUSY' }]);
-    service.log.put('b/a', 9, ['n1', 'n2'], { attributes: 'x' });
-    expect(repliesOf(service.apply(service.give(put(2))[0]))).toMatchObject([{ kind: 'committed' }]);
-    service.keepsDetails.set('n3', false);
-    expect(repliesOf(service.give(put(3)))).toMatchObject([{ code: 'DFS_REQUEST_INVALID' }]);
   });
 
   test('to remove what is not there get a response that says so', () => {

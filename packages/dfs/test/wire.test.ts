@@ -1,9 +1,6 @@
-import { fromBinary, toBinary } from '@bufbuild/protobuf';
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '@grp/sim';
 import { decodeReply, decodeRequest, encodeReply, encodeRequest, messageBytesMax } from '../src/codec.ts';
-import { EntrySchema, ResultsSchema, SnapshotSchema } from './gen/grp/dfs/v1/log_pb.ts';
-import { ReplySchema, RequestSchema } from './gen/grp/dfs/v1/service_pb.ts';
 import {
   decodeCommands,
   decodeResults,
@@ -14,9 +11,11 @@ import {
 } from '../src/meta/commands.ts';
 import type { MetaReply, MetaRequest } from '../src/messages.ts';
 import type { FileServer, Manifest } from '../src/model.ts';
+import golden from './golden/messages-v1.json' with { type: 'json' };
 import { blobId, joinOf, Log, putOf, sha256 } from './support.ts';
 
 const blob = blobId(0xabcdef);
+const content = Uint8Array.of(7);
 const ack = { node: 'n1', incarnation: 2 ** 40, epoch: 300 };
 const server: FileServer = {
   id: 'n1',
@@ -106,6 +105,41 @@ const requests: readonly MetaRequest[] = [
   { kind: 'rot-report', node: 'n1', incarnation: 1, blob },
   { kind: 'join', node: 'n1', life: 'l', address: 'h:1', zone: '', freeBytes: 5 },
   { kind: 'heartbeat', node: 'n1', incarnation: 1, freeBytes: 0 },
+  { kind: 'heartbeat', node: 'n1', incarnation: 1, freeBytes: 2, storesInline: true, keepsDetails: false },
+  {
+    kind: 'heartbeat',
+    node: 'n1',
+    incarnation: 1,
+    freeBytes: 2,
+    isRetiring: true,
+    isClosed: false,
+    corrupt: { blobs: [blob] },
+  },
+  { kind: 'join', node: 'n1', life: 'l', address: 'h:1', zone: 'z', freeBytes: 5 },
+  { kind: 'hold-report', node: 'n1', incarnation: 1, asOf: 2, through: blob, blobs: [] },
+  {
+    kind: 'commit-put',
+    name: 'a',
+    requestId: 'r',
+    blob,
+    epoch: 5,
+    bytes: 1,
+    sha256,
+    acks: [],
+    replicas: 2,
+    keep: 3,
+    ifAbsent: true,
+    content,
+    restoredVersion: 4,
+    since: 6,
+  },
+  { kind: 'remove', name: 'x', requestId: 'q', ifVersion: 1, restoredVersion: 2, since: 3 },
+  { kind: 'lookup', name: 'x', inlineMax: 4, readsParts: true },
+  { kind: 'list', prefix: 'a', limit: 10 },
+  { kind: 'versions', name: 'x', limit: 1, before: 2 },
+  { kind: 'repair-status', node: 'n1', intent: 'stop' },
+  { kind: 'advance', position: 1 },
+  { kind: 'keep-all', reader: blob, epoch: 1 },
 ];
 
 const status = {
@@ -155,6 +189,28 @@ const replies: readonly MetaReply[] = [
   { kind: 'joined', incarnation: 8 },
   { kind: 'expelled' },
   { kind: 'alive', epoch: 77 },
+  { kind: 'alive', epoch: 77, retiring: { ids: ['n1'] } },
+  { kind: 'committed', version: 5, holders: [], serversChangedAt: 3, position: 6 },
+  { kind: 'conflict', version: 1, deleted: true, position: 2 },
+  { kind: 'tombstoned', forgottenTo: 1 },
+  { kind: 'found', manifest: { ...manifest, name: 'a' }, holders: [], content },
+  { kind: 'not-found', position: 2 },
+  { kind: 'servers-listed', view: { ...view, replicasDefault: 3 } },
+  { kind: 'too-old', position: 1 },
+  {
+    kind: 'repair-status-reply',
+    status: { ...status, overReplicated: 12, corrupt: 13, misplaced: 14, blocked: 15, unrepairable: { blobs: [blob] } },
+    departure: {
+      versions: 1,
+      lastCopies: 2,
+      bytes: 3,
+      names: ['a'],
+      waitMs: 4,
+      serversMissing: 5,
+      isClosed: true,
+      corrupt: 6,
+    },
+  },
 ];
 
 const commands: readonly Command[] = [
@@ -172,6 +228,9 @@ const commands: readonly Command[] = [
   { kind: 'forget-server', node: 'n1' },
   { kind: 'set-replicas', replicas: 3, blobs: ['01'.repeat(16)] },
   { kind: 'annotate', name: 'a', version: 9, attributes: 'x' },
+  putOf({ acks: [], ifVersion: 1, content, author: 'Ann', restoredVersion: 2 }),
+  { kind: 'remove', name: 'a', requestId: 'r', at: 1, restoredVersion: 2 },
+  { kind: 'advance', position: 1 },
 ];
 
 const results: readonly Result[] = [
@@ -184,39 +243,38 @@ const results: readonly Result[] = [
   { kind: 'done' },
 ];
 
-const strict = { readUnknownFields: false } as const;
+const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
-describe('what is written is read again, and is what the schema in proto/ says', () => {
-  test.each(requests.map((request) => [request.kind, request] as const))('request %s', (_, request) => {
+// The samples use every field of every message. For a new field, append a sample and its bytes, and change no others.
+describe('what is written is read again, and keeps its bytes', () => {
+  test.each(requests.map((request, at) => [request.kind, request, at] as const))('request %s', (_, request, at) => {
     const bytes = encodeRequest(request);
     expect(decodeRequest(bytes)).toEqual(request);
-    expect(toBinary(RequestSchema, fromBinary(RequestSchema, bytes, strict))).toEqual(bytes);
+    expect(hex(bytes)).toBe(golden.requests[at]);
   });
 
-  test.each(replies.map((reply) => [reply.kind, reply] as const))('reply %s', (_, reply) => {
+  test.each(replies.map((reply, at) => [reply.kind, reply, at] as const))('reply %s', (_, reply, at) => {
     const bytes = encodeReply(reply);
     expect(decodeReply(bytes)).toEqual(reply);
-    expect(toBinary(ReplySchema, fromBinary(ReplySchema, bytes, strict))).toEqual(bytes);
+    expect(hex(bytes)).toBe(golden.replies[at]);
   });
 
   test('log entries and their results', () => {
-    const bytes = encodeCommands(commands);
-    expect(decodeCommands(bytes)).toEqual(commands);
-    expect(toBinary(EntrySchema, fromBinary(EntrySchema, bytes, strict))).toEqual(bytes);
-    const result = encodeResults(results);
-    expect(decodeResults(result)).toEqual(results);
-    expect(toBinary(ResultsSchema, fromBinary(ResultsSchema, result, strict))).toEqual(result);
+    expect(decodeCommands(encodeCommands(commands))).toEqual(commands);
+    expect(commands.map((command) => hex(encodeCommands([command])))).toEqual(golden.commands);
+    expect(decodeResults(encodeResults(results))).toEqual(results);
+    expect(results.map((result) => hex(encodeResults([result])))).toEqual(golden.results);
   });
 
   test('snapshots', () => {
     const log = new Log();
     log.join(4);
-    for (let number = 1; number < 30; number++) log.put(`f${number % 4}`, number, ['n1', 'n2', 'n3', 'n4']);
-    log.put('b/k', 40, ['n1', 'n2'], { attributes: 'x', parts: { prefix: '/s3/part/7/', bytes: 9 } });
+    for (let number = 1; number < 10; number++) log.put(`f${number % 3}`, number, ['n1', 'n2', 'n3', 'n4']);
+    log.put('b/k', 40, ['n1', 'n2'], { author: 'Ann', attributes: 'x', parts: { prefix: '/s3/part/7/', bytes: 9 } });
+    log.do({ kind: 'remove', name: 'f2', requestId: 'conflict', ifVersion: 1, at: 2 });
     log.do({ kind: 'remove', name: 'f1', requestId: 'x', at: 2 }, { kind: 'tombstone', blob, holders: ['n3'] });
-    log.do({ kind: 'drop-holder', blob: blobId(29), node: 'n1', incarnation: 1, onlyExcess: false, asOf: 0 });
-    const bytes = log.meta.snapshot();
-    expect(toBinary(SnapshotSchema, fromBinary(SnapshotSchema, bytes, strict))).toEqual(bytes);
+    log.do({ kind: 'drop-holder', blob: blobId(9), node: 'n1', incarnation: 1, onlyExcess: false, asOf: 0 });
+    expect(hex(log.meta.snapshot())).toBe(golden.snapshot);
   });
 });
 

@@ -120,8 +120,8 @@ interface SecretKey extends AccessKey {
 /** The stored form of an access key. */
 interface KeyRecord extends Omit<SecretKey, 'id' | keyof KeyLimits> {
   /**
-   * The limits of a restricted key, and its real secret. The outer `secret` is then a random decoy, so that a server of
-   * an older release, which would ignore the limits, rejects the key instead of giving it full rights.
+   * The limits of a restricted key, and its real secret. The outer `secret` is then a random decoy, so that a reader
+   * that overlooks the limits rejects the key instead of giving it full rights.
    */
   readonly limited?: KeyLimits & { readonly secret: string };
 }
@@ -310,8 +310,8 @@ export class Access {
       checkValue('changeBucket', 'owner', changed.owner, is.string);
       try {
         // Skip a write that changes nothing, unless versioning is suspended. When grp's file store writes the record of
-        // such a bucket, it adds the position in its log at which the suspension began. A record from an older release
-        // lacks that position until it is written again.
+        // such a bucket, it adds the position in its log at which the suspension began. A stored record may
+        // lack that position until it is written again.
         const isSame = changed.versioning !== 'Suspended' && JSON.stringify(changed) === file.attributes;
         if (isSame) this.#rememberChange(file.name, file.version);
         else await this.#write(file.name, changed, file.version);

@@ -62,7 +62,7 @@ interface Stored {
   readonly t?: ObjectInfo['contentType'];
   readonly h?: ObjectInfo['headers'];
   readonly m?: ObjectInfo['metadata'];
-  /** Older releases stored the tags as an object, which does not preserve their order. */
+  /** Stored attributes may also have the tags as an object, which does not preserve their order. */
   readonly g?: Tags | Readonly<Record<string, string>>;
   readonly c?: readonly [algorithm: ChecksumAlgorithm, value: string, composite?: 1];
   readonly v?: 1;

@@ -1,6 +1,6 @@
 // Run-time checks for the arguments of the public API, mainly `S3Server` and `Access`. They matter most for buckets,
 // because an invalid setting would be stored and would then make later requests to that bucket fail.
-import { is, required, secret } from '@grp/core/edge';
+import { is, required } from '@grp/core/edge';
 import { cannedAcls } from './attributes.ts';
 
 export const isClock = is.objectWith('wallMs');
@@ -19,10 +19,7 @@ export const isVersion = is.such(
   (value) => typeof (value as { readonly version?: unknown } | null | undefined)?.version === 'number',
 );
 
-/**
- * `secret` makes a misspelling of these options an error. Ignoring it would create a key without the intended limit.
- */
-export const limitChecks = { readOnly: secret(is.boolean), createsBuckets: secret(is.boolean) };
+export const limitChecks = { readOnly: is.boolean, createsBuckets: is.boolean };
 
 const texts = is.listOf(is.string);
 

@@ -348,7 +348,7 @@ async function joinParts(
     // The object will consist of every file under the prefix, so delete the parts that the client has not listed.
     for (const part of stored) if (!chosen.has(part)) await discardPart(s3, upload, part.name);
     // The object's own content is only a digest of its parts' hashes. Its `sha256` thus stands for the whole object,
-    // which helps people who compare files, and older releases that know nothing of parts.
+    // which helps people who compare files.
     const content = createHash('sha256')
       .update(parts.map(({ sha256 }) => sha256).join(''))
       .digest();

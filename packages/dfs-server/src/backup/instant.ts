@@ -57,10 +57,9 @@ export interface Instant {
  * The hold must be in place before the instant is chosen. Any deletion that a server carried out without the hold was
  * then ordered before the instant, so the instant does not rely on that replica. If this node dies, it stops renewing
  * the hold, and the servers release it after `keptMs`.
- * @returns undefined if some content is only on servers whose release does not support holds
  * @throws GrpError DFS_BUSY, and the errors of `readCurrent`
  */
-export async function holdInstant(part: DfsPart, clock: Clock, backupEnded: AbortSignal): Promise<Instant | undefined> {
+export async function holdInstant(part: DfsPart, clock: Clock, backupEnded: AbortSignal): Promise<Instant> {
   const { group, meta } = part;
   /** Identifies this backup's hold to the servers. */
   const reader = randomBytes(16).toString('hex');
@@ -86,23 +85,13 @@ export async function holdInstant(part: DfsPart, clock: Clock, backupEnded: Abor
   await readCurrent(group, clock, () => undefined);
   // The instant's position is not known yet, so hold the blobs of every position.
   const replies = await notifyServers(Number.MAX_SAFE_INTEGER);
-  const refuses = (id: string, code: string): boolean => {
-    const reply = replies.get(id);
-    return reply?.kind === 'failed' && reply.code === code;
-  };
-  // A release without holds rejects `keep-all` as invalid. That matters only if no other server with the same blobs
-  // (one of their `holders`) has accepted it.
-  const cannotHold = (holders: readonly string[]): boolean =>
-    holders.some((id) => refuses(id, 'DFS_REQUEST_INVALID')) && !holders.some((id) => replies.get(id)?.kind === 'done');
 
   let instant: Instant | undefined;
   try {
-    if ([...replies.keys()].some((id) => refuses(id, 'DFS_BUSY'))) {
+    if ([...replies.values()].some((reply) => reply?.kind === 'failed' && reply.code === 'DFS_BUSY')) {
       throw dfsError('DFS_BUSY', { hint: 'Too many backups are running. Try again when one has ended.' });
     }
-    instant = await readCurrent(group, clock, () =>
-      meta.state.blobs.groups().some(({ holders }) => cannotHold(holders)) ? undefined : capture(meta, clock),
-    );
+    instant = await readCurrent(group, clock, () => capture(meta, clock));
     return instant;
   } finally {
     // Narrow the hold, or release it if there is no instant. Blobs written from now on can then be freed as usual, so a

@@ -51,10 +51,7 @@ export function lookUpNames({ state }: DfsMeta, names: readonly string[]): Resto
 const positionsPerMs = 100;
 /** A backup's age is clamped to between a minute and ten years, in case a clock is wrong. */
 const [ageMsMin, ageMsMax] = [60_000, 315_360_000_000];
-/**
- * How long `advance` retries. The leader may first have to raise the log's format level, which determines the features
- * that the log may use, and for that it must hear from every server.
- */
+/** How long `advance` retries. */
 const advanceTimeoutMs = 10_000;
 const retryMs = 200;
 
@@ -83,22 +80,16 @@ export async function advance(part: DfsPart, clock: Clock, backup: BackupPoint) 
   const { group, meta, client } = part;
   const currentPosition = await readCurrent(group, clock, () => meta.state.position);
   // A store that has files and has reached the backup's position may be the one that the backup came from. It does not
-  // need to jump, so the request serves only to raise the format level.
-  const isNew = currentPosition < backup.position || meta.state.files.size === 0;
-  const position = isNew ? positionAfter(backup, clock.wallMs()) : currentPosition + 1;
+  // need to jump.
+  if (currentPosition >= backup.position && meta.state.files.size > 0) return { position: currentPosition };
 
+  const position = positionAfter(backup, clock.wallMs());
   for (const deadline = clock.now() + advanceTimeoutMs; ; await sleep(clock, retryMs)) {
     const reply = await client.request({ kind: 'advance', position });
     if (reply?.kind === 'done') return { position: position - 1 };
-    const refusal = reply?.kind === 'failed' ? reply : undefined;
-    if (refusal?.code === 'DFS_REQUEST_INVALID') return { position: 0, problem: refusal.message };
-    if (clock.now() < deadline && part.hasStarted) continue;
-
-    // DFS_BUSY means that an unresponsive server keeps the format level from rising. If the store is already in use,
-    // fall back to new version numbers, so that the outage does not block the restore of a file. For a new store, fail
-    // instead, because it would lose all of the original numbers for good.
-    if (refusal?.code === 'DFS_BUSY' && !isNew) return { position: 0, problem: refusal.message };
-    throw unansweredError(reply, advanceTimeoutMs);
+    if (reply?.kind === 'failed' && reply.code === 'DFS_REQUEST_INVALID')
+      return { position: 0, problem: reply.message };
+    if (clock.now() >= deadline || !part.hasStarted) throw unansweredError(reply, advanceTimeoutMs);
   }
 }
 

@@ -4,7 +4,6 @@
 import { PassThrough } from 'node:stream';
 import { causeText, type Clock, type Logger } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
-import { dfsError } from '@grp/dfs/portable';
 import { asDocument, type HttpReply } from '@grp/host';
 import { inQuery, servePerRequest } from '@grp/host/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
@@ -40,11 +39,6 @@ export function backupRoutes(app: FastifyInstance, { part, transfers, config, cl
   app.get('/v1/dfs/backup', download, async (_request, reply) => {
     const signal = endOf(reply);
     const instant = await holdInstant(part, clock, signal);
-    if (instant === undefined) {
-      const problem = 'some files are only on servers of an older release, which cannot hold them for a backup';
-      throw dfsError('DFS_REQUEST_INVALID', { context: { problem }, hint: 'Upgrade them, or use "grp dfs backup".' });
-    }
-
     const body = new PassThrough();
     writeBackup({ part, instant, clock, signal, stallMs: config.backupStallMs }, body).catch((cause: unknown) => {
       if (!signal.aborted) logger.log('warn', 'dfs.backup-failed', { problem: causeText(cause) });

@@ -16,7 +16,7 @@ import { assertStoredName, replicationOf, writeQuorumOf } from '@grp/dfs/protoco
 import { asDocument } from '@grp/host';
 import { isoTime } from '@grp/host/api';
 import { copiedAttributes } from '@grp/s3/internal';
-import { asked, readCurrent, throwIfFinal } from '../asked.ts';
+import { asked, readCurrent } from '../asked.ts';
 import type { DfsPart } from '../dfs-part.ts';
 import { goneVersions, type GoneVersion } from '../replicas/gone.ts';
 import { replicaStates } from '../replicas/replica-states.ts';
@@ -56,9 +56,8 @@ export interface Checked extends CheckResult {
  * Why a check was not started on a server:
  * - `down`: the server is not running, as far as this node knows.
  * - `silent`: it did not respond.
- * - `older`: it, or the node that received the HTTP request, runs a release that does not support forwarded checks.
  */
-type NotAsked = 'down' | 'silent' | 'older';
+type NotAsked = 'down' | 'silent';
 
 type CheckProgress =
   | { readonly state: 'not-started'; readonly problem: NotAsked }
@@ -183,8 +182,7 @@ export class DfsRequests {
    */
   async stat({ name, verify = false, ...options }: QueryOptions & Named & { readonly verify?: boolean }) {
     assertName(name);
-    // The "manifest" is the metadata's record of the version. Without `readsParts`, the lookup of a version in parts
-    // would fail.
+    // The "manifest" is the metadata's record of the version.
     const [{ manifest }, { versions }] = await Promise.all([
       this.#ask({ kind: 'lookup', name, readsParts: true }, 'found', options),
       this.#ask({ kind: 'versions', name, limit: versionsMax }, 'versions-listed', options),
@@ -303,16 +301,7 @@ export class DfsRequests {
 
   /** Changes the replication factor of one page of versions. */
   async setrep({ replicas, prefix = '', lower = false, after, afterVersion, signal }: SetrepInput) {
-    const ask: Ask = async (request, kind) => {
-      // `set-replicas` works only if all servers support its format level (the set of features that the log may use).
-      // A server of an older release would refuse it without saying why. So try this node's own service first, which
-      // checks the level and gives a clear error.
-      const localReply = request.kind === 'set-replicas' ? await this.#part.service.answer(request) : undefined;
-      throwIfFinal(localReply);
-      return localReply?.kind === kind
-        ? (localReply as Extract<MetaReply, { kind: typeof kind }>)
-        : this.#ask(request, kind, { signal });
-    };
+    const ask: Ask = (request, kind) => this.#ask(request, kind, { signal });
     const page = await setReplicas(ask, { replicas, prefix, lower, after, afterVersion });
     return asDocument('dfs.setrep-page', page);
   }
@@ -362,7 +351,7 @@ export function putDocument({ name, version, bytes, sha256, replicas }: PutFileR
 /** Interprets the reply to `check-copies`. Here, `done` means that the check was accepted and is still running. */
 function checkProgressOf(reply: MetaReply | undefined): CheckProgress {
   if (reply?.kind === 'done') return { state: 'running' };
-  if (reply?.kind !== 'copies-checked') return { state: 'not-started', problem: 'older' };
+  if (reply?.kind !== 'copies-checked') return { state: 'not-started', problem: 'silent' };
 
   const { copies, damaged, lostFiles, problem, unrepairable } = reply;
   const result = { copies, damaged, lostFiles, ...defined({ problem, unrepairable: unrepairable?.versions }) };

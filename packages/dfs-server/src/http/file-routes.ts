@@ -42,7 +42,7 @@ import { putDocument } from './dfs-requests.ts';
 import { isGone } from '../replicas/gone.ts';
 import { evaluate, hasConditions, isRangeWanted, parseRange } from './http-conditions.ts';
 import { fileQuery, goneHint } from './routes.ts';
-import { bucketNameOf, parseDetails, wholeFactsOf } from '../version-facts.ts';
+import { bucketNameOf, parseDetails } from '../version-facts.ts';
 
 /**
  * The lowest accepted upload rate, averaged over `transferStallMs`. Even the slowest mobile networks are ten times as
@@ -340,8 +340,8 @@ function detailsOf({
 async function removeFile(ask: FileRequest<'delete'>): Promise<object> {
   const { part, request, name, timeout } = ask;
   // A restore sends `grp-keeps-all` for a file that keeps all its versions. Such a file is not purged after its
-  // removal, so its marker can keep the time from the backup. Any other marker gets the current time, because a leader
-  // of release 0.1.0 would purge a file with an old marker before its later versions are restored.
+  // removal, so its marker can keep the time from the backup. Any other marker gets the current time, so that the file is
+  // not purged before its later versions are restored.
   const { attributes, at } = detailsOf(ask);
   const isKept = ask.takesObjects && headerOf(request, 'grp-keeps-all') === 'true';
   const marker = isKept ? { attributes, at, keep: keepsAll } : {};
@@ -422,7 +422,6 @@ async function getFile(ask: FileRequest<'get'>): Promise<unknown> {
       reply.headers(validatorHeaders(manifest));
       return reply.code(304).send();
     }
-    if (manifest.parts !== undefined && clientVerifies && !ask.takesObjects) throw partsError(name);
     await refuseGone(ask, known);
 
     // Start the read. Passing `known` saves a second lookup, and `found` resolves once content is available.
@@ -446,7 +445,6 @@ async function getFile(ask: FileRequest<'get'>): Promise<unknown> {
 
     // Content is available, so start the response.
     timeout.end();
-    if (ask.takesObjects && headerOf(request, 'grp-facts') === 'true') await addFacts(ask, manifest);
     setContentHeaders(reply, manifest, range);
     if (source !== part) reply.header('grp-local', 'true');
     return reply.send(stream);
@@ -469,20 +467,6 @@ async function refuseGone(
   if (!hasNoCopy || blob === undefined || request.query.local === true || !(await isGone(part, blob, clock))) return;
   const problem = 'its content is gone: all file servers run, and none has it';
   throw dfsError('DFS_UNREADABLE', { context: { name, version, problem }, hint: goneHint });
-}
-
-/** The longest `grp-facts` header that is sent. A Node.js client accepts only 16 KiB of headers in total. */
-const factsLengthMax = 15_000;
-
-/**
- * Adds the header `grp-facts`, which describes the version in JSON. A backup that downloads files one by one normally
- * takes that description from the "inventory", a list of all versions (inventory.ts). It needs the header if the
- * version that it downloads is newer than its inventory.
- */
-async function addFacts({ part, name, reply }: FileRequest<'get'>, manifest: Manifest): Promise<void> {
-  const bucket = await part.access.bucket(bucketNameOf(name)).catch(() => undefined);
-  const facts = encodeURIComponent(JSON.stringify(wholeFactsOf(manifest, bucket, part.meta)));
-  if (facts.length <= factsLengthMax) reply.header('grp-facts', facts);
 }
 
 /** Returns the file's newest version, or undefined if the file does not exist. */
@@ -533,15 +517,6 @@ async function missingVersion(ask: FileRequest<'get'>, version: number): Promise
   const kept = `${reply?.versions.length === versionsNamedMax ? '…, ' : ''}${numbers.toReversed().join(', ')}`;
   const hint = `The store has these versions of the file, oldest first: ${kept}. All files share one counter, so the numbers have gaps.`;
   return dfsError('DFS_NOT_FOUND', { context: { name, version }, hint });
-}
-
-/**
- * The error for a `grp` command of an older release that downloads an object in parts. Such a command compares every
- * download with its SHA-256, which the object does not have.
- */
-function partsError(name: string): GrpError {
-  const problem = 'it was stored in parts, so it has no SHA-256 with which this client can compare it';
-  return dfsError('DFS_REQUEST_INVALID', { context: { name, problem }, hint: 'Use the command grp of this release.' });
 }
 
 /**

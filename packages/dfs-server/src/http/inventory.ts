@@ -1,6 +1,5 @@
 // `GET /v1/dfs/inventory` lists all versions of all files. The list is a consistent snapshot that includes every
-// change committed before the request. The fallback backup in cli/src/commands/dfs/backup-by-copies.ts uses it to
-// download the versions one by one.
+// change committed before the request.
 //
 // A store can have millions of versions, so the response is streamed as newline-delimited JSON. The first line has the
 // totals, and each further line describes one file: `{"name":…,"keep":…,"versions":[…]}`. A client that

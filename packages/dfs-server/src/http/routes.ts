@@ -6,8 +6,7 @@
 //
 // In a declaration, `args` are the command's positional arguments and `flags` its options. Each is declared with its
 // help text, as in `whole(help, min, max)` for an integer. If that text is empty, the parameter exists only in HTTP.
-// `right` is the weakest right that a token needs, by default all rights. `ignoresUnknown` accepts the unknown
-// parameters that clients of earlier releases may send.
+// `right` is the weakest right that a token needs, by default all rights.
 //
 // The second half of the file builds the report of `grp dfs repair`. It distinguishes three kinds of trouble. A version
 // is "lost" if the repair knows of no good replica, which may just mean that a server is down. It is "gone" if all
@@ -58,7 +57,6 @@ function unmatchedText(prefix: string): string {
 export const dfsApi = {
   ls: get('/v1/dfs/ls', {
     right: 'read',
-    aliases: ['/v1/dfs/list', '/v1/dfs/files'],
     summary: 'List files and the nodes that store them',
     description: 'Lists the files whose names start with PREFIX, in alphabetical order.',
     examples: {
@@ -171,7 +169,6 @@ Removing a file also creates a version. To download several versions, run: grp d
     summary: 'Show the state of the repair',
     right: 'read',
     flags: { local: toggle('') },
-    ignoresUnknown: true,
     answer: (dfs: DfsRequests, input, { signal }) => dfs.repair({ ...input, signal }),
   }),
   checkAll: post('/v1/dfs/repair', {
@@ -180,7 +177,6 @@ Removing a file also creates a version. To download several versions, run: grp d
       everywhere: toggle('also ask all other file servers'),
       check: optional(text('an id of your choice; repeat the request with it to get the results', 64, 'ID')),
     },
-    ignoresUnknown: true,
     answer: (dfs: DfsRequests, input) => dfs.checkAll(input),
   }),
   setrep: post('/v1/dfs/setrep', {
@@ -197,6 +193,9 @@ Removing a file also creates a version. To download several versions, run: grp d
   }),
 };
 
+/** The same listing as `ls`, at the path that the web page and the console use. */
+export const filesRoute: typeof dfsApi.ls = { ...dfsApi.ls, path: '/v1/dfs/files' };
+
 const ordinalSuffixes: Readonly<Record<string, string>> = { one: 'st', two: 'nd', few: 'rd' };
 
 /** Formats a number as an English ordinal, such as `1st`, `2nd` or `11th`. */
@@ -204,12 +203,9 @@ export function ordinal(number: number): string {
   return `${number}${ordinalSuffixes[new Intl.PluralRules('en', { type: 'ordinal' }).select(number)] ?? 'th'}`;
 }
 
-/** Why a check, in which a file server reads all its replicas to find corrupt ones, was not started on a server. */
-const notAskedTexts = {
-  down: 'it is down',
-  silent: 'it does not respond',
-  older: 'a node has an older release. Run "grp dfs repair" on that host',
-};
+function notAskedLine({ node, problem }: NonNullable<CheckReach['notAsked']>[number]): string {
+  return `NOT checked: ${sanitizeText(node)}, because it ${problem === 'down' ? 'is down' : 'does not respond'}.`;
+}
 
 /**
  * Formats one server's result of a check. `copies` counts the replicas that it has read. `lostFiles` counts the
@@ -232,7 +228,7 @@ function checkProgressLines({ checking, notAsked = [], checked = [] }: Partial<C
     ...(running.length === 0
       ? []
       : [`Now reading their replicas: ${running.map((node) => sanitizeText(node)).join(', ')}.`]),
-    ...notAsked.map(({ node, problem }) => `NOT checked: ${sanitizeText(node)}, because ${notAskedTexts[problem]}.`),
+    ...notAsked.map(notAskedLine),
     ...(notAsked.some(({ problem }) => problem === 'down')
       ? ['If such a node is retired or lost, "grp node forget NAME" takes it off this list.']
       : []),

@@ -11,7 +11,7 @@ import { readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { causeText, type Logger } from '@grp/core';
 import type { BlobStore } from '@grp/dfs/node';
-import { writeAtomically } from '@grp/host/internal';
+import { replaceFile } from '@grp/storage/internal';
 
 /** The size limit of the list. A new master learns of any further replicas when a scrub or a read finds them again. */
 const replicasMax = 1_000;
@@ -88,7 +88,7 @@ export class CorruptReplicas {
   async #save(text: string): Promise<void> {
     const { file, logger } = this.#options;
     this.#saved = text;
-    await (text === '' ? rm(file, { force: true }) : writeAtomically(file, text)).catch((cause: unknown) =>
+    await (text === '' ? rm(file, { force: true }) : replaceFile(file, text)).catch((cause: unknown) =>
       logger.log('warn', 'dfs.corrupt-not-saved', { file, problem: causeText(cause) }),
     );
     this.saving = undefined;

@@ -86,8 +86,7 @@ export async function goneVersions(
  * A version must not be named while an intact replica exists. Even if the metadata lists this server as the only
  * holder, another one may have just returned, so all other servers are asked.
  * @param found `blobs` are the corrupt replicas on the server `node`. `lost` are the blobs that have only corrupt
- * replicas, according to the master. Masters up to 0.4.0 do not report those. They drop all corrupt replicas but one
- * instead, which leaves a single holder.
+ * replicas, according to the master.
  */
 export async function unrepairableVersions(
   store: Store,

@@ -57,15 +57,12 @@ export async function replicaStates(
   return { replicas, replicasLive: Math.min(...liveCounts.values()) };
 }
 
-/**
- * Asks the master which replicas of these blobs are corrupt, and returns them as strings of the form `BLOB NODE`.
- * Masters up to release 0.5.0 report none.
- */
+/** Asks the master which replicas of these blobs are corrupt, and returns them as strings of the form `BLOB NODE`. */
 async function findCorrupt({ client }: DfsPart, all: readonly StoredBlob[], signal: AbortSignal) {
   const corrupt = new Set<string>();
   for (let from = 0; from < all.length; from += blobsPerRequest) {
     const blobs = all.slice(from, from + blobsPerRequest).map(({ blob }) => blob);
-    const reply = await client.request({ kind: 'repair-status', corruptOf: { blobs } }, signal);
+    const reply = await client.request({ kind: 'repair-status', corruptOf: { blobs } }, { signal });
     if (reply?.kind === 'corrupt-listed') for (const { blob, node } of reply.replicas) corrupt.add(`${blob} ${node}`);
   }
   return corrupt;

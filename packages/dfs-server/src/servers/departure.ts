@@ -16,15 +16,11 @@ import type { Forgetting, Obstacle, RetireProgress } from '@grp/host/internal';
 type Client = Pick<DfsClient, 'request'>;
 
 const silentLeader = 'the leader of the file store does not respond';
-const olderLeader = 'the leader of the file store has an older release, which cannot say where replicas are missing';
 
-/**
- * Asks the master what would happen if `node` left. Returns `older` if the master's release does not support the
- * question, and undefined if no master has answered.
- */
-async function askMaster(client: Client, node: string, intent: Intent): Promise<Departure | 'older' | undefined> {
+/** Asks the master what would happen if `node` left. Returns undefined if no master has answered. */
+async function askMaster(client: Client, node: string, intent: Intent): Promise<Departure | undefined> {
   const reply = await client.request({ kind: 'repair-status', node, intent });
-  return reply?.kind === 'repair-status-reply' ? (reply.departure ?? 'older') : undefined;
+  return reply?.kind === 'repair-status-reply' ? reply.departure : undefined;
 }
 
 function namesText(names: readonly string[]): string {
@@ -46,7 +42,6 @@ export async function obstaclesTo(
 ): Promise<readonly Obstacle[]> {
   const departure = await askMaster(client, name, intent);
   if (departure === undefined) return [{ reason: silentLeader, isUnknown: true }];
-  if (departure === 'older') return [{ reason: olderLeader, isUnknown: true }];
   const { versions, lastCopies, bytes, names, waitMs } = departure;
   if (versions === 0) return [];
   if (departure.corrupt !== undefined) return [{ reason: corruptText(departure) }];
@@ -91,7 +86,7 @@ export async function forgetReplaced(client: Client, meta: DfsMeta, members: rea
   const nodes = new Set(members);
   const replaced = [...meta.state.servers.values()].filter(({ id, up }) => !up && !nodes.has(id));
   for (const { id } of replaced.toSorted((a, b) => a.incarnation - b.incarnation).slice(0, -replacedMax)) {
-    // The leader refuses while any server runs an older release. Give up, as the next node to join will try again.
+    // Give up after a failure, as the next node to join will try again.
     if ((await forget(client, meta, id)).obstacle !== undefined) return;
   }
 }
@@ -126,7 +121,6 @@ export async function retire(
   }
   const departure = await askMaster(client, name, 'retire');
   if (departure === undefined) return { ...unconfirmed(), obstacle: silentLeader };
-  if (departure === 'older') return { ...unconfirmed(), obstacle: olderLeader };
   const { versions, bytes, serversMissing, isClosed } = departure;
   // A retiring server gets no new content. So retire only while the other servers are enough for puts to succeed.
   registration.setRetiring(serversMissing === 0);

@@ -14,7 +14,7 @@ import { causeText, plural, type Cancel, type Clock, type Logger, type Millis } 
 import type { RepairStatus } from '@grp/dfs';
 import type { MissingCopies } from '@grp/dfs/protocol';
 import type { Unready } from '@grp/host';
-import { writeAtomically } from '@grp/host/internal';
+import { replaceFile } from '@grp/storage/internal';
 
 const checkIntervalMs: Millis = 100;
 /** The minimum time between two requests for the repair status. */
@@ -27,10 +27,7 @@ const lostTimeoutMs: Millis = 30_000;
 
 /** Writes the marker file. Call this before a server with an empty disk joins the store. */
 export function markNewDisk(file: string): Promise<void> {
-  return writeAtomically(
-    file,
-    'This node is not ready until the replicas of files that belong on its disk are there.\n',
-  );
+  return replaceFile(file, 'This node is not ready until the replicas of files that belong on its disk are there.\n');
 }
 
 interface NewDiskPorts {

@@ -50,7 +50,7 @@ export function fileApi() {
   };
   const raft = { status: () => ({ leader: state.leader }) };
   const source = { client, group: { serving: true, raft } };
-  // Of the other file servers, n2 works, n3 has an older release, n4 hangs, and n5 is down.
+  // Of the other file servers, n2 works, n3 refuses the request, n4 hangs, and n5 is down.
   const others = {
     meta: { state: { servers: new Map(['n1', 'n2', 'n3', 'n5'].map((id) => [id, {}])) } },
     peers: { up: () => ['n1', 'n2', 'n3', 'n4'], address: (node: string) => (node === 'n5' ? undefined : node) },

@@ -12,6 +12,7 @@ import { onTestFinished } from 'vitest';
 import { dfsServerConfig } from '../../src/config.ts';
 import type { DfsPart } from '../../src/dfs-part.ts';
 import { dfsRoutes } from '../../src/role.ts';
+import type { LocalClientOptions } from '@grp/dfs/internal';
 
 const ids = ['n1', 'n2', 'n3'];
 
@@ -43,7 +44,7 @@ export async function openStore() {
   const closing: (() => Promise<void>)[] = [];
   const addresses: string[] = [];
   for (const id of ids) {
-    const store = await openBlobStore({ dir: join(folder, id), config: { reserveBytes: 0 } });
+    const store = await openBlobStore({ dataDir: join(folder, id), config: { reserveBytes: 0 } });
     const network = await openNetwork({ bind: '127.0.0.1:0' });
     let incarnation = 0;
     const server = createFileServer({
@@ -64,7 +65,7 @@ export async function openStore() {
       await store.close();
     });
   }
-  const client = new DfsClient({ servers: addresses, local: (asked) => service.answer(asked) });
+  const client = new DfsClient({ servers: addresses, local: (asked) => service.answer(asked) } as LocalClientOptions);
   const http = createServer({ config, clock, logger });
   const group = { serving: true, raft: { status: () => ({ leader: 'n1' }) } };
   const context = { config: dfsServerConfig.resolve({}), clock, logger, recorder: undefined, name: 'n1' };
@@ -73,7 +74,7 @@ export async function openStore() {
   onTestFinished(async () => {
     await http.close(0);
     await client.close();
-    service.stop();
+    void service.close();
     peers.close();
     for (const close of closing) await close();
   });

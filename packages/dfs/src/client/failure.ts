@@ -52,7 +52,7 @@ export function forgotten(timeoutMs: number): Failure {
 export function unansweredError(last: MetaReply | undefined, timeoutMs: number): GrpError {
   const failure = last?.kind === 'failed' ? last : undefined;
   // The usual hint says that a majority of the nodes must be running. That would mislead after DFS_BUSY, which comes
-  // from a store that is overloaded, or waits for a server before it raises its format level.
+  // from a store that is overloaded, or waits for its servers to join.
   const hint = failure?.code === 'DFS_BUSY' ? 'The file store runs. Remove this cause, and try again.' : undefined;
   return dfsError('DFS_META_UNREACHABLE', { context: { timeoutMs, problem: failure?.message ?? 'no response' }, hint });
 }

@@ -230,7 +230,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     const { name } = this.#options;
     const version = this.#deliveredBytes > 0 ? this.#manifest?.version : this.#options.version;
     const inlineMax = this.#takesContent && this.#deliveredBytes === 0 ? inlineBytesMax : undefined;
-    const request = { kind: 'lookup', name, version, inlineMax, readsParts: this.#options.readsParts } as const;
+    const request = { kind: 'lookup', name, version, inlineMax, readsParts: true } as const;
     this.#effects.push({ type: 'request', call: this.#awaitedCall, request });
   }
 
@@ -570,8 +570,6 @@ export interface GetOptions {
   readonly prefer: readonly ServerId[];
   /** Set this if the caller supports the effect `take`. The reply to the lookup may then contain a small file. */
   readonly takesContent?: boolean | undefined;
-  /** Set this if the caller can handle a file that is stored in parts. Otherwise, the lookup of such a file fails. */
-  readonly readsParts?: boolean | undefined;
   /**
    * Set this if the caller reads the parts itself. After a `found` effect whose manifest has `parts`, it must pass
    * their content to the consumer, and then respond with `supplied`.

@@ -32,7 +32,7 @@ export class KnownPosition {
 function positionIn(reply: MetaReply): number | undefined {
   if ('position' in reply && reply.position !== undefined) return reply.position;
   if ('view' in reply) return reply.view.epoch;
-  // Leaders up to 0.7.0 send no position, but a version number is also a log position.
+  // The reply to a request without `since` has no position, but a version number is also a log position.
   return reply.kind === 'committed' ? reply.version : undefined;
 }
 

@@ -35,12 +35,7 @@ export type CopyFinding = 'intact' | 'bad' | 'unknown';
 /** The inputs of `MasterMachine`. */
 export type MasterInput =
   /** This node starts or stops leading. */
-  | {
-      readonly type: 'lead';
-      readonly leading: boolean;
-      /** @deprecated It has no effect. */
-      readonly wallMs?: number;
-    }
+  | { readonly type: 'lead'; readonly leading: boolean }
   /** The file servers that are running according to the failure detector. */
   | { readonly type: 'up'; readonly servers: readonly ServerId[] }
   /** This node's replica of the metadata has changed. */

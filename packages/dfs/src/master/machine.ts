@@ -47,10 +47,6 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   readonly #context: MasterContext;
   /** The free space of each server, from its last heartbeat. */
   readonly free: FreeBytes;
-  /** The servers whose last heartbeat had the flag `storesInline`. */
-  readonly #storingInline = new Set<ServerId>();
-  /** The servers whose last heartbeat had the flag `keepsDetails`. */
-  readonly #keepingDetails = new Set<ServerId>();
   /** The "closed" servers, which are retiring and expect no more puts, each with the incarnation that said so. */
   readonly #closed = new Map<ServerId, number>();
   readonly #replicasDefault: number;
@@ -74,22 +70,6 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.free = this.#context.free;
     this.#replicasDefault = options.service.replicasDefault ?? serviceConfig.defaults.replicasDefault;
     this.#repair = new Repair(options.config.repairBurstBytes);
-  }
-
-  /**
-   * Whether the server has announced that it stores small files that arrive inside log entries. Servers of older
-   * releases do not.
-   */
-  storesInline(server: ServerId): boolean {
-    return this.#storingInline.has(server);
-  }
-
-  /**
-   * Whether the server's replica of the metadata keeps the attributes and parts of versions. Returns undefined until
-   * the server has sent this master a heartbeat.
-   */
-  keepsDetails(server: ServerId): boolean | undefined {
-    return this.free.has(server) ? this.#keepingDetails.has(server) : undefined;
   }
 
   /**
@@ -179,7 +159,6 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     if (leading === this.#isLeading) return;
     this.#isLeading = leading;
     this.#closed.clear();
-    this.#storingInline.clear();
     this.#absentSince.clear();
     this.#context.reset();
     this.#repair = new Repair(this.#context.config.repairBurstBytes);
@@ -263,10 +242,6 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
 
     if (isRetiring && flags.isClosed === true) this.#closed.set(node, incarnation);
     else this.#closed.delete(node);
-    if (flags.storesInline === true) this.#storingInline.add(node);
-    else this.#storingInline.delete(node);
-    if (flags.keepsDetails === true) this.#keepingDetails.add(node);
-    else this.#keepingDetails.delete(node);
     return { kind: 'alive', epoch: state.position, ...(retiring.size > 0 && { retiring: { ids: [...retiring] } }) };
   }
 

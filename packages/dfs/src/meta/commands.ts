@@ -1,6 +1,6 @@
-// The commands of the metadata log and their results, in the wire format of `proto/grp/dfs/v1/log.proto`. The request
-// service and the master propose commands, several to an entry, and apply.ts executes them. This file also describes
-// entries in words, for people who inspect the log.
+// The commands of the metadata log and their results, with their Protocol Buffers encoding. The request service and the
+// master propose commands, several to an entry, and apply.ts executes them. Entries are stored on disk, so never change
+// or reuse a field number. This file also describes entries in words, for people who inspect the log.
 //
 // A "blob" is the content of one attempt to put a file, and its "holders" are the servers that store it according to
 // the log. A "position" is the sequence number of a command. An "epoch" is the position at which a put, copy or
@@ -8,9 +8,6 @@
 //
 // A "deletion marker" is a version without content, which says that the file was removed. The "master" is the log's
 // leader, which repairs replicas.
-//
-// The log's "format level" says which features its entries may use, and rises only when all servers support the new
-// level. A command that needs a level may be proposed only once the log has it: see service/levels.ts.
 import {
   blob,
   bool,
@@ -79,7 +76,7 @@ const commandShape = union({
       partsOf: optional(text(17)),
       /** Completing the upload fails if a part is newer than this version. */
       partsAt: optional(uint(18)),
-      /** The version's number in a backup, which it gets instead of the command's position. Needs format level 6. */
+      /** The version's number in a backup, which it gets instead of the command's position. */
       restoredVersion: optional(uint(19)),
     }),
   ],
@@ -130,13 +127,13 @@ const commandShape = union({
   purge: [9, message({ name: text(1), version: uint(2) })],
   /** Replaces the attributes of a version. */
   annotate: [10, message({ name: text(1), version: uint(2), attributes: text(3) })],
-  /** Like `down`, but also deletes the server's record. Needs format level 4. */
+  /** Like `down`, but also deletes the server's record. */
   'forget-server': [11, message({ node: text(1) })],
-  /** Changes the replication factor of these blobs. Needs format level 5. */
+  /** Changes the replication factor of these blobs. */
   'set-replicas': [12, message({ replicas: uint(1), blobs: hexes(2) })],
   /**
    * Raises the position to at least this value. Before a backup is restored, this moves the position past the backup's
-   * version numbers. Needs format level 6.
+   * version numbers.
    */
   advance: [13, message({ position: uint(1) })],
 });

@@ -59,11 +59,6 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
   readonly #order = new Rings();
   #first: Slot | undefined;
   size = 0;
-  /**
-   * Whether snapshots need a format that can split records. It is set once a file has more than `versionsPerRecord`
-   * versions, or when the log's format level allows that format, and is never cleared.
-   */
-  hasLong = false;
 
   /** @param keepVersions how many versions a file keeps unless a put sets a different limit */
   constructor({ names, blobs }: { readonly names: NameTable; readonly blobs: BlobTable }, keepVersions: number) {
@@ -222,7 +217,6 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
   /** Creates or replaces a file, in the most compact form of `PackedFile` that fits. */
   #set(name: string, { keep, versions }: Omit<ManyVersions, 'count'>): void {
     const slot = this.#names.add(name);
-    if (versions.length > versionsPerRecord) this.hasLong = true;
     const chunk = this.#chunks.changeable(slot);
     if (chunk[slot % chunkSlots] === undefined) {
       this.#first = this.#order.add(slot, this.#first);

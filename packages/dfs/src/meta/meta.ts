@@ -8,8 +8,7 @@
 // - state.ts holds the state, which the request service and the master read through `DfsMeta.state`.
 // - snapshot.ts writes and reads snapshots.
 //
-// An entry has one or more commands. Each command gets a sequence number, its "position". The log's "format level" says
-// which features its entries and snapshots may use, and rises only when all servers support the new level.
+// An entry has one or more commands. Each command gets a sequence number, its "position".
 import { invariant } from '@grp/core';
 import { checkValue, guarded, is, warn, type SizedState } from '@grp/core/edge';
 import { joined } from '@grp/core/wire';
@@ -25,6 +24,7 @@ import { MetaState } from './state.ts';
 /** `isSnapshotDue` waits for at least this many changes, because a starting node replays fewer in about a second. */
 const snapshotChangesMin = 250_000;
 const isWhole = is.whole();
+const isRules = is.options(Object.fromEntries(Object.keys(safeRules).map((name) => [name, is.boolean])));
 
 /**
  * The metadata of a file store, as the state machine of a replicated log. It records the files, their versions, the
@@ -50,7 +50,7 @@ export class DfsMeta {
   /** @throws GrpError CONFIG_INVALID */
   constructor(config: Partial<MetaConfig> = {}, rules: Partial<MetaRules> = {}) {
     checkValue('new DfsMeta', 'config', config, isSettings);
-    checkValue('new DfsMeta', 'rules', rules, is.recordOf(is.boolean));
+    checkValue('new DfsMeta', 'rules', rules, isRules);
     this.#config = metaConfig.resolve(config);
     this.#rules = { ...safeRules, ...rules };
     this.#state = new MetaState(this.#config, this.#rules);
@@ -71,12 +71,6 @@ export class DfsMeta {
     return files.size + requests.size + tombstones.size + tombstoneFloor === 0;
   }
 
-  /** The format level that a release must support to restore a snapshot of the current state. */
-  get level(): number {
-    // Level 2 is needed for versions with attributes or parts, and for files that are split into several records.
-    return this.#state.hasDetails || this.#state.files.hasLong ? 2 : 1;
-  }
-
   /**
    * Whether the log should take a snapshot now, even if it has few entries. A joining server reports all its replicas
    * in entries that are small but slow to apply, so every later start would take longer to replay them than to restore
@@ -86,13 +80,6 @@ export class DfsMeta {
   get isSnapshotDue(): boolean {
     const { size, deficientCount } = this.#state.blobs;
     return this.#changeCount >= Math.max(snapshotChangesMin, size / 2) && deficientCount <= size / 100;
-  }
-
-  /** Call this when the log applies the entry that raises its format level. */
-  raiseLevel(level: number): void {
-    checkValue('raiseLevel', 'level', level, isWhole);
-    // From level 2 on, a snapshot may split a file or server into several records. Commands are not affected.
-    if (level >= 2) this.#state.files.hasLong = true;
   }
 
   /**

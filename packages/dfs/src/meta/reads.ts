@@ -25,23 +25,17 @@ export function viewOf(state: MetaState, free: FreeBytes = noReports): ServerVie
   return { epoch: state.position, servers };
 }
 
-const clientTooOld = failed(
-  'DFS_REQUEST_INVALID',
-  'the file has several parts, which this client cannot read; upgrade it',
-);
-
 /**
  * Answers a lookup of the given version of a file, or of its newest version if none is given. The reply includes the
  * content if it is still inline and has at most `inlineMax` bytes.
  */
 export function lookup(
   state: MetaState,
-  { name, version, inlineMax = 0, readsParts }: Omit<RequestOf<'lookup'>, 'kind'>,
+  { name, version, inlineMax = 0 }: Omit<RequestOf<'lookup'>, 'kind'>,
 ): MetaReply {
   const record = version === undefined ? state.newest(name) : state.files.version(name, version);
   if (record === undefined) return { kind: 'not-found' };
   if (record.blob === undefined) return { kind: 'not-found', deletedAt: record.version };
-  if (record.parts !== undefined && readsParts !== true) return clientTooOld;
   const content = record.parts === undefined && record.bytes <= inlineMax ? state.inline.get(record.blob) : undefined;
   const manifest = state.manifest(name, record);
   // A client that gets the content with the reply needs no servers to read from.

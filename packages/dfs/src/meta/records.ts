@@ -53,8 +53,6 @@ export interface ServerRecord {
   up: boolean;
   /** The total size of the blobs that the server holds. */
   heldBytes: number;
-  /** @deprecated Scans all blobs on every access. Use `MetaState.heldBy`. */
-  readonly held: Set<BlobId>;
   /** The blobs that the server still has to delete, each with the position at which the deletion was ordered. */
   readonly deletions: Map<BlobId, number>;
   /**

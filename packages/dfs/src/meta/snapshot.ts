@@ -1,7 +1,7 @@
 // Writes the metadata to a snapshot and restores it, for `DfsMeta`. A store can have millions of files, so both
 // directions work in small pieces and avoid blocking the event loop for long.
 //
-// A snapshot is a single `Snapshot` message of `proto/grp/dfs/v1/log.proto`. Concatenating protobuf messages appends
+// A snapshot is a single Protocol Buffers message, `snapshotShape`. Concatenating protobuf messages appends
 // their repeated fields, so each piece is encoded as a message of its own that contains a few items. The order is:
 // header, servers, files, tombstones, results of requests, and the content of small files. The restorer accepts the
 // bytes split at any point, and decodes as many complete fields as it has.
@@ -40,14 +40,17 @@ import type { FileRecord, PlainFile, Remembered, VersionRecord } from './records
 import type { MetaState } from './state.ts';
 import { versionsPerRecord } from './file-table.ts';
 
-/** A version in a snapshot. `changedAt` is the position at which its holders last changed. */
+/**
+ * A version in a snapshot. `changedAt` is the position at which its holders last changed. In a deletion marker from a
+ * backup, it is the position of the restore.
+ */
 interface StoredVersion extends VersionRecord {
   readonly holders: readonly string[];
   readonly changedAt: number;
 }
 
 /**
- * The snapshot formats that this release can read. An older release refuses a format that it would misread.
+ * The snapshot formats that this release can read. It writes 2 or 3.
  * - 1: Each file and each server is a single record.
  * - 2: Versions may have attributes or parts, and a file or server may continue in further records.
  * - 3: Records may continue as in format 2, but there are no attributes or parts.
@@ -62,6 +65,7 @@ const serverShape = message({
   life: text(3),
   address: text(4),
   zone: text(5),
+  /** False if the server was declared lost, and has not joined again since. */
   up: bool(6),
   /** The blobs that the server still has to delete. `epoch` is the position at which that was ordered. */
   deletions: list(7, deletionShape),
@@ -101,10 +105,11 @@ const inlineShape = message({ blob: hex(1), content: blob(2), storedBy: texts(3)
 
 const snapshotFields = {
   format: uint(1),
+  /** The position of the last command that was applied. */
   position: uint(2),
   /** The position at which a server last joined, was declared lost or was forgotten. */
   serversChangedAt: uint(3),
-  /** The position of the newest tombstone that was evicted. */
+  /** The position of the newest tombstone that was evicted. A put with this epoch or an earlier one is refused. */
   tombstoneFloor: uint(4),
   servers: list(5, serverShape),
   tombstones: list(7, deletionShape),
@@ -137,9 +142,8 @@ const requestsPerSort = 16;
  */
 export function captureState(state: MetaState): Iterable<Uint8Array> {
   const { position, serversChangedAt, tombstoneFloor, hasDetails } = state;
-  // `hasDetails` means that versions may have attributes or parts, and `hasLong` that records may be split.
-  const format = hasDetails ? 2 : state.files.hasLong ? 3 : 1;
-  const deletionsMax = format === 1 ? Infinity : itemsPerPiece;
+  // The format is the only place where a snapshot records `hasDetails`.
+  const format = hasDetails ? 2 : 3;
   const servers = Array.from(state.servers.values(), (server) => {
     return { ...server, deletions: [...server.deletions], dropped: [...server.dropped] };
   });
@@ -152,9 +156,9 @@ export function captureState(state: MetaState): Iterable<Uint8Array> {
     yield encodeShape(snapshotShape, { ...empty, format, position, serversChangedAt, tombstoneFloor });
     for (const { deletions, dropped, ...server } of servers) {
       // Every server gets one record, and further ones if it has too many deletion orders for one piece.
-      for (let from = 0; from === 0 || from < Math.max(deletions.length, dropped.length); from += deletionsMax) {
+      for (let from = 0; from === 0 || from < Math.max(deletions.length, dropped.length); from += itemsPerPiece) {
         const sliceOf = (orders: typeof deletions): readonly Deletion[] =>
-          orders.slice(from, from + deletionsMax).map(([blob, epoch]) => ({ blob, epoch }));
+          orders.slice(from, from + itemsPerPiece).map(([blob, epoch]) => ({ blob, epoch }));
         const record = { ...server, deletions: sliceOf(deletions), dropped: sliceOf(dropped) };
         yield encodeShape(snapshotShape, { ...empty, servers: [record] });
       }
@@ -235,10 +239,9 @@ function restoreFields(state: MetaState, decoded: Snapshot): void {
   state.serversChangedAt += decoded.serversChangedAt;
   state.tombstoneFloor += decoded.tombstoneFloor;
   if (decoded.format === 2) state.hasDetails = true;
-  if (decoded.format === 3) state.files.hasLong = true;
   for (const { deletions, dropped, ...server } of decoded.servers) {
     if (!state.servers.has(server.id)) {
-      state.addServer({ ...server, heldBytes: 0, deletions: new Map(), dropped: new Map() });
+      state.servers.set(server.id, { ...server, heldBytes: 0, deletions: new Map(), dropped: new Map() });
     }
     const known = state.servers.get(server.id);
     for (const { blob, epoch } of deletions) known?.deletions.set(blob, epoch);

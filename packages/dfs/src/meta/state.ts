@@ -96,8 +96,8 @@ export class MetaState {
    */
   readonly overdue = new Set<string>();
   /**
-   * Whether any version has ever had attributes or parts. If so, snapshots need format level 2, and `objectsMax` limits
-   * the number of files instead of `filesMax`.
+   * Whether any version has ever had attributes or parts. If so, `objectsMax` limits the number of files instead of
+   * `filesMax`.
    */
   hasDetails = false;
 
@@ -322,12 +322,6 @@ export class MetaState {
     return size < this.config.requestsMax ? undefined : this.position - size;
   }
 
-  /** Adds or replaces a server's record. Its deprecated field `held` is a getter, which scans all blobs. */
-  addServer(server: Omit<ServerRecord, 'held'>): void {
-    const held = (): Set<BlobId> => new Set([...this.heldBy(server.id)].map(({ blob }) => blob));
-    this.servers.set(server.id, Object.defineProperty(server, 'held', { get: held }) as ServerRecord);
-  }
-
   /** Begins a new incarnation of a server, and returns its number. An incarnation that is still up is ended first. */
   beginLife({ node, life, address, zone }: Pick<CommandOf<'join'>, 'node' | 'life' | 'address' | 'zone'>): number {
     const old = this.servers.get(node);
@@ -335,7 +329,7 @@ export class MetaState {
     if (old?.up === true) this.endLife(old);
     const heldBytes = this.rules.clearsLives ? 0 : (old?.heldBytes ?? 0);
     const common = { id: node, incarnation, life, address, zone, up: true };
-    this.addServer({ ...common, heldBytes, deletions: new Map(), dropped: new Map() });
+    this.servers.set(node, { ...common, heldBytes, deletions: new Map(), dropped: new Map() });
     this.serversChangedAt = this.position;
     return incarnation;
   }

@@ -35,7 +35,6 @@ import { failed, type MetaReply, type MetaRequest, type RequestOf } from '../mes
 import { type Ack, type BlobId, type ServerId, type ServerView, blobIdFrom } from '../model.ts';
 import { placeReplicas } from '../placement.ts';
 import { requestProblem } from '../codec.ts';
-import { hasDetails } from './levels.ts';
 import { insteadOfSettled, isPositioned, settledAs, withPosition, type Settled } from './once.ts';
 import type { LogFailure, RequestEffect, RequestInput, MasterRequest } from './requests.ts';
 import { isAllowed, lockOf, refusalCommand, refused, withVersioning, type WriteLock } from './write-rules.ts';
@@ -47,13 +46,8 @@ export interface RequestMachineOptions {
   readonly random: Random;
   /** Returns the free space of each file server, as far as this node's master knows it. */
   readonly free: () => FreeBytes;
-  /** Whether a server stores small files that arrive inside log entries (default: none does). */
-  readonly storesInline?: (server: ServerId) => boolean;
-  /**
-   * Whether a server's replica of the metadata keeps the attributes of files and the parts of multipart uploads
-   * (default: all do). Returns undefined if the server has not reported that yet.
-   */
-  readonly keepsDetails?: (server: ServerId) => boolean | undefined;
+  /** Whether this node's master has had a heartbeat from the server (default: from none). */
+  readonly hasHeartbeat?: (server: ServerId) => boolean;
   /** Whether this incarnation of a server is retiring and expects no more puts (default: none is). */
   readonly isClosed?: (server: ServerId, incarnation: number) => boolean;
   /** Returns the file servers that are probably running, whether or not they have joined (default: none). */
@@ -125,7 +119,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   /** How many requests are waiting for a log entry or a read barrier. The master's commands are not counted. */
   waitingCount = 0;
   /** `serving` is false while this node is recovering. `leader` is the leader's address, if that is known. */
-  #leadership: Omit<Extract<RequestInput, { type: 'leadership' | 'standing' }>, 'type'> = {
+  #leadership: Omit<Extract<RequestInput, { type: 'leadership' }>, 'type'> = {
     leading: false,
     serving: false,
     leader: undefined,
@@ -170,7 +164,6 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
       case 'barrier':
         return this.#onBarrier(input.barrier, input.failure);
       case 'leadership':
-      case 'standing':
         // Unless this node was and still is the leader, another leader may have added entries.
         if (!input.leading || !this.#leadership.leading) this.#inDoubtTo = this.#number;
         this.#leadership = input;
@@ -194,9 +187,6 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
       const view = { ...this.#view(), replicasDefault: this.#options.config.replicasDefault };
       return this.#reply(ticket, { kind: 'servers-listed', view, leader: this.#leadership.leader });
     }
-
-    const refusal = hasDetails(request) && this.#leadership.leading ? this.#oldServerRefusal() : undefined;
-    if (refusal !== undefined) return this.#reply(ticket, refusal);
 
     // A stale replica is good enough to choose servers, because the log checks the commit. Refusing a put, on the other
     // hand, needs a linearizable read.
@@ -228,23 +218,6 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   }
 
   /**
-   * Returns the refusal for a request with "details" (attributes or parts), unless all running servers can keep them.
-   * An older release would apply the command without the details, and its metadata would diverge.
-   */
-  #oldServerRefusal(): MetaReply | undefined {
-    const { keepsDetails = () => true } = this.#options;
-    // Some servers may not have reported yet, such as a leader that has just failed. If the store already has details,
-    // assume that they can keep them, because all servers could when the first details were stored.
-    const { servers, hasDetails: hasStoredDetails } = this.#state;
-    const unconfirmed = [...servers.values()].filter(({ id, up }) => up && !(keepsDetails(id) ?? hasStoredDetails));
-    // A server that is known to be too old makes the refusal final. Otherwise, the client should retry.
-    const old = unconfirmed.find(({ id }) => keepsDetails(id) === false);
-    const message = `${(old ?? unconfirmed[0])?.id} cannot keep objects${old ? ': upgrade it first' : ' yet'}`;
-    if (unconfirmed.length === 0) return undefined;
-    return failed(old ? 'DFS_REQUEST_INVALID' : 'DFS_BUSY', message);
-  }
-
-  /**
    * Handles a put whose content is in the request. Its log entry carries the content, and names the servers that will
    * store it afterwards. So the put waits for only one fsync, that of the log.
    *
@@ -258,7 +231,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     { isCurrent }: { readonly isCurrent: boolean },
   ): void {
     const { leading, leader } = this.#leadership;
-    // Only the leader gets heartbeats, which say whether a server stores inline content.
+    // Only the leader gets heartbeats, which show that the chosen servers are running and have room.
     if (!leading) return this.#reply(ticket, failureReply('not-leader', leader));
 
     const refusal = this.#conditionRefusal(request);
@@ -305,15 +278,15 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
 
   /**
    * Chooses the servers for an inline put, and returns acks in their name, although they store the content only later.
-   * Returns undefined if the put cannot be inline: too much inline content is waiting, a running server does not
-   * support it, or too few servers are available.
+   * Returns undefined if the put cannot be inline: too much inline content is waiting, a server that the log lists as up
+   * has not sent this leader a heartbeat yet, or too few servers are available.
    */
   #promisedAcks({ blob, bytes, replicas }: RequestOf<'commit-put'>): readonly Ack[] | undefined {
-    const { config, storesInline = () => false } = this.#options;
+    const { config, hasHeartbeat = () => false } = this.#options;
     const { reserveBytes, replicasDefault: count } = config;
     const { epoch, servers } = this.#view();
     if (this.#state.inline.bytes >= config.inlineBytesMax) return undefined;
-    if (servers.some(({ id, up }) => up && !storesInline(id))) return undefined;
+    if (servers.some(({ id, up }) => up && !hasHeartbeat(id))) return undefined;
     const targets = placeReplicas({ blob, servers, count: replicas ?? count, bytes, reserveBytes });
     if (targets.length < writeQuorumOf(replicas ?? count)) return undefined;
     return targets.map(({ id: node, incarnation }) => ({ node, incarnation, epoch }));
@@ -677,7 +650,7 @@ function replyOf(request: MetaRequest, result: Result, state: MetaState, view: (
 }
 
 /** Returns the reply for a request that could not be handed to the log, or whose proposal or read barrier failed. */
-export function failureReply(failure: LogFailure, leader: string | undefined): MetaReply {
+function failureReply(failure: LogFailure, leader: string | undefined): MetaReply {
   if (failure === 'not-leader') return leader === undefined ? { kind: 'not-leader' } : { kind: 'not-leader', leader };
   if (failure === 'busy') return failed('DFS_BUSY', 'too many requests wait for the log');
   // The outcome is marked as unknown, because the entry may still be committed.

@@ -34,8 +34,8 @@ export type RequestInput =
   /** The read barrier has ended. Unless it failed, this replica has everything that was committed before it started. */
   | { readonly type: 'barrier'; readonly barrier: number; readonly failure: LogFailure | undefined }
   | {
-      /** `standing` is a deprecated alias of `leadership`. The other fields are those of `ReplicatedLog`. */
-      readonly type: 'leadership' | 'standing';
+      /** The other fields are those of `ReplicatedLog`. */
+      readonly type: 'leadership';
       readonly leading: boolean;
       readonly serving: boolean;
       readonly leader: string | undefined;

@@ -7,9 +7,8 @@
 //   and orders them to copy, verify and delete replicas. Its commands reach the log through the request machine.
 //
 // This file wires them up in two layers. `MetaMachines` connects the machines to each other and to ports that use
-// callbacks, and the simulator runs it directly. `createMetaService` wraps it for real nodes: it adds promises, guards
-// against bugs in the application's callbacks, and raises the log's "format level" when a request needs that. The level
-// says which features the log's entries may use, and so which releases can read them.
+// callbacks, and the simulator runs it directly. `createMetaService` wraps it for real nodes: it adds promises, and
+// guards against bugs in the application's callbacks.
 import {
   drive,
   GrpError,
@@ -35,7 +34,6 @@ import {
   type OptionChecks,
   type Report,
 } from '@grp/core/edge';
-import { requestProblem } from '../codec.ts';
 import { masterConfig, serviceConfig, type MasterConfig, type ServiceConfig } from '../config.ts';
 import { MasterMachine } from '../master/machine.ts';
 import type {
@@ -53,8 +51,7 @@ import type { Ack, RepairStatus, ServerId } from '../model.ts';
 import { guardSync, isClock, isMeta, isMissing, isRandom, isSettings, resolving } from '../port-checks.ts';
 import type { Membership, ReplicatedLog } from '../ports.ts';
 import { refusalOf } from '../request-types.ts';
-import { levelOf } from './levels.ts';
-import { failureReply, RequestMachine } from './request-machine.ts';
+import { RequestMachine } from './request-machine.ts';
 import type { LogFailure, RequestEffect, RequestInput } from './requests.ts';
 
 /**
@@ -109,12 +106,8 @@ export interface MetaService extends Closable {
   answer(request: MetaRequest): Promise<MetaReply>;
   /** Call this whenever the log's `leading`, `serving` or `leader()` changes. */
   leadershipChanged(): void;
-  /** @deprecated Use `leadershipChanged` instead. */
-  standingChanged(): void;
   /** Stops the service. Requests that are still waiting get the reply `failed`. Idempotent. */
   close(): Promise<void>;
-  /** @deprecated Use `close` instead. */
-  stop(): void;
 }
 
 const serviceChecks: OptionChecks<MetaServiceOptions> = {
@@ -210,34 +203,15 @@ export function createMetaService(given: MetaServiceOptions): MetaService {
   notifyUp();
   leadershipChanged();
 
-  const respond = (request: MetaRequest): Promise<MetaReply> =>
-    new Promise((resolve) => machines.answer(request, ports.isCurrent() === true, resolve));
-  const raiseLevelAndRespond = async (level: number, request: MetaRequest): Promise<MetaReply> => {
-    try {
-      const refusal = await log.levels?.raise(level);
-      // The refusal is final if some server runs a release that cannot read the new level.
-      if (refusal !== undefined) return failed(refusal.isFinal ? 'DFS_REQUEST_INVALID' : 'DFS_BUSY', refusal.problem);
-    } catch (cause) {
-      return failureReply(failureOf(cause), ports.leader());
-    }
-    return respond(request);
-  };
   return {
     answer(request) {
       const refusal = refusalOf(request);
       if (refusal !== undefined) return Promise.resolve(refusal);
-
-      const level = levelOf(request);
-      // A higher format level locks out older releases, so an invalid request must not raise it. A log without
-      // levels has nothing to raise.
-      const mustRaiseLevel = level > (log.levels?.current ?? Infinity) && requestProblem(request) === undefined;
-      return mustRaiseLevel ? raiseLevelAndRespond(level, request) : respond(request);
+      return new Promise((resolve) => machines.answer(request, ports.isCurrent() === true, resolve));
     },
     leadershipChanged,
-    standingChanged: leadershipChanged,
     close: () => ending.end(release),
     closed: ending.closed,
-    stop: () => void ending.end(release),
   };
 }
 
@@ -266,7 +240,6 @@ function machinePorts(log: ReplicatedLog, parts: PortParts): MetaPorts {
       ? result
       : parts.failureOf(new TypeError('propose must resolve with the result of DfsMeta.apply'));
   return {
-    hasLevels: log.levels !== undefined,
     propose: (entry, done) =>
       void fromLog(
         () => log.propose(entry, {}),
@@ -288,11 +261,6 @@ function machinePorts(log: ReplicatedLog, parts: PortParts): MetaPorts {
  * callbacks, so that simulations need no promises.
  */
 export interface MetaPorts {
-  /**
-   * True if the log has format levels, which keep out servers that cannot read its entries. The machines then do not
-   * check for such servers themselves (default false).
-   */
-  readonly hasLevels?: boolean;
   /**
    * Appends an entry to the log. Calls `done` with the result of `DfsMeta.apply`, or with the reason for the failure.
    */
@@ -348,8 +316,7 @@ export class MetaMachines {
       },
       running: () => this.#running,
       isClosed: (server, incarnation) => master.isClosed(server, incarnation),
-      storesInline: (server) => master.storesInline(server),
-      keepsDetails: (server) => ports.hasLevels === true || master.keepsDetails(server),
+      hasHeartbeat: (server) => master.free.has(server),
     });
     const common = { clock, onFatal, ...(defer && { defer }) };
     this.#masterMachine = master;

@@ -119,8 +119,8 @@ function isProtected(state: MetaState, name: string): boolean {
  * this position, `isProtected` uses the bucket's last change, so any later change would also protect the files that
  * were created after the suspension.
  *
- * Invariant: no version that was written under versioning is above a valid recorded position. A leader of 0.6.0 could
- * break this: if versioning is enabled and suspended again under it, the old position is just copied. So the position
+ * Invariant: no version that was written under versioning is above a valid recorded position. A stored bucket can
+ * have a position that was just copied from an earlier suspension, which would break this. So the position
  * is stored with the blob id of the bucket's new version, and is valid only in that version.
  */
 function withSuspensionPosition(state: MetaState, request: MetaRequest, command: CommandOf<'put'>): Command {

@@ -2,14 +2,13 @@
 import { expect, test } from 'vitest';
 import { encodeCommands } from '../../src/meta/commands.ts';
 import { DfsMeta } from '../../src/meta/meta.ts';
-import { levelOf } from '../../src/service/levels.ts';
 import { blobId, joinOf, Log } from '../support.ts';
 import golden from './forget-v4.json' with { type: 'json' };
 
 const command = { kind: 'forget-server', node: 'n3' } as const;
 
 test('a forgotten server loses its record and its copies, also in a snapshot, and can join again', () => {
-  expect([Buffer.from(encodeCommands([command])).toString('hex'), levelOf(command)]).toEqual([golden.entry, 4]);
+  expect(Buffer.from(encodeCommands([command])).toString('hex')).toBe(golden.entry);
   const log = new Log();
   log.join(3);
   log.put('a', 1, ['n1', 'n3']);

@@ -1,5 +1,5 @@
-// A small file in a log entry and in a snapshot, in the bytes of format 1. GRP_GOLDEN=write makes the file of a new format.
-import { readFileSync, writeFileSync } from 'node:fs';
+// A small file in a log entry and in a snapshot, in the bytes of format 1.
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { encodeCommands } from '../../src/meta/commands.ts';
 import { DfsMeta } from '../../src/meta/meta.ts';
@@ -25,20 +25,16 @@ function replayed(entries: readonly Uint8Array[]): DfsMeta {
   return meta;
 }
 
-if (process.env['GRP_GOLDEN'] === 'write') {
-  writeFileSync(
-    file,
-    `${JSON.stringify({ log: log.map(hex), snapshot: hex(replayed(log).snapshot()) }, undefined, 2)}\n`,
-  );
-}
 const golden = JSON.parse(readFileSync(file, 'utf8')) as { readonly log: readonly string[]; readonly snapshot: string };
+/** The same state is written in format 3 today, which differs only in the number in its first field. */
+const rewritten = golden.snapshot.replace(/^0801/, '0803');
 
 test('a small file in the log and in a snapshot of format 1 is read, and written in the same bytes', () => {
   expect(log.map(hex)).toEqual(golden.log);
   const restored = new DfsMeta();
   restored.restore(bytesOf(golden.snapshot));
   for (const meta of [replayed(golden.log.map(bytesOf)), restored]) {
-    expect(hex(meta.snapshot())).toBe(golden.snapshot);
+    expect(hex(meta.snapshot())).toBe(rewritten);
     expect(meta.state.inline.get(blobId(7))).toEqual(content);
   }
 });

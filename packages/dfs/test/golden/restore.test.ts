@@ -3,7 +3,6 @@ import { expect, test } from 'vitest';
 import { requestProblem } from '../../src/codec.ts';
 import { encodeCommands } from '../../src/meta/commands.ts';
 import { DfsMeta } from '../../src/meta/meta.ts';
-import { levelOf } from '../../src/service/levels.ts';
 import { Log, putOf } from '../support.ts';
 import golden from './restore-v6.json' with { type: 'json' };
 
@@ -11,9 +10,8 @@ const advance = { kind: 'advance', position: 1_000 } as const;
 const put = putOf({ requestId: 'p', restoredVersion: 70 });
 const remove = { kind: 'remove', name: 'b', requestId: 'r', at: 5, restoredVersion: 80 } as const;
 
-test('the commands of a restore keep their bytes, and need level 6', () => {
+test('the commands of a restore keep their bytes', () => {
   expect(Buffer.from(encodeCommands([advance, put, remove])).toString('hex')).toBe(golden.entry);
-  expect([advance, { ...put, kind: 'commit-put' } as const, remove].map(levelOf)).toEqual([6, 6, 6]);
   expect(requestProblem({ ...advance, position: 1e15 })?.problem).toContain('position must be');
 });
 

@@ -4,7 +4,6 @@ import { requestProblem } from '../../src/codec.ts';
 import { encodeCommands } from '../../src/meta/commands.ts';
 import { DfsMeta } from '../../src/meta/meta.ts';
 import { replicationOf } from '../../src/meta/replication.ts';
-import { levelOf } from '../../src/service/levels.ts';
 import { blobId, Log } from '../support.ts';
 import golden from './set-replicas-v5.json' with { type: 'json' };
 
@@ -12,7 +11,7 @@ const command = { kind: 'set-replicas', replicas: 3, blobs: [blobId(1), blobId(9
 const all = ['n1', 'n2', 'n3'];
 
 test('a new replication factor changes only the named versions, and survives a snapshot', () => {
-  expect([Buffer.from(encodeCommands([command])).toString('hex'), levelOf(command)]).toEqual([golden.entry, 5]);
+  expect(Buffer.from(encodeCommands([command])).toString('hex')).toBe(golden.entry);
   const log = new Log();
   log.join(3);
   for (const number of [1, 2]) log.put('a', number, ['n1'], { replicas: 1, attributes: '{}' });

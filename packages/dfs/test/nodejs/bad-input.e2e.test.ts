@@ -55,7 +55,7 @@ test('full disks: a put says so, nothing of it is visible, and what was there st
 test('a data directory that is read-only is refused at the start, with what is wrong', async () => {
   const path = join(folder.above, 'locked');
   if (!mount(path, 'ro,size=1m')) chmodSync(path, 0o500);
-  await expect(openBlobStore({ dir: path })).rejects.toMatchObject({
+  await expect(openBlobStore({ dataDir: path })).rejects.toMatchObject({
     code: 'DFS_STORE_UNUSABLE',
     message: expect.stringMatching(/EROFS|EACCES|EPERM/),
     hint: expect.stringContaining('writable'),

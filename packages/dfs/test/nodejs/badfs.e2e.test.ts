@@ -57,7 +57,7 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
 
   /** What was acknowledged is there, what was removed is not, and nothing that is there is less than whole. */
   async function expectAll(data: string, reported: Reported): Promise<void> {
-    const opened = await openBlobStore({ dir: data, config: { reserveBytes: 0 } });
+    const opened = await openBlobStore({ dataDir: data, config: { reserveBytes: 0 } });
     const wrong: string[] = [];
     for (const [blob, bytes] of reported.stored) {
       const isHere = opened.find(blob) !== undefined;

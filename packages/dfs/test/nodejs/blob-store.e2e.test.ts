@@ -42,7 +42,7 @@ afterEach(async () => {
 });
 
 async function open(dir = folder.path): Promise<BlobStore> {
-  const one = await openBlobStore({ dir, config: small, exclusive: false });
+  const one = await openBlobStore({ dataDir: dir, config: small, exclusive: false });
   opened.push(one);
   return one;
 }
@@ -118,7 +118,7 @@ test('a process that is killed loses nothing that was acknowledged, and shows no
 
 test('small blobs that were read last are read from memory, until they are removed', async () => {
   const config = { ...small, recentBytesMax: 4_000 };
-  const first = await openBlobStore({ dir: folder.path, config, exclusive: false });
+  const first = await openBlobStore({ dataDir: folder.path, config, exclusive: false });
   opened.push(first);
   const blobs: string[] = [];
   for (let count = 0; count < 3; count++) blobs.push(await store(first, 1_000));
@@ -164,7 +164,7 @@ test('cut off at any place, the last blob is there as a whole or not at all', as
     const copy = join(folder.above, `cut-${cut}`);
     cpSync(template, copy, { recursive: true });
     truncateSync(join(copy, log.split('/').at(-1) as string), cut);
-    const again = await openBlobStore({ dir: copy, config: small, exclusive: false });
+    const again = await openBlobStore({ dataDir: copy, config: small, exclusive: false });
     expect(await isIntact(again, kept, 2_000)).toBe(true);
     const isWhole = again.find(last) !== undefined && (await isIntact(again, last, 3_000));
     expect([cut, again.find(last) !== undefined, isWhole]).toEqual([cut, cut >= end, cut >= end]);
@@ -188,7 +188,7 @@ describe('flipped bits', () => {
       const files = [...logs(copy), ...readdirSync(join(copy, 'large')).map((name) => join(copy, 'large', name))];
       const file = files.filter((name) => statSync(name).size > 200)[round % 2] ?? files[0] ?? '';
       flip(file, Math.floor(Math.random() * statSync(file).size), 1 << (round % 8));
-      const again = await openBlobStore({ dir: copy, config: small, exclusive: false });
+      const again = await openBlobStore({ dataDir: copy, config: small, exclusive: false });
       for (const blob of blobs) {
         const read = await load(again, blob).catch((cause: { code: string }) => cause.code);
         if (typeof read === 'string') found++;
@@ -349,16 +349,16 @@ test('a wipe that was cut short is ended by the next start', async () => {
 });
 
 test('one process per directory', async () => {
-  const first = await openBlobStore({ dir: folder.path, config: small });
+  const first = await openBlobStore({ dataDir: folder.path, config: small });
   opened.push(first);
-  await expect(openBlobStore({ dir: folder.path })).rejects.toMatchObject({ code: 'DISK_LOCKED' });
+  await expect(openBlobStore({ dataDir: folder.path })).rejects.toMatchObject({ code: 'DISK_LOCKED' });
 });
 
 test('without room beside the reserve it takes no blob, and still gives and removes', async () => {
   const first = await open();
   const blob = await store(first, 100);
   await first.close();
-  const full = await openBlobStore({ dir: folder.path, config: { ...small, reserveBytes: 2 ** 40 } });
+  const full = await openBlobStore({ dataDir: folder.path, config: { ...small, reserveBytes: 2 ** 40 } });
   opened.push(full);
   expect(full.status().freeBytes).toBe(0);
   await expect(store(full, 1)).rejects.toMatchObject({ code: 'DFS_DISK_FULL' });
@@ -368,7 +368,7 @@ test('without room beside the reserve it takes no blob, and still gives and remo
 
 test('a directory that cannot be is reported clearly', async () => {
   closeSync(openSync(join(folder.above, 'file'), 'w'));
-  await expect(openBlobStore({ dir: join(folder.above, 'file', 'below') })).rejects.toMatchObject({
+  await expect(openBlobStore({ dataDir: join(folder.above, 'file', 'below') })).rejects.toMatchObject({
     code: 'DFS_STORE_UNUSABLE',
   });
 });

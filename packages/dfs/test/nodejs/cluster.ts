@@ -19,6 +19,7 @@ import {
   type BlobStore,
   type FileServer,
 } from '../../src/nodejs/index.ts';
+import type { LocalClientOptions } from '../../src/internal.ts';
 
 export interface Node {
   readonly id: string;
@@ -32,7 +33,7 @@ export interface Cluster {
   readonly nodes: readonly Node[];
   readonly meta: DfsMeta;
   readonly addresses: readonly string[];
-  client(options?: Partial<ConstructorParameters<typeof DfsClient>[0]>): DfsClient;
+  client(options?: Partial<LocalClientOptions>): DfsClient;
   /** Stops a node's server; what it stored stays on its disk. */
   stop(id: string): Promise<void>;
   /** The membership says who runs now. */
@@ -107,7 +108,7 @@ export async function startCluster(
     },
     async close() {
       for (const client of clients) await client.close();
-      service.stop();
+      void service.close();
       peers.close();
       for (const node of nodes) await stop(node);
     },
@@ -126,7 +127,7 @@ function sealed(streams: Streams, keyring: Keyring | undefined): Streams {
 }
 
 async function startNode({ folder, id, service, keyring }: NodeParts): Promise<Node> {
-  const store = await openBlobStore({ dir: join(folder, id), config: { reserveBytes: 0 } });
+  const store = await openBlobStore({ dataDir: join(folder, id), config: { reserveBytes: 0 } });
   const network = await openNetwork({ bind: '127.0.0.1:0' });
   const streams = sealed(network.streams, keyring);
   const node = { id, store, network, incarnation: 0 };

@@ -10,6 +10,7 @@ import { encodeRequest } from '../../src/protocol.ts';
 import { memoryLog } from './cluster.ts';
 import { openSimulated } from './simulated-folder.ts';
 import { startFileServer } from './simulated-server.ts';
+import type { LocalClientOptions } from '../../src/internal.ts';
 
 const port = 7_952;
 const production: ClusterName = { label: '', lineage: '', isFork: false };
@@ -232,7 +233,7 @@ test('a fenced server stores and deletes nothing for others or for its own clien
       expected === noStore ? { kind: 'not-leader' } : server.answer(one);
     const clients = [
       new DfsClient({ ...common, streams: host.streams(0) }),
-      new DfsClient({ ...common, streams, local, near: 'n1', store, incarnation }),
+      new DfsClient({ ...common, streams, local, near: 'n1', store, incarnation } as LocalClientOptions),
     ];
     const putAll = () => Promise.allSettled(clients.map((client, at) => client.put(`${at}`, Buffer.alloc(20_000))));
     await putAll();

@@ -61,7 +61,7 @@ describe('each option takes effect:', () => {
       await client.read('a', { version, into });
       expect(String(into.subarray(0, 5))).toBe('first');
       expect(await client.list('', { after: 'a', limit: 1 })).toMatchObject({ files: [{ name: 'b' }], more: true });
-      expect([await client.versions('a', { limit: 1 }), await client.versions('a', 1)]).toMatchObject([[{}], [{}]]);
+      expect(await client.versions('a', { limit: 1 })).toHaveLength(1);
       expect(await codeOf(() => client.remove('a', { ifVersion: version }))).toBe('DFS_CONFLICT');
       await client.remove('a', { erase: version });
       expect(await client.versions('a')).toMatchObject([{ bytes: 6 }]);
@@ -97,18 +97,18 @@ describe('each option takes effect:', () => {
     }),
   );
 
-  test('the forms that released programs use', () =>
+  test('an unclear or unknown one is refused, and nothing is overwritten', () =>
     inStore(async ({ client }) => {
-      const loose = { ifVersion: null, keep: '2', at: new Date(5_000), bytesHint: Number.NaN };
-      const { version } = await client.put('a', bytes('x'), loose as never);
-      expect(await codeOf(() => client.put('a', bytes('y'), loose as never))).toBe('DFS_CONFLICT');
-      expect(await client.get('a', { version: String(version) as never }).found).toMatchObject({
-        manifest: { at: 5_000 },
-      });
-      const signal = AbortSignal.abort();
-      for (const call of [() => client.stat('a', signal), () => client.versions('a', 5, signal)]) {
-        expect(await codeOf(call)).toBe('DFS_ABORTED');
+      await client.put('a', bytes('x'));
+      const put = (options: object) => codeOf(() => client.put('a', bytes('y'), options));
+      for (const options of [{ ifVersion: null }, { ifAbsent: 'yes' }, { at: new Date(5_000) }, AbortSignal.abort()]) {
+        expect(await put(options)).toBe('DFS_REQUEST_INVALID');
       }
+      expect(await put({ ifNoneMatch: '*' })).toBe('OPTION_UNKNOWN');
+      expect(await put({ ifBucket: { name: 'b', created: '1', empty: true } })).toBe('OPTION_UNKNOWN');
+      expect(await codeOf(() => client.versions('a', 5 as never))).toBe('DFS_REQUEST_INVALID');
+      expect(await client.versions('a')).toHaveLength(1);
+      expect(await put({ ifVersion: undefined })).toBe('done');
     }));
 });
 

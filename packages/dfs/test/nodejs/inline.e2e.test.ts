@@ -31,7 +31,7 @@ beforeEach(async () => {
   }
 });
 afterEach(async () => {
-  await Promise.all(writers.map((writer) => writer.stop()));
+  await Promise.all(writers.map((writer) => writer.close()));
   await cluster.close();
   folder.remove();
 });

@@ -29,7 +29,7 @@ export async function serve(folder: string, count: number, config: Partial<Trans
   const servers: Served[] = [];
   for (let index = 0; index < count; index++) {
     const store = await openBlobStore({
-      dir: join(folder, `n${index}`),
+      dataDir: join(folder, `n${index}`),
       config: { smallSegmentBytes: 1_048_576, aheadBytes: 65_536, reserveBytes: 0 },
     });
     const network = await openNetwork({ bind: '127.0.0.1:0' });

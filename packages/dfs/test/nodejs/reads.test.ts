@@ -101,10 +101,9 @@ test('a file that has become small, large or removed is read as it is now', () =
     }
   }));
 
-test('servers of 0.1.0 get no request that they do not know', () =>
-  tapped(async ({ client }, tap) => {
-    const content = await prepared(client, tap);
-    expect([content.equals(await client.read('a')), gets(tap)]).toEqual([true, [kinds.get]]);
+test('a server that speaks an older protocol is not used', () =>
+  tapped(async ({ client }) => {
+    await expect(client.servers()).rejects.toMatchObject({ code: 'DFS_META_UNREACHABLE' });
   }, 2));
 
 test('a server sends files with lookups to one client at a time, which asks for at most 8 at once', () =>

@@ -13,7 +13,7 @@ const sha256 = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855
 
 test('a server that starts again deletes only what the master tells it to, and reports until the master responds', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'grp-life-'));
-  const store = await openBlobStore({ dir, config: { reserveBytes: 0 } });
+  const store = await openBlobStore({ dataDir: dir, config: { reserveBytes: 0 } });
   for (const blob of [needed, unneeded]) await store.create(blob, 1).finish(sha256);
   const reports: MetaRequest[] = [];
   const responses: MetaReply[] = [{ kind: 'not-leader' }, { kind: 'unwanted', epoch: 9, blobs: [unneeded] }];

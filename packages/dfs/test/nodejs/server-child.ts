@@ -22,7 +22,7 @@ interface ServerOrder {
 }
 
 const { folder, id, all, first } = JSON.parse(process.argv[2] ?? '') as ServerOrder;
-const store = await openBlobStore({ dir: join(folder, id) });
+const store = await openBlobStore({ dataDir: join(folder, id) });
 const { streams } = await openNetwork({ bind: '127.0.0.1:0', maxStreams: 1_024, maxStreamsPerPeer: 1_024 });
 const elsewhere: MetaReply = { kind: 'not-leader', ...(first !== undefined && { leader: first }) };
 let asked = async (_request: MetaRequest): Promise<MetaReply> => elsewhere;

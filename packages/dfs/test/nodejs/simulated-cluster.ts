@@ -93,7 +93,7 @@ export async function clusterRun(seed: number, durationMs = 4_000): Promise<Seed
       incarnation: () => registration.incarnation,
     });
     store.onFailed = () => {
-      void inline.stop();
+      void inline.close();
       host.exit('the disk failed');
     };
     return store;

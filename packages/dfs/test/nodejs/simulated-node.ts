@@ -13,6 +13,7 @@ import { UnnamedContent, type SmallFile } from '../../src/nodejs/server/unnamed-
 import { declareAllDown } from '../../src/protocol.ts';
 import { openSimulated } from './simulated-folder.ts';
 import { startFileServer } from './simulated-server.ts';
+import type { LocalClientOptions } from '../../src/internal.ts';
 
 const ports = { raft: 7_950, dfs: 7_952 } as const;
 /** The parts of a data directory. */
@@ -148,7 +149,7 @@ export async function startNode(host: Host, around: Surroundings) {
     random,
     transfer,
     onFatal,
-  });
+  } as LocalClientOptions);
   const ask: Parameters<typeof startFileServer>[1]['ask'] & {} = async (request) =>
     mayBeStranger() ? undefined : client.request(request);
   const answer: typeof service.answer = (request) => service.answer(request);

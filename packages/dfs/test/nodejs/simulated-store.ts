@@ -3,14 +3,8 @@ import { type Clock, type Streams } from '@grp/core';
 import { createWorld, type World } from '@grp/sim';
 import { expect } from 'vitest';
 import { createMetaService, DfsMeta, type MetaService } from '../../src/index.ts';
-import {
-  DfsClient,
-  fileServerOrders,
-  Peers,
-  transferConfig,
-  type BlobStore,
-  type DfsClientOptions,
-} from '../../src/nodejs/index.ts';
+import { DfsClient, fileServerOrders, Peers, transferConfig, type BlobStore } from '../../src/nodejs/index.ts';
+import type { LocalClientOptions } from '../../src/internal.ts';
 import { memoryLog } from './cluster.ts';
 import { openSimulated } from './simulated-folder.ts';
 import { startFileServer, type SimulatedServer } from './simulated-server.ts';
@@ -21,7 +15,7 @@ export interface Scene {
   readonly world: World<unknown>;
   readonly client: DfsClient;
   /** Another client. */
-  readonly open: (options: Partial<DfsClientOptions>) => DfsClient;
+  readonly open: (options: Partial<LocalClientOptions>) => DfsClient;
   readonly service: MetaService;
   readonly clock: Clock;
   /** In the order of the servers' names. */

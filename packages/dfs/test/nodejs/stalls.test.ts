@@ -5,6 +5,7 @@ import type { Manifest, MetaReply, MetaRequest } from '../../src/index.ts';
 import { DfsClient } from '../../src/nodejs/index.ts';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import { blobId, sha256 } from '../support.ts';
+import type { LocalClientOptions } from '../../src/internal.ts';
 
 /** A client beside the file server n1, which responds after `pauseMs`. The servers n2 and n3 close all connections. */
 async function client() {
@@ -39,7 +40,15 @@ async function client() {
         return { bytes: file.bytes, verified, close() {} };
       },
     } as unknown as BlobStore;
-    const dfs = new DfsClient({ servers: [], local, near: 'n1', store, streams: host.streams(0), clock, random });
+    const dfs = new DfsClient({
+      servers: [],
+      local,
+      near: 'n1',
+      store,
+      streams: host.streams(0),
+      clock,
+      random,
+    } as LocalClientOptions);
     reads = async (times) => {
       const get = (): Promise<unknown> => dfs.get('a', { range: { offset: 0 } }).stream.toArray();
       await Promise.all(Array.from({ length: times }, get));

@@ -7,7 +7,7 @@ const say = (line: string): void => void process.stdout.write(`${line}\n`);
 const codeOf = (cause: unknown): string => (cause as { code?: string }).code ?? String(cause);
 const sizes = [300, 5_000, 100_000, 4_300_000];
 try {
-  const opened = await openBlobStore({ dir: folder, config: { aheadBytes: 65_536, reserveBytes: 0 } });
+  const opened = await openBlobStore({ dataDir: folder, config: { aheadBytes: 65_536, reserveBytes: 0 } });
   say(`opened ${opened.status().blobs}`);
   opened.onFailed = () => say('failed');
   const problems: string[] = [];

@@ -117,7 +117,6 @@ export class GetRun {
         ...options.get,
         // The run verifies content that comes with a lookup, and reads the parts of a multipart file itself.
         takesContent: true,
-        readsParts: true,
         suppliesParts: true,
         // The extra time that a server gets because the link to it is slow.
         patienceMs: ({ address }) => context.peers.at(address).patienceMs,

@@ -12,8 +12,8 @@ const keepTimeoutMs = 500;
 
 /**
  * Asks the holders of these versions to keep their content readable until `over` is aborted, even if the versions are
- * deleted. Resolves when all have responded, or after `keepTimeoutMs`. Failures are ignored. For example, servers of
- * older releases refuse the request, and a get then fails as soon as its content is gone.
+ * deleted. Resolves when all have responded, or after `keepTimeoutMs`. Failures are ignored: a get
+ * then fails as soon as its content is gone.
  */
 export async function keepBlobs(
   { peers, clock, random }: ClientContext,

@@ -12,7 +12,7 @@ import { decodeReply, encodeRequest } from '../../codec.ts';
 import type { FoundReply, MetaReply, RequestOf } from '../../messages.ts';
 import { inlineBytesMax } from '../../meta/inline-content.ts';
 import type { BlobId, FileServer } from '../../model.ts';
-import { bodies, dataHeadBytes, joined, kinds, namedGetVersion, split, type WireFrame } from '../net/frames.ts';
+import { bodies, dataHeadBytes, joined, kinds, split, type WireFrame } from '../net/frames.ts';
 import type { Peer } from '../net/peer.ts';
 import { switchAfterStalls } from '../../client/get-machine.ts';
 import { watchSilence } from '../net/progress.ts';
@@ -96,7 +96,8 @@ export class NamedReads {
       return undefined;
     }
     const peer = peers.at(address);
-    return (peer.shared().session.peer?.version ?? 0) < namedGetVersion ? undefined : this.#ask(peer, read);
+    // Use the shortcut only with a server that has already sent its hello.
+    return peer.shared().session.peer === undefined ? undefined : this.#ask(peer, read);
   }
 
   /**

@@ -5,7 +5,16 @@
 // content. Options that mention buckets or restores serve the S3 server and the restore of a backup.
 import type { Readable } from 'node:stream';
 import { GrpError, type Clock, type OpenOptions, type Random, type Streams, type WaitOptions } from '@grp/core';
-import { checkOptions, is, openChecks, required, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
+import {
+  checkOptions,
+  checkValue,
+  is,
+  openChecks,
+  required,
+  waitChecks,
+  type Check,
+  type OptionChecks,
+} from '@grp/core/edge';
 import { keysCheck } from '@grp/transport-udp/internal';
 import type { PutOptions } from '../../client/put-machine.ts';
 import { attributesMax, authorMax, listLimitMax, replicasMax, requestIdMax } from '../../codec.ts';
@@ -28,17 +37,8 @@ export interface DfsClientOptions extends OpenOptions {
   readonly keys?: readonly (string | Uint8Array)[] | undefined;
   /** The transport. By default, the client opens its own TCP connections, which `close` ends. */
   readonly streams?: Streams;
-  /** The metadata service in this process, if there is one. It is asked first. */
-  readonly local?: (request: MetaRequest) => Promise<MetaReply>;
-  /** The nearest file server, for example the one in this process. The client prefers to read from it. */
+  /** The nearest file server. The client prefers to read from it. */
   readonly near?: ServerId;
-  /** The blob store of `near`, if that server runs in this process. The client then reads from it directly. */
-  readonly store?: BlobStore;
-  /**
-   * Returns the log position of the latest join of the server `near`, like its `FileServerOptions.incarnation`. If it
-   * is given, the client also writes to `store` directly.
-   */
-  readonly incarnation?: () => number;
   /**
    * Accepts every name that an object in a bucket can have, such as `photos/../x` (default false). Never use such a
    * name as a path.
@@ -54,6 +54,19 @@ export interface DfsClientOptions extends OpenOptions {
   readonly random?: Random;
   /** Called with an error that indicates a bug in grp. The affected call also fails. By default, `onError` gets it. */
   readonly onFatal?: (cause: unknown) => void;
+}
+
+/** The options of a client that runs in the same process as a file server, as a node's own clients do. */
+export interface LocalClientOptions extends DfsClientOptions {
+  /** The metadata service in this process. It is asked first. */
+  readonly local?: (request: MetaRequest) => Promise<MetaReply>;
+  /** The blob store of `near`, if that server runs in this process. The client then reads from it directly. */
+  readonly store?: BlobStore;
+  /**
+   * Returns the log position of the latest join of the server `near`, like its `FileServerOptions.incarnation`. If it
+   * is given, the client also writes to `store` directly.
+   */
+  readonly incarnation?: () => number;
 }
 
 /**
@@ -189,7 +202,7 @@ export type DfsClientEvent = {
   readonly servers: readonly FileServer[];
 };
 
-export const clientChecks: OptionChecks<DfsClientOptions> = {
+export const clientChecks: OptionChecks<LocalClientOptions> = {
   ...openChecks,
   servers: required(is.listOf(is.string)),
   keys: keysCheck,
@@ -225,13 +238,15 @@ const changeChecks = {
   keep: is.whole({ min: 1, max: keepsAll }),
   at: is.number({ min: 0, max: timeMax }),
   restoredVersion: is.whole({ min: 1 }),
-  ifBucket: is.such('the name and state of a bucket', isBucketCondition),
+  ifBucket: {
+    ...is.options({ name: is.string, created: is.string, versioning: is.string, isEmpty: is.boolean }),
+    ...is.such('the name and state of a bucket', isBucketCondition),
+  },
 };
 
 export const putChecks: OptionChecks<PutFileOptions> = {
   ...changeChecks,
-  // This is stricter than other flags, because misreading a condition could overwrite a file.
-  ifAbsent: { ...is.boolean, holds: (value) => [true, false, 0, 1].includes(value as boolean) },
+  ifAbsent: is.boolean,
   author: textOf(0, authorMax),
   attributes: is.either(attributesCheck, is.function),
   parts: is.options({ prefix: required(is.name), bytes: required(is.whole()) }),
@@ -272,45 +287,21 @@ export const versionsChecks: OptionChecks<VersionsOptions> = {
 
 export const listChecks: OptionChecks<ListFilesOptions> = { ...versionsChecks, after: is.string };
 
-/** Numeric options that may also be strings of digits, because existing programs pass them from a URL or a header. */
-const numericOptions = new Set([
-  'version',
-  'ifVersion',
-  'erase',
-  'replicas',
-  'keep',
-  'bytesHint',
-  'limit',
-  'at',
-  'partsAt',
-]);
-
-/** Converts the alternative forms of an option that are accepted for compatibility. Other values pass unchanged. */
-function normalizeOption(name: string, value: unknown): unknown {
-  if (name === 'ifVersion' && value === null) return 0; // 0 means that the file must not exist
-  if (name === 'bytesHint' && Number.isNaN(value)) return undefined;
-  if (name === 'at' && value instanceof Date) return value.getTime();
-  return typeof value === 'string' && numericOptions.has(name) && /^\d{1,15}$/.test(value) ? Number(value) : value;
-}
-
 /**
- * Normalizes and checks the options of a call, and returns them. A bare signal is short for `{ signal }`.
+ * Checks the options of a call, and returns them.
  * @throws GrpError DFS_REQUEST_INVALID for an invalid value, which is the code that a server would respond with
  */
 export function checkCallOptions<Options extends WaitOptions>(
   call: string,
-  given: Options | AbortSignal | undefined,
+  given: Options | undefined,
   checks: OptionChecks<NoInfer<Options>>,
 ): Options {
-  let options = (is.signal.holds(given) ? { signal: given } : given) as Record<string, unknown> | undefined;
-  if (typeof options === 'object') {
-    for (const name in options) {
-      const value = normalizeOption(name, options[name]);
-      if (value !== options[name]) options = { ...options, [name]: value };
-    }
-  }
   try {
-    return checkOptions(call, options as Options, checks);
+    // `null` normally means that an option is not given, but ignoring this condition could overwrite a file.
+    if ((given as { readonly ifVersion?: unknown } | undefined)?.ifVersion === null) {
+      checkValue(call, 'ifVersion', null, changeChecks.ifVersion);
+    }
+    return checkOptions(call, given, checks);
   } catch (cause) {
     if (!(cause instanceof GrpError) || cause.code !== 'ARGUMENT_INVALID') throw cause;
     throw dfsError('DFS_REQUEST_INVALID', {

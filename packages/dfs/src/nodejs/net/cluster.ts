@@ -157,9 +157,8 @@ export function isOtherCluster(
  * Adds a gate for an application's client, unless the streams have one already. The gate keeps the client in the store
  * of the `given` servers, which are those that the application has configured.
  *
- * If the given servers belong to a fork, the client also sends the fork's cluster name to all other servers. The store
- * check is not enough there: the fork may still list servers of the original, and releases up to 0.4.0 don't compare
- * store ids.
+ * If the given servers belong to a fork, the client also sends the fork's cluster name to all other servers. The fork
+ * may still list servers of the original, and the store check cannot tell them apart while a store's id is not final.
  */
 export function stayingInStore(
   streams: Streams,

@@ -5,8 +5,8 @@
 //     u32 length of the body | u32 kind | u32 request number | body
 //
 // All numbers are little-endian. The client chooses the request number and the server repeats it, so that many requests
-// can share a connection. Request number 0 is for frames that concern the connection as a whole. Newer messages of that
-// sort reuse the kinds `cancel` and `credit`, because older releases ignore these for an unknown request.
+// can share a connection. Request number 0 is for frames that concern the connection as a whole. Messages of that sort
+// reuse the kinds `cancel` and `credit`.
 //
 // A blob is transferred in data frames, each with up to `frameBytes` (1 MiB) of content and a CRC. Flow control is
 // based on credit: a sender may have one "window" of bytes in flight, and each credit frame allows it to send more.
@@ -176,7 +176,7 @@ export const bodies = {
   credit: body(u53),
   /**
    * Tells a client that a frame of `request` has been arriving at the server for `flowingMs` (see progress.ts). Sent as
-   * `credit` with request number 0, which clients up to 0.5.0 ignore.
+   * `credit` with request number 0.
    */
   progress: body(record({ request: u32, flowingMs: u53 })),
   get: body(
@@ -229,16 +229,13 @@ export function encodeDataHead(crc: number, index: number): Uint8Array {
 export const headerBytes = 12;
 /**
  * The version in the hello of a side that sends no cluster name. Such a side must not announce `namingVersion` or
- * later, because the other side would wait for the name. A peer with a newer version must fall back to this one.
+ * later, because the other side would wait for the name. A peer with a newer version must fall back to this one, and
+ * a peer with an older version is refused.
  */
 export const protocolVersion = 3;
-/** The first version in which servers understand `relay`. */
-export const relayVersion = 2;
-/** The first version in which servers understand `namedGet`. */
-export const namedGetVersion = 3;
 /**
  * From this version on, the hello is followed by a frame with the sender's cluster name. That frame is a `cancel` with
- * request number 0, which earlier versions ignore.
+ * request number 0, which version 3 ignores.
  */
 export const namingVersion = 4;
 /** A frame that announces a longer body ends the connection. */

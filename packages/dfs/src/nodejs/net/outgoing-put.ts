@@ -24,7 +24,7 @@ import type { BlobStore } from '../store/blob-store.ts';
 import type { BlobWriter } from '../store/blob-writer.ts';
 import { frameBytes } from '../store/config.ts';
 import type { Frame } from '../store/frame-buffers.ts';
-import { bodies, encodeDataHead, joined, kinds, relayVersion, type PutOrder, type WireFrame } from './frames.ts';
+import { bodies, encodeDataHead, joined, kinds, type PutOrder, type WireFrame } from './frames.ts';
 import { decodeError, type Connection, type Peer } from './peer.ts';
 
 export interface OutgoingPutEvents {
@@ -141,13 +141,9 @@ export class OutgoingPut {
     this.#connection.session.send(kinds.put, this.#request, [bodies.put.encode(order)]);
   }
 
-  /**
-   * The window that a chain may use for this server. It is 0 if the server has not sent its hello yet, or if its
-   * release does not support chains.
-   */
+  /** The window that a chain may use for this server. It is 0 if the server has not sent its hello yet. */
   get chainWindowBytes(): number {
-    const { version = 0, windowBytes = 0 } = this.#connection.session.peer ?? {};
-    return version < relayVersion ? 0 : Math.min(this.#windowBytes, windowBytes);
+    return Math.min(this.#windowBytes, this.#connection.session.peer?.windowBytes ?? 0);
   }
 
   /**

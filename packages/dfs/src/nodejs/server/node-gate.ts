@@ -33,10 +33,7 @@ export class NodeGate implements ClusterGate {
   onNamed(address: string, theirs: ClusterName | undefined, isRefused: boolean): void {
     if (!isRefused) return;
     this.refusedCount++;
-    const cluster =
-      theirs === undefined
-        ? 'not named, so it has release 0.2.0 or an earlier one'
-        : `label "${theirs.label}", lineage ${theirs.lineage || 'none'}`;
+    const cluster = theirs === undefined ? 'not named' : `label "${theirs.label}", lineage ${theirs.lineage || 'none'}`;
     if (this.#logged.has(cluster) || this.#logged.size === loggedMax) return;
     this.#logged.add(cluster);
     const hint =

@@ -67,11 +67,7 @@ export interface RegistrationOptions {
   readonly unnamed?: UnnamedContent;
 }
 
-/**
- * Features that each heartbeat announces, because servers of older releases lack them.
- * - `storesInline`: the server stores the small files whose content arrives inside log entries.
- * - `keepsDetails`: its copy of the metadata keeps the attributes of files, and the parts of multipart uploads.
- */
+/** A leader of release 0.9.0 accepts inline puts and S3 objects only if all heartbeats have these flags. */
 const abilities = { storesInline: true, keepsDetails: true };
 const heartbeatMs = 1_000;
 /** The first pause before a request is sent again. Further pauses double, up to `retryMaxMs`. */

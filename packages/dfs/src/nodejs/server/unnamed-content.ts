@@ -47,7 +47,7 @@ export interface SmallFile {
 /** The record, which says which file store the content of a directory belongs to. */
 interface StoreRecord {
   /**
-   * The id of the store. It is absent if the directory is new or comes from an earlier release, or if
+   * The id of the store. It is absent if the directory has no record yet, or if
    * `renewStoreRecord` in @grp/host has removed the record so that a new store can adopt the content.
    */
   readonly store?: string | undefined;
@@ -107,7 +107,7 @@ function mustKeep({ record, storeName, self, hasMark, isOlder }: Findings): bool
   // Keep content that another server has marked, even if `record.store` matches. For example, the metadata was lost,
   // and later an old copy of it was put back. That copy has the right store id, but lacks the newer names.
   if (record.markedBy !== undefined || isOlder) return true;
-  // Earlier releases wrote a mark but no record.
+  // A directory can have a mark but no record.
   if (record.store === undefined) return hasMark;
   // If there is a mark, it was written for another disk, so only the store id matters.
   return !isExpectedStore(storeName, record.store);
@@ -248,8 +248,7 @@ export class UnnamedContent {
 
   /**
    * Whether the mark lists a blob that is in this directory and still unnamed. Such a mark applies whatever the record
-   * says, and must not be rewritten. For example, release 0.7.0 may have written it, and would need the same ids again
-   * after a rollback.
+   * says, and must not be rewritten. For example, it may have been written without a record.
    */
   async #isContentInMark(): Promise<boolean> {
     const { mark, store } = this.#ports;

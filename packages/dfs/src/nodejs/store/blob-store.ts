@@ -36,6 +36,7 @@ import {
   openChecks,
   opening,
   reporterOf,
+  required,
   warn,
   type OptionChecks,
   type Report,
@@ -57,9 +58,7 @@ import { Lane, StoreState } from './segments.ts';
 /** Options of `openBlobStore`. */
 export interface OpenBlobStoreOptions extends OpenOptions {
   /** The directory. It is created if it does not exist. */
-  readonly dataDir?: string;
-  /** @deprecated It is called `dataDir`. */
-  readonly dir?: string;
+  readonly dataDir: string;
   readonly config?: Partial<StoreConfig>;
   /** Whether to lock the directory (default true). Pass false if you already hold the lock of a parent directory. */
   readonly exclusive?: boolean;
@@ -67,8 +66,7 @@ export interface OpenBlobStoreOptions extends OpenOptions {
 
 const storeChecks: OptionChecks<OpenBlobStoreOptions> = {
   ...openChecks,
-  dataDir: is.name,
-  dir: is.string,
+  dataDir: required(is.name),
   config: isSettings,
   exclusive: is.boolean,
 };
@@ -126,9 +124,7 @@ const cacheOverheadBytes = 512;
  */
 export async function openBlobStore(given: OpenBlobStoreOptions): Promise<BlobStore> {
   const options = checkOptions('openBlobStore', given, storeChecks);
-  const dataDir = options.dataDir ?? options.dir;
-  checkValue('openBlobStore', 'dataDir', dataDir, is.string);
-  return opening(options.signal, () => openFolder(resolve(dataDir as string), options));
+  return opening(options.signal, () => openFolder(resolve(options.dataDir), options));
 }
 
 async function openFolder(folder: string, options: OpenBlobStoreOptions): Promise<BlobStore> {

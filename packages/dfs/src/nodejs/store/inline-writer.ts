@@ -123,11 +123,6 @@ export class InlineWriter implements Closable {
     });
   }
 
-  /** @deprecated Use `close` instead. */
-  stop(): Promise<void> {
-    return this.close();
-  }
-
   #schedule(): void {
     const { meta, clock } = this.#options;
     const { size, bytes } = meta.state.inline;

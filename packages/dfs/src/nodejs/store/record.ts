@@ -291,8 +291,8 @@ export function formatDoubt(segment: number): string {
 }
 
 /**
- * Returns the segment numbers in the name of a marker, or undefined for any other name. Before 0.9.0, one marker could
- * list several segments.
+ * Returns the segment numbers in the name of a marker, or undefined for any other name. A stored marker may list
+ * several segments.
  */
 export function parseDoubt(name: string): readonly number[] | undefined {
   return name.startsWith(doubtPrefix) ? name.slice(doubtPrefix.length).split('-').map(Number) : undefined;

@@ -77,11 +77,6 @@ export class StoreState {
     this.space = new FreeSpace(folder, config.reserveBytes);
   }
 
-  /** @deprecated Use `space.diskFreeBytes`. */
-  get diskFreeBytes(): number {
-    return this.space.diskFreeBytes;
-  }
-
   /**
    * Returns the lanes. It opens nothing, and is also called just to check that the store is usable.
    * @throws GrpError DFS_STORE_FAILED, DFS_STORE_CLOSED
