@@ -71,7 +71,7 @@ export class ClientStore extends StoreIdentity {
   readonly #warnedAt = new Map<string, Millis>();
   /**
    * When the last probe ended or, before the first probe, when a server first named its store. Routine probes do not
-   * start while this is undefined, because servers up to release 0.4.0 cannot name their store.
+   * start while this is undefined, because the client has no store yet that a probe could confirm.
    */
   #probedAt: Millis | undefined;
   /** The pause between probes while the client has no final id. It doubles with each probe, up to `routinePauseMs`. */

@@ -52,11 +52,6 @@ export interface Setback {
    * all servers, a call with a finite deadline gives up early.
    */
   readonly isLasting?: boolean | undefined;
-  /**
-   * This problem is the root cause, such as the leader's own reason for refusing. If the call gives up, it reports this
-   * problem rather than those of the other servers.
-   */
-  readonly isCause?: boolean | undefined;
   /** The server asks for a pause of this length. */
   readonly retryAfterMs?: Millis | undefined;
 }
@@ -151,11 +146,6 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   /** The most informative problem so far, which is reported if the call gives up. */
   #problem: string | undefined;
   /**
-   * The server whose setback had `isCause`. While this is set, ordinary setbacks do not replace `#problem`. It is
-   * cleared when that server refuses for another reason or cannot be reached.
-   */
-  #causeFrom: string | undefined;
-  /**
    * The latest redirect: server `by` has named `leader` as the leader. `problem` is set if an attempt at that leader
    * has since failed without a response.
    */
@@ -232,14 +222,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     return moving && stillMoving(moving[0]);
   }
 
-  /** Updates `#problem`. A root cause ranks highest, then a lack of quorum, and then the most recent setback. */
-  #noteProblem(server: string, { outcome, problem, noQuorum = false, isCause = false }: Setback): void {
-    if (isCause) {
-      this.#causeFrom = server;
-      this.#problem = problem;
-      this.#hasNoQuorum = false;
-    } else if (this.#causeFrom === server && outcome !== 'unknown') this.#causeFrom = undefined;
-    if (this.#causeFrom !== undefined) return;
+  #noteProblem({ problem, noQuorum = false }: Setback): void {
     // "No quorum" from a running server explains more than the failures of the other servers, so keep it.
     if (noQuorum || !this.#hasNoQuorum) this.#problem = problem;
     this.#hasNoQuorum ||= noQuorum;
@@ -258,7 +241,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
    * refusal of a follower would hide that only the leader's address fails, as can happen behind a NAT.
    */
   #leaderProblem(): string | undefined {
-    if (this.#redirect === undefined || this.#causeFrom !== undefined || this.#hasNoQuorum) return undefined;
+    if (this.#redirect === undefined || this.#hasNoQuorum) return undefined;
     const {
       leader,
       by,
@@ -273,7 +256,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     const { servers, isRepeatable } = this.#options;
     const { outcome, leader, retryAfterMs = 0 } = setback;
 
-    this.#noteProblem(server, setback);
+    this.#noteProblem(setback);
     this.#noteLeader(server, setback);
     // If a server refuses but names itself as the leader, it should not be the first to be asked again.
     if (outcome === 'refused') servers.lead(leader === server ? undefined : leader);

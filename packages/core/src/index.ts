@@ -23,7 +23,7 @@ export { causeText, defineErrors, exitCodes, GrpError, httpStatuses, invariant, 
 export { listText, plural, shellWord } from './errors.ts';
 export type { ErrorDetails, ErrorKind, ErrorText, ErrorTraits, GrpErrorInit } from './errors.ts';
 export { Events, type EventName, type EventNamed, type IterateOptions, type Listenable } from './events.ts';
-export type { Closable, Closing, OpenOptions, WaitOptions } from './edge/handle.ts';
+export type { Closable, OpenOptions, WaitOptions } from './edge/handle.ts';
 export { decideFounding, foundingPatienceMs, foundingQuietMs } from './founding.ts';
 export type { FoundingCandidate, FoundingDecision, FoundingSituation } from './founding.ts';
 export { failoverDefaults, FailoverMachine } from './failover.ts';

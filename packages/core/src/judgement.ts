@@ -32,9 +32,7 @@ export interface GroupServers {
   readonly learners: readonly ServerId[];
 }
 
-/**
- * What one node has reported about its part in a group. Nodes of older releases omit the fields that they don't know.
- */
+/** What one node has reported about its part in a group. A node omits the fields that it doesn't know yet. */
 export interface ServerReport {
   readonly node: NodeName;
   /** The id of the node's server, or null if the node runs no server of this group. */

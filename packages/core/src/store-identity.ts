@@ -42,7 +42,7 @@ export function isFinalName(name: StoreName): boolean {
 
 /**
  * Whether a server that reports `name` may receive a client's requests.
- * @param name undefined if the server cannot name its store, which applies to releases up to 0.4.0
+ * @param name undefined if the server cannot name its store yet, as while it starts
  * @param expected the client's store id, or undefined if it has none yet
  */
 export function isExpectedStore(name: StoreName | undefined, expected: string | undefined): boolean {
@@ -134,7 +134,7 @@ export class StoreIdentity {
   /**
    * Records the name that a server has reported. Only a given address can introduce a new id, but any server can
    * confirm that the provisional id has become final. A server that names no store changes nothing, because it may be
-   * starting or run an older release.
+   * starting.
    */
   record(server: string, name: StoreName | undefined, isGiven: boolean = this.given.includes(server)): void {
     if (typeof name !== 'string' || !isStoreName(name)) return;

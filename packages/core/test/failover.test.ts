@@ -178,23 +178,6 @@ describe('the failover policy', () => {
   });
 
   test.each([
-    { last: setback('unknown'), reason: 'unreachable', problem: 'too old' },
-    { last: setback('refused', { noQuorum: true }), reason: 'no-quorum', problem: 'refused' },
-  ])('the cause that a leader names counts until it says something else: $problem', ({ last, reason, problem }) => {
-    const servers = new FailoverServers({ servers: given, random });
-    const machine = new FailoverMachine({ servers, random, ...timings, deadline: 5_000, isRepeatable: true });
-    const respond = (server: string, one: Setback) => machine.step([{ type: 'setback', server, setback: one }], 1);
-    machine.step([{ type: 'start' }], 0);
-    respond(a, setback('refused', { noQuorum: true, leader: b }));
-    respond(b, setback('refused', { isCause: true, problem: 'too old', leader: c }));
-    respond(c, setback('refused', { noQuorum: true }));
-    servers.lead(b);
-    machine.step([wake], 100);
-    machine.step([{ type: 'setback', server: b, setback: last }], 101);
-    expect(machine.step([wake], 5_000)).toEqual([{ type: 'give-up', reason, problem }]);
-  });
-
-  test.each([
     [setback('unreached', { problem: 'x:1 refuses' }), 'a:1 says that the leader is at x:1, but x:1 refuses'],
     [undefined, 'a:1 says that the leader is at x:1, but it did not respond in time'],
   ])('a leader that cannot be reached is the reason, not the refusals of its followers: %#', (failure, problem) => {

@@ -1,7 +1,6 @@
 // Lets a service, such as dfs, run on a simulated Raft server (see simulated-raft.ts). On a real node, `@grp/host`
 // connects a service to its Raft group. This file reuses that code without needing a whole node.
 import type { Clock } from '@grp/core';
-import { ownStoreOf } from '@grp/host/internal';
 import { replicatedLog, type HostedGroup } from '@grp/host/raft';
 import type { StateMachine } from '@grp/raft';
 import { continueAlone, type Identity, type ManagedServer, type ServerFolder } from '@grp/raft/internal';
@@ -10,7 +9,7 @@ interface ServicePorts {
   /** The replicated log, through which the service uses its Raft group. */
   readonly log: ReturnType<typeof replicatedLog<string>>;
   /** Identifies the group to clients, so that they notice if a different group responds at a known address. */
-  readonly ownStore: ReturnType<typeof ownStoreOf>;
+  readonly ownStore: ManagedServer['ownStore'];
   /** Returns true until the server is known to belong to the same group as the other nodes. See `HostedGroup`. */
   readonly mayBeStranger: () => boolean;
 }
@@ -38,7 +37,7 @@ export function servicePorts(server: ManagedServer, clock: Clock, leader: () => 
   };
   return {
     log: replicatedLog(group as HostedGroup, { clock, leader }),
-    ownStore: ownStoreOf(server),
+    ownStore: server.ownStore,
     mayBeStranger: (): boolean =>
       server.current === undefined || server.refusal !== undefined || (server.leaderChanges === 0 && !server.isEmpty),
   };

@@ -95,6 +95,7 @@ export function testApi({ host = '127.0.0.1', token, config: given = {} }: TestA
     ready: state.ready,
     notReady: notReady(),
     disk: null,
+    raftGroups: [],
     faults: faultSet.get(),
   });
   nodeRoutes(server.app, {

@@ -11,11 +11,6 @@ const texts = {
     message: '$call has no option $name.',
     hint: '$advice',
   },
-  OPTION_IGNORED: {
-    kind: 'usage',
-    message: '$call ignores the option $name, because $reason.',
-    hint: 'Leave it out.',
-  },
   VALUE_CHANGED: {
     kind: 'usage',
     message: 'The state will differ after a restore from JSON, because $value.',
@@ -25,12 +20,6 @@ const texts = {
     kind: 'usage',
     message: 'An instance of the class $name has no fields, so JSON writes {} for it.',
     hint: 'Inherited fields and hidden data, as in a WeakMap or a closure, will be lost. To keep them, give the class a method toJSON.',
-  },
-  VALUE_RAISES_LEVEL: {
-    kind: 'usage',
-    message:
-      'The state needs format level $level, because $value. Then release $release cannot open the data directory.',
-    hint: 'To keep a downgrade possible, let snapshot return only what JSON can hold.',
   },
   KEY_AMBIGUOUS: {
     kind: 'usage',

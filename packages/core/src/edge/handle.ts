@@ -48,12 +48,6 @@ export interface Closable {
 }
 
 /**
- * The promise that a client's `close` returns. It is also assignable to `void`, which applications written for earlier
- * releases expect.
- */
-export type Closing = Promise<void>;
-
-/**
  * The checks for `OpenOptions`. They bind `logger` and `onError` to the current async context (`AsyncLocalStorage`), so
  * run them directly in the application's call.
  */

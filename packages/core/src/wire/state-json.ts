@@ -17,7 +17,7 @@
 import { tagOf } from '../edge/checks.ts';
 import { arrayOfBytes, bytesOfArray, fieldsOfArray, isTypedArray, typeNameOf } from '../edge/typed-arrays.ts';
 import { StateChanges } from '../state-changes.ts';
-import { checkedLevel, extendedLevel, jsonText, typedArrayLevel, warnOfLevel } from '../values.ts';
+import { checkedLevel, extendedLevel, jsonText, typedArrayLevel } from '../values.ts';
 import { joined } from './bytes.ts';
 
 /** The magic bytes of the extended formats. They cannot be mistaken for JSON, because 0xFF never occurs in UTF-8. */
@@ -39,8 +39,6 @@ interface EncodedState {
 /**
  * Encodes a state in the oldest format that can hold it.
  * @param level the format level of the previous snapshot. The result does not fall back to an older format than that.
- * @param groupLevel the format level that the Raft group has reached. If the state needs a higher level, it is still
- *   encoded, and a warning names the value that is responsible.
  * @param isExport the value holds rows exported from a database. Their prototypes and object identities do not matter,
  *   so there is no warning that JSON loses them.
  * @throws GrpError VALUE_NOT_JSON
@@ -48,18 +46,16 @@ interface EncodedState {
 export function encodeState(
   state: unknown,
   level = 1,
-  groupLevel = typedArrayLevel,
   { isExport = false }: { readonly isExport?: boolean } = {},
 ): EncodedState {
   const needed = checkedLevel(state, { level: typedArrayLevel, changes: isExport ? undefined : new StateChanges() });
-  if (needed > groupLevel) warnOfLevel(state, needed);
   return encodeAt(state, Math.max(needed, stateLevelAt(level)));
 }
 
 /**
- * Encodes a state exactly as release 0.3.0 does, for cases where that release must be able to read or reproduce the
- * result. A typed array becomes a plain object, with a warning unless `isQuiet` is set. Like 0.3.0, this accepts some
- * values that `encodeState` rejects.
+ * Encodes a state in a format of at most level 4. Initial states and the digests of gms depend on exactly these bytes.
+ * A typed array becomes a plain object, with a warning unless `isQuiet` is set, and some values are accepted that
+ * `encodeState` rejects.
  * @throws GrpError VALUE_NOT_JSON
  */
 export function encodeOlderState(

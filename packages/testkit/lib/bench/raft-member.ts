@@ -52,7 +52,7 @@ process.on('message', ({ type }: { readonly type: string }) => {
   if (type === 'status') {
     const { role, commitIndex } = raft.status();
     process.send?.({ type, leads: role === 'leader' && commitIndex > 0 });
-  } else if (type === 'left') void raft.stop().then(() => process.send?.({ type }));
+  } else if (type === 'left') void raft.close().then(() => process.send?.({ type }));
   else process.exit(0); // A normal exit lets a profiler write its file.
 });
 process.on('disconnect', () => process.exit(0));

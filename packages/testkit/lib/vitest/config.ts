@@ -70,14 +70,12 @@ const besideUnit = { maxWorkers: unit.maxWorkers, sequence: unit.sequence };
 const allFiles = ['packages/*/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
 const e2eFiles = allFiles.map((pattern) => pattern.replace('.test.', '.e2e.test.'));
 const smokeFile = 'packages/cli/test/systems.e2e.test.ts';
-const surfaceFile = 'scripts/test/surface.test.ts';
 
 /** Each test file belongs to exactly one project. CONTRIBUTING.md says which command runs which projects. */
 export const projects = [
-  { ...unit, name: 'unit', include: allFiles, exclude: [...e2eFiles, ...slowFiles, ...longFiles, surfaceFile] },
+  { ...unit, name: 'unit', include: allFiles, exclude: [...e2eFiles, ...slowFiles, ...longFiles] },
   { ...e2e, ...besideUnit, name: 'smoke', include: [smokeFile], exclude: [], retry: 0 },
   { ...unit, name: 'slow-unit', include: slowFiles, exclude: [] },
-  { ...unit, name: 'surface', include: [surfaceFile], exclude: [] },
   { ...e2e, name: 'e2e', include: e2eFiles, exclude: [...longFiles, smokeFile] },
   { ...unit, name: 'long-unit', include: longFiles, exclude: e2eFiles },
   { ...e2e, name: 'long-e2e', include: longFiles.filter((pattern) => pattern.includes('.e2e.')), exclude: [] },

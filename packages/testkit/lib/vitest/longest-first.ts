@@ -14,7 +14,7 @@ const longest = `
   scripts/options dfs/nodejs/transfer cli/system-pages chat/client console/web cli/cluster cli/departure cli/dfs
   node/damage console/console cli/operations-page dfs-server/s3 cli/job cli/contract cli/input cli/node kv-server/stores
   cli/oldest-node cli/wall-levels cli/dfs-interrupted
-  cli/systems scripts/surface lab/raft-seeds raft/group cli/commands raft/learners raft/copies lab/ordering storage/crash
+  cli/systems lab/raft-seeds raft/group cli/commands raft/learners raft/copies lab/ordering storage/crash
 `
   .trim()
   .split(/\s+/)
