@@ -16,7 +16,7 @@ export const logConfig = defineConfig(
      * before, up to `segmentBytes`.
      */
     firstSegmentBytes: setting(4_194_304, 'bytes', [8_192, 1_073_741_824]),
-    /** The maximum size of an entry's payload. Use snapshots or blobs for larger data. */
+    /** The maximum size of an entry's payload. Use snapshots for larger data. */
     entryBytesMax: setting(1_048_576, 'bytes', [64, 16_777_216]),
     /** The size at which a batch, which is written with one sync, accepts no further entries. */
     batchBytesMax: setting(1_048_576, 'bytes', [1_024, 67_108_864]),

@@ -1,4 +1,4 @@
-// A "container" is the file format of snapshots and blobs: a large, immutable file that is either complete or absent.
+// A "container" is the file format of snapshots: a large, immutable file that is either complete or absent.
 //
 //   header | metadata | chunk, checksum | chunk, checksum | ... | footer
 //
@@ -34,10 +34,7 @@ const footerMagic = 0x444e_4547; // "GEND"
 const headerBytes = 48;
 const footerBytes = 24;
 
-/**
- * What a container says about its content. For a snapshot, `index` and `term` are those of the last log entry that it
- * covers. For a blob, which is content that is not tied to a log entry, they are 0.
- */
+/** What a container says about its content. `index` and `term` are those of the last log entry that it covers. */
 export interface ContainerLabel extends LogPoint {
   readonly metadata: Uint8Array;
 }

@@ -45,11 +45,6 @@ export const storageError = defineErrors({
     hint: 'Copy it again, or use another backup.',
   },
   STORAGE_NOT_FOUND: { kind: 'not-found', message: 'There is no $what.' },
-  STORAGE_NAME_INVALID: {
-    kind: 'usage',
-    message: 'The blob name $name is invalid.',
-    hint: 'Use 1 to 200 of A-Z, a-z, 0-9, dots, underscores and hyphens. The first one must not be a dot.',
-  },
 });
 
 /** Whether a disk call failed because no file descriptor was available. Such a call has had no effect. */

@@ -25,17 +25,3 @@ export type {
 } from './types.ts';
 export { isUnreadable } from './errors.ts';
 export { newestLevel } from './container.ts';
-
-// Deprecated exports, kept for programs that were written against earlier releases.
-export {
-  /** @deprecated Use `openLog` from `@grp/storage` for records. Files belong in the file store. */
-  openBlobs,
-  /** @deprecated Use `openLog` from `@grp/storage` for records. Files belong in the file store. */
-  type BlobReader,
-  /** @deprecated Use `openLog` from `@grp/storage` for records. Files belong in the file store. */
-  type Blobs,
-  /** @deprecated Use `openLog` from `@grp/storage` for records. Files belong in the file store. */
-  type BlobWriter,
-  /** @deprecated Use `openLog` from `@grp/storage` for records. Files belong in the file store. */
-  type OpenBlobsOptions,
-} from './blobs.ts';

@@ -172,8 +172,7 @@ async function scanSegments(disk: Disk, used: readonly Candidate[]) {
 }
 
 // Sets `lostLast` to the last entry that is known to have been synced, if the end is lost or corruption has made the
-// last term unknown (0). Only the state file then knows how far the log reached. Older releases record index 0 there,
-// which means unknown.
+// last term unknown (0). Only the state file then knows how far the log reached. Index 0 there means unknown.
 function noteLostLast(image: LogImage, { record }: StateFound, { isEndLost }: DamageSites): void {
   if (record === undefined || record.syncedLast.index === 0) return;
   if (isEndLost || image.last.term === 0) image.lostLast = record.syncedLast;
@@ -335,7 +334,7 @@ function partitionByUse(
 // Whether synced frames are missing at the end of the newest segment. The state file's `syncedEnd` is the offset in
 // segment `activeId` after the last synced frame that changes entries, or 0 if the segment has no such frame. If a
 // newer segment exists, that offset is ignored, because the newer segment's start frame says where its predecessor
-// ends. That frame may have been written by an older release that doesn't know about this offset.
+// ends. The writer of that frame may not have updated this offset.
 function endsEarly(tail: ScanTail, used: readonly Candidate[], { record }: StateFound, lastIndex: number): boolean {
   if (record === undefined || record.activeId !== used.at(-1)?.id) return false;
   if (tail.segment === record.activeId) return tail.end < record.syncedEnd;

@@ -25,10 +25,10 @@ export interface StateRecord {
   readonly activeId: number;
   /**
    * The offset in that segment after the last synced frame that changes entries. It is 0 if there is no such frame, or
-   * if the slot was written by an older release that lacks this field.
+   * if the slot lacks this field.
    */
   readonly syncedEnd: number;
-  /** The last entry that was synced. Older releases write index 0, which means unknown. */
+  /** The last entry that was synced. Index 0 means unknown. */
   readonly syncedLast: LogPoint;
   readonly compacted: LogPoint;
   readonly hardState: HardStateCopy | undefined;

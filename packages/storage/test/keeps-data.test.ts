@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { GrpError, type Disk } from '@grp/core';
 import { expect, onTestFinished, test } from 'vitest';
-import { inspectLog, openBlobs, openLog, type SnapshotWriter } from '../src/index.ts';
+import { inspectLog, openLog, type SnapshotWriter } from '../src/index.ts';
 import { nodeDisk } from '../src/nodejs/index.ts';
 import { memoryDisk } from './memory-disk.ts';
 import { bytes, done, entries, entry, eventsOf, oneHost, open, smallConfig, text } from './world.ts';
@@ -72,13 +72,13 @@ test.each<[string, (writer: SnapshotWriter, failOnce: () => void) => Promise<unk
   expect((await inspectLog({ disk })).recovered).toMatchObject({ snapshot: { index: 1 }, damage: undefined });
 });
 
-test('a second commit of a blob changes nothing', async () => {
-  const blobs = await openBlobs({ disk: memoryDisk(new Map()) });
-  const writer = blobs.create('a');
+test('a second commit of a snapshot changes nothing', async () => {
+  const { snapshots } = await openOn(memoryDisk(new Map()));
+  const writer = snapshots.create({ index: 1, term: 1 });
   await writer.write(bytes('kept'));
   await writer.commit();
   await writer.commit();
-  expect(text(await (await blobs.open('a')).read(0, 100))).toBe('kept');
+  expect(text(await (await snapshots.open()).read(0, 100))).toBe('kept');
 });
 
 test('a truncation beyond the end changes nothing', async () => {

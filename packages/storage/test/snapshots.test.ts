@@ -1,12 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { openBlobs, openLog, type BlobReader, type SnapshotReader } from '../src/index.ts';
+import { ContainerWriter, openContainer } from '../src/container.ts';
+import { openLog, type SnapshotReader } from '../src/index.ts';
 import { memoryDisk } from './memory-disk.ts';
 import { bytes, done, durable, entries, oneHost, open, text } from './world.ts';
 
 const clock = { now: () => 0, wallMs: () => 0, wakeAt: () => () => {} };
 const content = (length: number): Uint8Array => Uint8Array.from({ length }, (_, at) => (at * 7 + (at >> 8)) & 255);
 
-async function all(reader: SnapshotReader | BlobReader, portion: number): Promise<Uint8Array> {
+async function all(reader: SnapshotReader, portion: number): Promise<Uint8Array> {
   const parts: number[] = [];
   for (;;) {
     const part = await reader.read(parts.length, portion);
@@ -129,39 +130,16 @@ describe('a snapshot', () => {
   });
 });
 
-describe('blobs', () => {
-  test('are there as a whole or not at all, and found again', async () => {
-    const files = new Map<string, Uint8Array>();
-    const disk = memoryDisk(files);
-    const blobs = await openBlobs({ disk });
-    const writer = blobs.create('photo-1', bytes('image/png'));
-    await writer.write(content(300_000));
-    expect(await blobs.list()).toEqual([]);
-    await writer.commit();
-    await blobs.create('photo-2').commit();
-    await (async (): Promise<void> => blobs.create('other').write(bytes('never finished')))();
-    expect(await blobs.list()).toEqual(['photo-1', 'photo-2']);
-    expect(await blobs.list('photo-2')).toEqual(['photo-2']);
-    await blobs.close();
-    const again = await openBlobs({ disk });
-    expect([...files.keys()].some((name) => name.endsWith('.tmp'))).toBe(false);
-    const reader = await again.open('photo-1');
-    expect([reader.sizeBytes, text(reader.metadata)]).toEqual([300_000, 'image/png']);
-    expect(await all(reader, 1e6)).toEqual(content(300_000));
-    await reader.verify();
-    await again.remove('photo-1');
-    await again.remove('photo-1');
-    await expect(again.open('photo-1')).rejects.toMatchObject({ code: 'STORAGE_NOT_FOUND' });
-  });
-
+describe('a container', () => {
   test('a flipped bit anywhere, or a cut, is found', async () => {
     const files = new Map<string, Uint8Array>();
-    const blobs = await openBlobs({ disk: memoryDisk(files) });
-    const writer = blobs.create('b', bytes('meta'));
+    const disk = memoryDisk(files);
+    const label = { index: 1, term: 1, metadata: bytes('meta') };
+    const writer = new ContainerWriter(disk, { file: 'log/b', draft: 'log/b.tmp' }, label);
     await writer.write(content(2_000));
     await writer.commit();
     const [name, whole] = [...files][0] as [string, Uint8Array];
-    const check = async (): Promise<void> => (await blobs.open('b')).verify();
+    const check = async (): Promise<void> => (await openContainer(disk, name)).verify();
     let missed = 0;
     for (let at = 0; at < whole.length; at++) {
       const damaged = whole.slice();
@@ -178,10 +156,5 @@ describe('blobs', () => {
       );
     }
     expect(missed).toBe(0);
-  });
-
-  test.each(['', '.hidden', 'a/b', '../x', 'x'.repeat(201), 'ä'])('%j is no name', async (name) => {
-    const blobs = await openBlobs({ disk: memoryDisk(new Map()) });
-    expect(() => blobs.create(name)).toThrow(expect.objectContaining({ code: 'STORAGE_NAME_INVALID' }));
   });
 });

@@ -8,7 +8,7 @@
 // - `NAME.socket-TOKEN` shows whether a holder without the kernel lock is still running (liveness-socket.ts).
 //
 // A process first takes the kernel lock, and then creates the record. It needs both, because some processes rely on the
-// record alone: earlier releases of grp, and processes without kernel locks, as on Node.js 20. If a record already
+// record alone, because they have no kernel locks, as on Node.js 20. If a record already
 // exists, `mayBeRunning` decides whether its writer could still be alive. If not, the record is stale, and `claim`
 // replaces it.
 //
@@ -36,7 +36,7 @@ export function isLockFile(file: string): boolean {
  * lock. Rejects if the directory is already locked, even by this process.
  *
  * A lock left behind by a crashed process is normally taken over automatically. But if either process has no operating
- * system lock (Node.js 20, or an earlier release of grp), it may be impossible to tell whether the holder is still
+ * system lock (Node.js 20), it may be impossible to tell whether the holder is still
  * running, for example if it is on another host. The call then rejects, and the error names the file to delete.
  * @param name the name of the lock file (default `.lock`)
  * @throws GrpError DISK_LOCKED, with `file`, `pid` and `host` in its context
@@ -217,7 +217,7 @@ function encodeHolder(holder: Holder): string {
   return JSON.stringify({ ...holder, sum: sumOf(holder) });
 }
 
-/** Returns undefined if the record is corrupt. Accepts records without a checksum, which earlier releases write. */
+/** Returns undefined if the record is corrupt. A stored record may have no checksum. */
 function parseHolder(text: string): Partial<Holder> | undefined {
   try {
     const value = JSON.parse(text) as (Partial<Holder> & { readonly sum?: unknown }) | null;

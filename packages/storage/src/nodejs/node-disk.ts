@@ -68,7 +68,7 @@ export function nodeDisk(path: string, options?: NodeDiskOptions): NodeDisk {
     }),
     append: (file, bytes) => rejectIfInvalid('append', 'bytes', bytes, is.bytes) ?? disk.append(file, bytes),
     preallocate: (file, size) =>
-      rejectIfInvalid('preallocate', 'size', size, fileSizeCheck) ?? disk.preallocate(file, size),
+      rejectIfInvalid('preallocate', 'size', size, wholeCheck) ?? disk.preallocate(file, size),
     truncate: (file, size) => rejectIfInvalid('truncate', 'size', size, wholeCheck) ?? disk.truncate(file, size),
   };
 }
@@ -160,8 +160,7 @@ function checkArguments(path: string, options: NodeDiskOptions | undefined): Nod
 }
 
 // A read may ask for any length, because `read` clamps it to the range from 0 to the rest of the file.
-const readLengthCheck = is.numeric(is.number({ min: -Infinity, max: Infinity }));
-const fileSizeCheck = is.numeric(wholeCheck);
+const readLengthCheck = is.number({ min: -Infinity, max: Infinity });
 
 /**
  * Returns a rejected promise if an argument is invalid, and otherwise undefined. Callers put it before the operation
