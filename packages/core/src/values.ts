@@ -162,7 +162,7 @@ interface Format {
 
 /** Like `checkJson`, but returns the format level that the value needs. @throws GrpError VALUE_NOT_JSON */
 export function checkedLevel(value: unknown, format: Format): number {
-  const walk = newWalk(format, /* stopsAt */ format.level + 1);
+  const walk = newWalk(format);
   let loss: string | undefined;
   try {
     loss = lossIn(value, walk, 0);
@@ -197,22 +197,9 @@ export function checkPlainState(state: unknown): void {
   checkedLevel(state, { level: typedArrayLevel, isQuiet: true, changes: new StateChanges() });
 }
 
-/**
- * Warns that a state needs this format level, which prevents a downgrade, and names the first value that needs it. The
- * state must have passed `checkedLevel`. The warning is given once for each level.
- */
-export function warnOfLevel(state: unknown, level: number): void {
-  if (!isFirstWarning(`VALUE_RAISES_LEVEL ${level}`)) return;
-  const walk = newWalk({ level }, /* stopsAt */ level);
-  const value = lossText(lossIn(state, walk, 0), walk);
-  const release = level === extendedLevel ? '0.1.0' : '0.3.0';
-  const error = edgeError('VALUE_RAISES_LEVEL', { context: { level, value, release } });
-  warn(error, error.hint);
-}
-
-function newWalk(format: Format, stopsAt: number): Walk {
+function newWalk(format: Format): Walk {
   const { level, isQuiet = false } = format;
-  return { level, isQuiet, changes: format.changes, stopsAt, needed: 1, path: [], deep: undefined, change: undefined };
+  return { level, isQuiet, changes: format.changes, needed: 1, path: [], deep: undefined, change: undefined };
 }
 
 /** Says where the walk has stopped and why, such as "users.3.tags is a Set". A long path is truncated. */
@@ -234,8 +221,6 @@ type Change = keyof typeof changeAdvice;
 
 /** The state of one traversal of a value. */
 interface Walk extends Required<Format> {
-  /** The walk ends at the first part that needs this level or a higher one. */
-  readonly stopsAt: number;
   /** The highest format level that any part visited so far needs. */
   needed: number;
   /** The path to the value at which the walk has stopped, with the innermost key first. */
@@ -463,7 +448,7 @@ function stopForChange(what: string, change: Change, walk: Walk): string | undef
 /** Records that the value needs `level`. Returns `what` to stop the walk if that level is too high. */
 function requireLevel(what: string, walk: Walk, level = extendedLevel): string | undefined {
   walk.needed = Math.max(walk.needed, level);
-  return level >= walk.stopsAt ? what : undefined;
+  return level > walk.level ? what : undefined;
 }
 
 function notJson(value: unknown, cause: unknown): GrpError {

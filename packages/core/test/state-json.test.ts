@@ -63,7 +63,7 @@ test('a snapshot does not warn of constants, of its own toJSON, of another realm
   const converted = Object.assign(new Account(), { toJSON: () => 1 });
   const foreign: unknown = runInNewContext('[{ a: 1 }, new Map([[1, []]]), new Uint8Array(1)]');
   encodeState([constant, constant, converted, foreign, new Map([[undefined, undefined]]), new Set([undefined])]);
-  encodeState([Object.create(null)], 1, 6, { isExport: true });
+  encodeState([Object.create(null)], 1, { isExport: true });
   expect(warnings).toEqual([]);
 });
 

@@ -6,6 +6,7 @@
  * @module
  */
 import { defineRole } from '@grp/host';
+import type { InternalRoleContext } from '@grp/host/internal';
 
 /** The role raft: a small linearizable map from keys to values, at `POST /v1/raft/map`. */
 export const raftMap = defineRole({
@@ -14,5 +15,5 @@ export const raftMap = defineRole({
   options: {},
   replicated: { group: 'raft', offline: async () => (await import('./role.ts')).offlineMap() },
   module: import.meta.url,
-  open: async (context) => (await import('./role.ts')).openMapRole(context),
+  open: async (context: InternalRoleContext) => (await import('./role.ts')).openMapRole(context),
 });

@@ -1,8 +1,8 @@
 // The implementation of the role raft, which index.ts imports when the role is opened. It runs a `MapStateMachine` in a
 // Raft group, and serves it over HTTP.
-import type { RoleContext, Router, RunningRole } from '@grp/host';
+import type { Router, RunningRole } from '@grp/host';
 import { httpError } from '@grp/host/api';
-import { servePerRequest, type OfflineState, type Recorder } from '@grp/host/internal';
+import { servePerRequest, type InternalRoleContext, type OfflineState, type Recorder } from '@grp/host/internal';
 import { lifecycleOf, memoryCapacity, type HostedGroup } from '@grp/host/raft';
 import { decodeMapAnswer, encodeMapCommand, MapStateMachine, type MapCommand } from '@grp/raft/portable';
 import { digestsOfMap, sizedMap } from '@grp/raft/protocol';
@@ -12,7 +12,7 @@ import { mapApi, type MapRequest, type MapResult } from './api.ts';
 const mapGroup = 'raft';
 
 /** Opens the role: a small linearizable map from keys to values, replicated by Raft. */
-export function openMapRole(context: RoleContext): RunningRole<undefined> {
+export function openMapRole(context: InternalRoleContext): RunningRole<undefined> {
   const map = new MapStateMachine();
   // The servers compare digests of their maps. With `isStrict`, one that differs from the majority is quarantined.
   const checked = { isStrict: true, digests: () => digestsOfMap(map.snapshot()) };

@@ -1,4 +1,5 @@
-import { hostConfig, type RoleContext } from '@grp/host';
+import { hostConfig } from '@grp/host';
+import type { InternalRoleContext } from '@grp/host/internal';
 import { createServer } from '@grp/http-server/internal';
 import type { MapStateMachine } from '@grp/raft';
 import { ManualClock } from '@grp/testkit/manual-clock';
@@ -16,7 +17,7 @@ function open() {
     server: { read: async (read: () => unknown) => (log.reads++, read()) },
   });
   const { app } = createServer({ config: hostConfig.resolve({}), clock: new ManualClock(), logger: recordingLogger() });
-  openMapRole({ raft: () => ({ open: groupOf }) } as unknown as RoleContext).routes?.(app);
+  openMapRole({ raft: () => ({ open: groupOf }) } as unknown as InternalRoleContext).routes?.(app);
   onTestFinished(() => app.close());
   const ask = (payload: object) =>
     app.inject({ method: 'POST', url: '/v1/raft/map', payload, headers: { host: '127.0.0.1:7953' } });

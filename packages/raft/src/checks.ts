@@ -39,15 +39,10 @@ export const codecCheck: Check = is.objectWith('encode', 'decode');
 export const clockCheck: Check = is.objectWith('now', 'wakeAt');
 export const randomCheck: Check = is.objectWith('nextU32', 'fork');
 
-const priorityRange = is.whole({ min: -(2 ** 51), max: 2 ** 51 });
-
 /** Checks for the options that `createRaft` and `openRaft` share. */
 export const serverChecks = {
   group: nameCheck,
-  // Accept a numeric string as well, because existing programs pass the value of an environment variable.
-  priority: is.such('a whole number', (value) =>
-    priorityRange.holds(typeof value === 'string' && /^-?\d+$/.test(value) ? Number(value) : value),
-  ),
+  priority: is.whole({ min: -(2 ** 51), max: 2 ** 51 }),
   preset: is.oneOf('lan', 'wan'),
   config: is.recordOf(is.anything),
 } as const;

@@ -152,7 +152,7 @@ export const raftError = defineErrors({
   RAFT_CLIENT_CLOSED: {
     kind: 'usage',
     message: 'The client of the Raft group $group is closed.',
-    hint: 'Nothing was sent. Create another client.',
+    hint: 'Nothing was changed. Create another client.',
   },
   RAFT_KEYS_UNSUPPORTED: {
     kind: 'usage',
@@ -230,12 +230,6 @@ export const raftError = defineErrors({
     message: 'There is no server $id in the Raft group $group.',
     hint: 'Its servers: $servers.',
   },
-  // Refuses a demotion, because a leader of that release would undo it.
-  RAFT_LEADER_OLDER: {
-    kind: 'conflict',
-    message: 'The leader $leader has release 0.1.0, and would promote the server again.',
-    hint: 'Nothing was changed. Upgrade all nodes first.',
-  },
   RAFT_TRANSFER_FAILED: {
     kind: 'conflict',
     message: 'The leader could not hand over to $to.',
@@ -305,7 +299,7 @@ const notKeptCode = 'ANSWER_NOT_KEPT';
 /**
  * Creates the placeholder for a response that the server no longer has. For example, after a restart, a state machine
  * that keeps its state on disk skips the commands that it has already applied, so their responses are unknown.
- * `answerLost` recognizes this error by its code. Older clients just show its message.
+ * `answerLost` recognizes this error by its code.
  */
 export function resultNotKept(): Error {
   return Object.assign(new Error('the server no longer has it, and apply may have refused the command'), {
@@ -328,16 +322,14 @@ export function answerLost(cause: unknown): GrpError {
   return raftError('RAFT_ANSWER_LOST', { context: { reason: causeText(cause) }, cause });
 }
 
-/**
- * Creates the error for a read that got no response. A read changes nothing, but the code is RAFT_OUTCOME_UNKNOWN
- * because existing programs check for it.
- */
+/** Creates the error for a read that no leader has confirmed in time. */
 export function readTimedOut(): GrpError {
   return new GrpError({
-    code: 'RAFT_OUTCOME_UNKNOWN',
-    kind: 'unreachable',
+    code: 'RAFT_NO_LEADER',
+    kind: 'no-quorum',
+    traits: sharedTraits.RAFT_NO_LEADER,
     message: 'The read got no response.',
-    hint: 'Nothing was changed. Read again when this server or client runs and reaches a majority.',
+    hint: 'Nothing was changed. Read again when this server runs and reaches a majority.',
   });
 }
 

@@ -13,9 +13,7 @@ export { GroupLevel } from './managed/level/group-level.ts';
 export type { LeveledState, LevelFacts, LevelQuestion } from './managed/level/rules.ts';
 export { hasValidLevels, levelEntry, levelInEntry } from './managed/level/rules.ts';
 export { MemoryStorage } from './server/memory-storage.ts';
-export { movedSteps } from './managed/older-releases.ts';
 export type { Message } from './protocol/messages.ts';
-export type { PlaintextPhase } from './network/network.ts';
 export {
   beginFromSnapshot,
   goOnAlone,
@@ -25,11 +23,7 @@ export {
 } from './server/offline.ts';
 export { PeerRequests, wasConnected, type AnswerRequest } from './network/peer-requests.ts';
 export type { PersistWrite, RaftPeers, RaftStorage } from './protocol/effects.ts';
-export type {
-  ConfigurationEntry,
-  /** @deprecated Use `ConfigurationEntry`. */
-  ConfigurationEntry as PlacedConfiguration,
-} from './protocol/configurations.ts';
+export type { ConfigurationEntry } from './protocol/configurations.ts';
 export { RaftMachine, type RaftStatus } from './protocol/machine.ts';
 export type { RaftMachineOptions, Restored } from './protocol/state.ts';
 export { paperRules, type Rules } from './protocol/rules.ts';
@@ -44,7 +38,7 @@ export { isGroupMemory, isPeerFacts, isPeerQuestion } from './managed/group/fact
 export type { GroupMemory, PeerAnswer, PeerFacts, PeerQuestion, Verdict } from './managed/group/facts.ts';
 export type { GroupAdvice, GroupConflict } from './managed/group/conflict.ts';
 export { forkedMemory } from './managed/group/identity.ts';
-export { GroupManager, type ManagerPorts, type Obstacle, type Origin } from './managed/group/manager.ts';
+export { GroupManager, type ManagerPorts, type Origin } from './managed/group/manager.ts';
 export type { RunningServer, Surroundings } from './managed/group/state.ts';
 export { votersMax, votersMin } from './managed/group/votes.ts';
 export { allVoters } from './protocol/configurations.ts';
@@ -58,4 +52,3 @@ export { digestsOfMap, sizedMap } from './state/map-state-machine.ts';
 export { refuseLoss } from './server/lone-server.ts';
 export { lossText, type Loss } from './server/loss.ts';
 export { Budget, budgetOf, memoryCheck, sizedValues } from './managed/budget.ts';
-export { GroupKeeper, JoiningNetwork, Overseer, type KeeperPorts, type OverseenState } from './managed/older-names.ts';

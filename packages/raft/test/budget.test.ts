@@ -31,14 +31,13 @@ async function open(code = notes) {
 
 test('the leader stores no growth beyond the smallest server, also of commands that arrive together', async () => {
   const { group, leader } = await open();
-  group.old.add('b');
   const all = Promise.allSettled(Array.from({ length: 20 }, () => group.client.propose(note)));
   const ends = (await group.outcome(all)) as PromiseSettledResult<number>[];
   expect(ends.filter(({ status }) => status === 'fulfilled').length).toBe(5);
   const { lastIndex } = leader.status();
   expect(await group.propose(note)).toMatchObject(full);
   expect(await group.outcome(leader.propose(jsonCodec.encode(note)))).toMatchObject(full);
-  expect([leader.status().lastIndex, group.world.node('c').overseer.level.current]).toEqual([lastIndex, 1]);
+  expect(leader.status().lastIndex).toBe(lastIndex);
 });
 
 test('a state above the budget can shrink and change its servers, and grows again with more memory', async () => {

@@ -395,21 +395,28 @@ describe('the members for a database', () => {
     return { values, messages, propose };
   }
 
-  test.each([
-    [['appliedIndex'], 0],
-    [['digest', 'isFatal'], 0],
-    [['appliedIndex', 'digest', 'isFatal'], 1],
-  ])('are not read without isDatabase: %j, with %i warnings', (members, count) => {
-    const machine = { ...refusing };
-    for (const name of members) Object.defineProperty(machine, name, { get: () => expect.unreachable(name) });
-    const { values, messages, propose } = valuesOf(machine);
+  test.each([{ appliedIndex: 5 }, { appliedIndex: () => 5, isDatabase: false }])('are not used in %j', (members) => {
+    const machine = { ...refusing, ...members };
+    for (const name of ['digest', 'isFatal'])
+      Object.defineProperty(machine, name, { get: () => expect.unreachable(name) });
+    const { values, messages, propose } = valuesOf(machine as never);
     expect([values.onDisk, values.checked.hasOwnDigest]).toEqual([undefined, undefined]);
     expect(propose).toThrow('refused');
-    expect(messages).toEqual(Array.from({ length: count }, () => expect.stringContaining('lacks isDatabase')));
+    expect(messages).toEqual([]);
+  });
+
+  test.each([{ appliedIndex: () => 5 }, { isDatabase: 'yes' }])('need a clear isDatabase: %j', (members) => {
+    expect(() => valuesOf({ ...refusing, ...members } as never)).toThrow('isDatabase');
+  });
+
+  test('cannot keep a state on disk without openRaft', () => {
+    const machine = { ...refusing, isDatabase: true, appliedIndex: () => 5 };
+    expect(() => valueMachine(machine, { codec: jsonCodec, report() {}, isPlain: true })).toThrow('only openRaft');
   });
 
   test('must be functions', () => {
     expect(() => valuesOf({ ...refusing, isDatabase: true, appliedIndex: 5 } as never)).toThrow('appliedIndex');
+    expect(() => valuesOf({ ...refusing, isDatabase: true, isCorruption: 5 } as never)).toThrow('isCorruption');
   });
 
   test.each([(error: { code: string }) => error.code.startsWith('E'), async () => true])(

@@ -327,9 +327,9 @@ test('a server and a client listen and close by the convention', async () => {
     undefined,
   ]);
   expect(errors).toMatchObject([{ cause: { message: 'of the client' } }, { cause: { message: 'of the server' } }]);
-  const closed = { code: 'RAFT_CLIENT_CLOSED', hint: expect.stringContaining('Nothing was sent') };
+  const closed = { code: 'RAFT_CLIENT_CLOSED', hint: expect.stringContaining('Nothing was changed') };
   await expect(client.read(1)).rejects.toMatchObject(closed);
-  await expect(client.propose(1)).rejects.toMatchObject({ hint: closed.hint, cause: closed });
+  await expect(client.propose(1)).rejects.toMatchObject(closed);
 });
 
 test('onError has the async context of createRaft', async () => {

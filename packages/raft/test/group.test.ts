@@ -151,17 +151,18 @@ test('a new server is not told that it was removed', async () => {
 describe('identity', () => {
   const idsOf = ({ nodes, platform }: Operator) => new Set(nodes.map((name) => platform.host(name).keeper.finalId));
 
-  test('a group of an older release gets one id when its last voter is upgraded', async () => {
+  test('a group whose directories have no id gets one when its last voter has started', async () => {
     const operator = new Operator(1);
     const listed = [1, 2, 3].map(() => operator.add({ cluster: 'not started', join: true }));
     for (const name of listed) {
-      operator.platform.start(name, { cluster: 'main', listed, isOld: true }, { disk: 'empty' });
+      operator.platform.start(name, { cluster: 'main', listed, isPreview: true }, { disk: 'empty' });
     }
+    await operator.untilWritten();
+    await operator.platform.stop(...listed);
     for (const name of listed) {
-      await operator.untilWritten();
+      await operator.world.run(2_000);
       expect(idsOf(operator)).toEqual(new Set([undefined]));
-      operator.platform.flags.set(name, { cluster: 'main', listed });
-      await operator.restart(name);
+      operator.platform.start(name, { cluster: 'main', listed });
     }
     await operator.until('one id', () => !idsOf(operator).has(undefined), 3_000);
     expect(idsOf(operator).size).toBe(1);
@@ -287,7 +288,7 @@ test('a listed server does not take the verdict of a starting server for that of
   const b = (phase: Phase) => ({ node: 'b', id: 'b', peer: 'b:1', wantsIn: false, view: { ...view, phase } });
   const inputs: GroupInput[] = [
     { type: 'look', listedCount: 2 },
-    { type: 'observed', status: undefined, surroundings: { contacts: ['b:1'], members: [], announced: [] } },
+    { type: 'observed', status: undefined, surroundings: { contacts: ['b:1'], members: [] } },
     { type: 'answered', from: 'b:1', response: { ...b('starting'), hasRemovedYou: false, hasYou: false } },
     { type: 'asked', request: { from: b('member') } },
   ];

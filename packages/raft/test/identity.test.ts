@@ -1,6 +1,5 @@
 // Single rules about the identity of a group, on the state of one server. Only inputs of its machine lead to each state.
 import assert from 'node:assert';
-import { judgeGroup } from '@grp/core/judgement';
 import { createWorld } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import { successorOf } from '../src/managed/group/copies.ts';
@@ -8,7 +7,6 @@ import type { GroupFacts, GroupId, Verdict } from '../src/managed/group/facts.ts
 import { admits, mustStartOver, nextGroupId, rivalOf, foreignServersOf } from '../src/managed/group/identity.ts';
 import { nextSteps } from '../src/managed/group/leader.ts';
 import { ManagerMachine, verdictOn, viewOf, type GroupInput } from '../src/managed/group/machine.ts';
-import { reportsOf } from '../src/managed/group/reports.ts';
 import type { RaftStatus } from '../src/index.ts';
 
 const final: GroupId = { value: 'x', state: 'final' };
@@ -92,7 +90,7 @@ describe('a server', () => {
     expect(successorOf(heir.state)?.node).toBe('b');
   });
 
-  test('that is the only voter admits only its learners, also from a release without ids', () => {
+  test('that is the only voter admits only its learners, also if they have no id', () => {
     const state = stateOf({ voters: ['a'], learners: ['b'] });
     expect(admits(state, 'b', '')).toBe(true);
     expect(admits(state, 'z', '')).toBe(false);
@@ -112,7 +110,6 @@ describe('a server', () => {
   test.each([
     { said: 'the leader says that it is no voter', verdict: { isVoter: false }, isAdmitted: true },
     { said: 'the leader says that it is a voter', verdict: { isVoter: true }, startsOver: true },
-    { said: 'a leader of 0.2.0 has its address among the voters', view: { voters: ['a:1'] }, startsOver: true },
     { said: 'only a follower says that it is no voter', verdict: { isVoter: false }, view: { leader: 'c' } },
   ])('that is empty and has its name as id, if $said', (row) => {
     const { verdict = {}, view, isAdmitted = false, startsOver = false } = row;
@@ -259,15 +256,6 @@ describe('a server', () => {
     expect(verdictOn(state, { id: 'd', configurationIndex: 6 }).hasRemovedYou).toBe(false);
   });
 
-  test('believes its log that a server of release 0.1.0 leads, which does not say so itself', () => {
-    const doubts = [undefined, 1].map((leaderlessMs) => {
-      const peers = { b: { leader: undefined, leaderlessMs }, c: {} };
-      const state = stateOf({ peers, status: { role: 'follower', leader: 'b' } });
-      return judgeGroup({ name: 'kv', reports: reportsOf(state) }).doubt?.reason;
-    });
-    expect(doubts).toEqual([undefined, 'it has no leader']);
-  });
-
   test('judges another group by its servers that respond, not by the last facts of one that has stopped', () => {
     const groupId: GroupId = { value: 'y', state: 'final' };
     const peers = { b: {}, y1: { groupId, runningCount: 3 }, y2: { groupId, runningCount: 1 } };
@@ -276,15 +264,6 @@ describe('a server', () => {
     expect(rivalOf(state, viewOf(state))?.facts.node).toBe('y1');
     machine.step([{ type: 'answered', from: 'y1:1', response: 'silent' }], 0);
     expect(rivalOf(state, viewOf(state))).toBeUndefined();
-  });
-
-  test('does not count its data against release 0.1.0, which would reach the opposite result', () => {
-    const other = { groupId: { value: 'y', state: 'final' }, runningCount: 3 } as const;
-    const rivals = [0, undefined].map((commandIndex) => {
-      const state = stateOf({ voters: ['a'], peers: { y: { ...other, commandIndex } } });
-      return rivalOf(state, { ...viewOf(state), commandIndex: 4 })?.facts.node;
-    });
-    expect(rivals).toEqual([undefined, 'y']);
   });
 });
 

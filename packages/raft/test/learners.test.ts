@@ -1,4 +1,5 @@
-// Learners that an operator has chosen, names instead of ids, and groups of previews, on simulated hosts.
+// Learners that an operator has chosen, names instead of ids, and data of previews, on simulated hosts.
+import { judgeGroup } from '@grp/core/judgement';
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
@@ -24,12 +25,14 @@ async function previewGroup(voterCount: number, learnerCount: number): Promise<O
   return operator;
 }
 
-async function roll(operator: Operator, names: readonly string[], to: 'preview' | 'today'): Promise<void> {
+/** Stops all nodes, and starts them with today's release in this order. */
+async function upgrade(operator: Operator, names: readonly string[]): Promise<void> {
+  await operator.platform.stop(...names);
   for (const name of names) {
-    operator.platform.flags.set(name, flagsOf(name, to === 'preview'));
-    await operator.restart(name);
+    operator.platform.start(name, flagsOf(name, false));
     await operator.world.run(1_500);
   }
+  await operator.untilReady();
 }
 
 async function group(count: number): Promise<Operator> {
@@ -50,51 +53,11 @@ async function refusalOf(operator: Operator, steps: readonly MembershipStep[]): 
   return refusal;
 }
 
-describe('a rollback of five hosts', () => {
-  const orders = isLong ? ['n1 n2 n3 n4 n5', 'n5 n4 n3 n2 n1'] : ['n1 n2 n3 n4 n5'];
-
-  test.each(orders)('in the order %s loses no server and no vote', async (order) => {
-    const operator = await previewGroup(5, 0);
-    await roll(operator, operator.nodes, 'today');
-    await roll(operator, order.split(' '), 'preview');
-    expect(operator.voters).toEqual(operator.nodes);
-  });
-
-  test.runIf(isLong)('loses no server if all stop first', async () => {
-    const operator = await previewGroup(5, 0);
-    await roll(operator, operator.nodes, 'today');
-    for (const name of operator.nodes) {
-      await operator.platform.stop(name);
-      await operator.world.run(2_000);
-    }
-    for (const name of operator.nodes) operator.platform.start(name, flagsOf(name, true));
-    await operator.untilReady();
-    expect(Object.keys(operator.configuration?.addresses ?? {}).toSorted()).toEqual(operator.nodes);
-  });
-
-  test('takes back a server that the leader has forgotten, and does not tell it that it was removed', async () => {
-    const operator = new Operator(1);
-    operator.add({ cluster: 'main', formatLevelMax: 1 }); // a preview reads no other level
-    while (operator.nodes.length < 5) operator.add();
-    await operator.until('five voters', () => operator.voters.length === 5);
-    await operator.world.run(2_000);
-    const id = operator.platform.host('n4').status()?.id;
-    await operator.platform.stop('n4');
-    await operator.until('n4 forgotten', () => operator.configuration?.addresses[id ?? ''] === undefined);
-    await operator.world.run(1_000);
-    for (const name of operator.voters) {
-      expect(operator.platform.host(name).keeper.answer({ id, configurationIndex: 1 }).hasRemovedYou).toBe(false);
-    }
-    operator.platform.start('n4', flagsOf('n4', true));
-    await operator.until('five voters', () => operator.voters.length === 5);
-  });
-});
-
 describe('a learner stays one until it is promoted', () => {
   test.each(['n1 n2 n3', 'n3 n2 n1'])('if a preview had it, and the upgrade has the order %s', async (order) => {
     const operator = await previewGroup(1, 2);
     operator.copies.add('n2').add('n3');
-    await roll(operator, order.split(' '), 'today');
+    await upgrade(operator, order.split(' '));
     await operator.platform.stop('n2', 'n3');
     await operator.untilWritten();
     expect([operator.configuration?.learners, operator.violations]).toEqual([['n2', 'n3'], []]);
@@ -174,7 +137,8 @@ describe('a node that never votes', () => {
     operator.world.crash('n1', 'host');
     await operator.world.run(6_000);
     const leader = leaderOf(operator);
-    expect(leader.keeper.obstacleToStop(leader.status()?.id ?? '')).toEqual({
+    const node = leader.keeper.nodeOf(leader.status()?.id ?? '');
+    expect(judgeGroup(leader.keeper.reports()).obstacleTo(node)).toMatchObject({
       reason: 'writes need 2 of 3 voters, and 1 would be left: n1 does not run',
     });
     expect(await refusalOf(operator, [{ type: 'promote', id: 'n4' }])).toMatch(/told never to vote/);

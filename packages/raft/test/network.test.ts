@@ -9,8 +9,8 @@ import { isFromMuteServer, wasConnected } from '../src/network/peer-requests.ts'
 import { PayloadCodec } from '../src/protocol/payload.ts';
 import { group, hosts, message, port, server } from './support/servers.ts';
 
-/** A server of an earlier version: it writes nothing on the streams that it accepts. */
-function earlier(host: Host): { readonly frames: Uint8Array[]; readonly streams: ByteStream[] } {
+/** A peer that writes nothing on the streams that it accepts. */
+function silentPeer(host: Host): { readonly frames: Uint8Array[]; readonly streams: ByteStream[] } {
   const [frames, streams]: [Uint8Array[], ByteStream[]] = [[], []];
   host.streams(port).onAccept((stream) => {
     const reader = new FrameReader(frameBytesMax);
@@ -116,10 +116,10 @@ test('a stopped process keeps its connections, and continues with them', async (
   expect(b.received).toContain('a');
 });
 
-test('an earlier version gets no frame that it does not know, and its silence is no fault', async () => {
+test('a peer that has never responded keeps its stream, and gets no keep-alives', async () => {
   const world = hosts('a', 'b');
   const a = server(world.host('a'), { peers: { b: world.address('b', port) } });
-  const b = earlier(world.host('b'));
+  const b = silentPeer(world.host('b'));
   await world.run(60_000);
   a.peers.send('b', message);
   await world.run(100);

@@ -1,7 +1,5 @@
 // Servers and clients as a program uses them: one call each, values instead of bytes, real sockets and disks.
-import { once } from 'node:events';
 import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock } from '@grp/core';
@@ -54,14 +52,14 @@ async function freeAddresses(ids: readonly string[]): Promise<Record<string, str
 type Options = Partial<OpenRaftOptions<Add, number, Named>>;
 
 async function open(id: string, servers: Record<string, string>, options: Options = {}): Promise<Server> {
-  const own = { id, servers, folder: join(folder, id), stateMachine: counters(), timeoutMs: 20_000 };
+  const own = { id, servers, dataDir: join(folder, id), stateMachine: counters(), timeoutMs: 20_000 };
   const server = await openRaft<Add, number, Named>({ ...own, ...options });
   ends.push(() => server.close());
   return server;
 }
 
 function connect(servers: Record<string, string>, key?: Uint8Array): RaftClient<Add, number, Named> {
-  const options = { servers: Object.values(servers), timeoutMs: 20_000, ...(key && { key }) };
+  const options = { servers: Object.values(servers), timeoutMs: 20_000, ...(key && { keys: [key] }) };
   const client = connectRaft<Add, number, Named>(options);
   ends.push(() => client.close());
   return client;
@@ -172,35 +170,13 @@ test('a stale read that waits for a restore fails when the restore does', async 
 test('servers with a key serve only those who have it', async () => {
   const addresses = await freeAddresses(['a']);
   const key = new Uint8Array(32).fill(7);
-  const server = await open('a', addresses, { key });
+  const server = await open('a', addresses, { keys: [key], oldHandshake: 'refuse' });
   expect(await server.propose({ name: 'n', add: 1 })).toBe(1);
   expect(await connect(addresses, key).propose({ name: 'n', add: 1 })).toBe(2);
   const unknownClient = connectRaft({ servers: Object.values(addresses), timeoutMs: 300 });
   await expect(unknownClient.propose({ name: 'n', add: 1 })).rejects.toMatchObject({ code: 'RAFT_NO_LEADER' });
   await unknownClient.close();
 });
-
-test.each([
-  ['accept', 2],
-  ['refuse', 1],
-] as const)(
-  'a client that is to %s the old handshake tries %i versions with a server without TLS',
-  async (oldHandshake, count) => {
-    const versions: number[] = [];
-    const old = createServer((socket) =>
-      socket
-        .on('error', () => {})
-        .once('data', (bytes: Buffer) => (versions.push(bytes.readUInt8(4)), socket.resetAndDestroy())),
-    );
-    await once(old.listen(0, '127.0.0.1'), 'listening');
-    ends.push(() => void old.close());
-    const servers = [`127.0.0.1:${(old.address() as AddressInfo).port}`];
-    const client = connectRaft({ servers, key: new Uint8Array(32), oldHandshake, timeoutMs: 1_000 });
-    ends.push(() => client.close());
-    await expect(client.propose(1)).rejects.toMatchObject({ code: 'RAFT_NO_LEADER' });
-    expect(new Set(versions).size).toBe(count);
-  },
-);
 
 test('mistakes are named', async () => {
   const addresses = await freeAddresses(['a', 'b']);
@@ -212,7 +188,7 @@ test('mistakes are named', async () => {
   const unnamed = { code: 'RAFT_SERVER_UNNAMED', message: 'd is not one of the servers: a, b.' };
   await expect(open('d', addresses)).rejects.toMatchObject(unnamed);
   const owned = { code: 'RAFT_FOLDER_TAKEN', message: expect.stringContaining('the server b') };
-  await expect(open('a', addresses, { folder: join(folder, 'b') })).rejects.toMatchObject(owned);
+  await expect(open('a', addresses, { dataDir: join(folder, 'b') })).rejects.toMatchObject(owned);
   expect(() => connectRaft({ servers: ['here'] })).toThrow(expect.objectContaining({ code: 'ADDRESS_INVALID' }));
   expect(() => connectRaft({ servers: [] })).toThrow(expect.objectContaining({ code: 'RAFT_SERVERS_MISSING' }));
 });
@@ -238,7 +214,7 @@ test('a group that serves no clients says so, and so does a state machine withou
     await expect(client.read(Uint8Array.of(0))).rejects.toMatchObject({ code });
     await expect(client.propose('text' as never)).rejects.toMatchObject({ code: 'RAFT_COMMAND_NOT_BYTES' });
     await client.close();
-    await raft.stop();
+    await raft.close();
     await network.close();
     await log.close();
     disk.close();
@@ -279,8 +255,8 @@ test('a copy of a directory stops beside its original, and counts as moved witho
   await a.propose({ name: 'visits', add: 1 });
   await expect.poll(() => readFileSync(join(folder, 'c/group.json'), 'utf8')).toContain('final');
   await c.close();
-  const copied = { folder: join(folder, 'copy'), onFault: () => {} };
-  cpSync(join(folder, 'c'), copied.folder, { recursive: true });
+  const copied = { dataDir: join(folder, 'copy'), onFault: () => {} };
+  cpSync(join(folder, 'c'), copied.dataDir, { recursive: true });
   const original = await open('c', addresses);
   expect(await original.propose({ name: 'visits', add: 1 })).toBe(2);
   await expect.poll(() => original.raft.status().isCaughtUp).toBe(true);

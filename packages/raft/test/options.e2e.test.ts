@@ -8,9 +8,9 @@ import { freePorts } from '@grp/testkit/free-ports';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
-import { connectRaft, openRaft, type ConnectRaftOptions, type RaftServerOptions } from '../src/nodejs/index.ts';
+import { connectRaft, openRaft, type ConnectRaftOptions, type OpenRaftOptions } from '../src/nodejs/index.ts';
 
-type Options = RaftServerOptions<unknown, unknown, unknown>;
+type Options = OpenRaftOptions<unknown, unknown, unknown>;
 const longWait = { timeout: 60_000 };
 
 function machine(): Options['stateMachine'] {
@@ -105,7 +105,11 @@ test.each([
   [{ priority: 0.5 }, 'ARGUMENT_INVALID'],
   [{ dataDir: undefined }, 'ARGUMENT_INVALID'],
   [{ keys: [] }, 'ARGUMENT_INVALID'],
-  [{ key: null }, 'ARGUMENT_INVALID'],
+  [{ keys: null }, 'ARGUMENT_INVALID'],
+  [{ key: new Uint8Array(16) }, 'OPTION_UNKNOWN'],
+  [{ folder: 'data' }, 'OPTION_UNKNOWN'],
+  [{ oldHandshake: 'accept' }, 'ARGUMENT_INVALID'],
+  [{ stateMachine: { ...machine(), version: '1.2.0' } }, 'ARGUMENT_INVALID'],
   [{ keys: ['c2hvcnQ='] }, 'KEY_SIZE'],
   [{ keyFile: 'key.txt' }, 'OPTION_UNKNOWN'],
   [{ stateMachine: { ...machine(), apply: async () => 1 } }, 'ARGUMENT_INVALID'],
@@ -115,10 +119,10 @@ test.each([
   expect(existsSync(join(folder, 'a'))).toBe(false);
 });
 
-test('with directory, a dataDir for another purpose is ignored', async () => {
-  const { folder, open } = await group('a');
-  await open('a', { folder: join(folder, 'older') } as never);
-  expect(['older', 'a'].map((name) => existsSync(join(folder, name)))).toEqual([true, false]);
+test('connectRaft treats an undefined codec as absent', async () => {
+  const { open, connect } = await group('a');
+  await open('a');
+  expect(await connect({ codec: undefined } as never).propose('ann')).toBe(1);
 });
 
 test('a runtime without TLS with pre-shared keys refuses a key', () => {

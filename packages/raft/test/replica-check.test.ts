@@ -188,12 +188,12 @@ test('verify on a server that is behind does not return an earlier comparison', 
   expect([index > earlier.index, isEqual]).toEqual([true, true]);
 });
 
-test('a server of 0.1.0 is not compared', async () => {
+test('a server that ignores the request is not compared', async () => {
   const group = new Deployment(
     5,
     sum(() => 0),
   );
-  group.old.add('a');
+  group.unchecked.add('a');
   await group.propose('odd');
   const verified = await group.outcome(group.world.node('b').overseer.check.verify());
   expect(verified).toMatchObject({

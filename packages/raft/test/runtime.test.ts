@@ -167,7 +167,7 @@ test('a leader is told to stop: it hands over first; a failing disk ends a serve
   const world = cluster(3, { takeoverStableMs: 3_600_000 });
   const { raft } = await led(world);
   const first = leaderOf(world);
-  await settle(world, raft.stop());
+  await settle(world, raft.close());
   expect(() => raft.status()).toThrow(/has stopped/);
   const second = await led(world);
   expect(leaderOf(world)).not.toBe(first);

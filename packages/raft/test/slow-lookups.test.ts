@@ -17,10 +17,7 @@ function restarted(voters: readonly string[]) {
   machine.step([{ type: 'identified', identity: { id: 'a' }, memory, hasChecked: false }], 0);
 
   return (now: number, isLookingUp: boolean, contacts: readonly string[] = []): boolean => {
-    machine.step(
-      [{ type: 'observed', status, surroundings: { contacts, members: [], announced: [], isLookingUp } }],
-      now,
-    );
+    machine.step([{ type: 'observed', status, surroundings: { contacts, members: [], isLookingUp } }], now);
     return isChecking(machine.state);
   };
 }

@@ -29,6 +29,6 @@ test('a server has a summary only while it runs, with the values of its status',
   expect(appliedIndex).toBeGreaterThan(term);
   expect(summaryOf(raft)).toEqual({ role: 'leader', term, leader: 'a', appliedIndex, isRecovering: false });
 
-  await settled(raft.stop());
+  await settled(raft.close());
   expect(summaryOf(raft)).toBeUndefined();
 });

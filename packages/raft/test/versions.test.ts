@@ -128,7 +128,7 @@ test('a read without a response does not speak of a command', async () => {
   const ended = Promise.allSettled([...reads, proposed]);
   await group.world.run(30);
   await group.client.close();
-  const read = { reason: { code: 'RAFT_OUTCOME_UNKNOWN', message: 'The read got no response.' } };
+  const read = { reason: { code: 'RAFT_NO_LEADER', message: 'The read got no response.' } };
   const command = { reason: { code: 'RAFT_OUTCOME_UNKNOWN', hint: expect.stringContaining('Check the state first') } };
-  expect(await group.outcome(ended)).toMatchObject([read, read, command]);
+  expect(await group.outcome(ended)).toMatchObject([read, { reason: { code: 'RAFT_CLIENT_CLOSED' } }, command]);
 });

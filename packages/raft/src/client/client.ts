@@ -28,7 +28,6 @@ import {
   type Cancel,
   type Clock,
   type Closable,
-  type Closing,
   type Codec,
   type EventName,
   type EventNamed,
@@ -83,7 +82,7 @@ import {
 } from '../checks.ts';
 import { ClientSession, waitingMax, type RequestTimeout } from './client-session.ts';
 import { ClientConnection, isQuery, storeNameAt, tickMs, type Asked, type DoneResponse } from './connection.ts';
-import { answerLost, raftError, readTimedOut, sessionRefused } from '../errors.ts';
+import { answerLost, raftError, sessionRefused } from '../errors.ts';
 import { dialer, type Dial, type ResolveAddress } from '../network/dial.ts';
 import { positionOf } from '../position.ts';
 import type { LogIndex } from '../protocol/types.ts';
@@ -295,8 +294,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   /**
    * Sends a command to the leader, and resolves with the state machine's response once the command has been applied.
    * @throws GrpError RAFT_NO_LEADER, RAFT_OVERLOADED, RAFT_CLIENTS_REFUSED, RAFT_COMMAND_TOO_LONG, VALUE_NOT_JSON,
-   * RAFT_VERSION_UNAVAILABLE (nothing was done); RAFT_COMMAND_REFUSED (`apply` threw); RAFT_ANSWER_LOST (the command
-   * was applied); RAFT_OUTCOME_UNKNOWN, RAFT_SESSION_REFUSED (it may have been applied)
+   * RAFT_VERSION_UNAVAILABLE, RAFT_CLIENT_CLOSED (nothing was done); RAFT_COMMAND_REFUSED (`apply` threw);
+   * RAFT_ANSWER_LOST (the command was applied); RAFT_OUTCOME_UNKNOWN, RAFT_SESSION_REFUSED (it may have been applied)
    */
   propose(command: Command, options?: RequestOptions): Promise<Answer> {
     return this.#traced('raft.propose', options, () => this.#propose(command, options));
@@ -304,8 +303,6 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
 
   async #propose(command: Command, options: RequestOptions | undefined): Promise<Answer> {
     const { session, signal, timeoutMs } = checkOptions('raft.propose', options, clientProposeChecks);
-    signal?.throwIfAborted();
-    if (this.#isClosed) throw asOutcomeUnknown(this.#closedError());
     const timeout = this.#startTimeout(signal, timeoutMs);
     const codec = this.#codec;
     const bytes = encodeValue(command, codec);
@@ -365,11 +362,10 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   /**
-   * Closes all connections immediately. Pending commands fail with RAFT_OUTCOME_UNKNOWN. Later calls send nothing and
-   * fail with RAFT_CLIENT_CLOSED, except that `propose` fails with RAFT_OUTCOME_UNKNOWN and has that error as its
-   * `cause`. The `streams` port stays open unless `ownsStreams` is set.
+   * Closes all connections immediately. Pending commands fail with RAFT_OUTCOME_UNKNOWN. Pending reads and all later
+   * calls fail with RAFT_CLIENT_CLOSED. The `streams` port stays open unless `ownsStreams` is set.
    */
-  close(): Closing {
+  close(): Promise<void> {
     return this.#ending.end(() => {
       this.#isClosed = true;
       this.#cancelPause?.();
@@ -378,10 +374,10 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       this.#store.close();
       for (const connection of [this.#current, ...this.#old]) connection?.close();
       this.#old.clear();
-      for (const asked of this.#waiting.splice(0)) asked.fail(noResponseError(asked));
+      for (const asked of this.#waiting.splice(0)) this.#failIfObsolete(asked);
       this.#events.close();
       return this.#ports.ownsStreams === true ? this.#ports.streams.close() : undefined;
-    }) as Closing;
+    });
   }
 
   [Symbol.dispose](): void {
@@ -457,7 +453,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    */
   #failIfObsolete(asked: Asked): boolean {
     const { generation = this.#store.generation } = asked;
-    if (this.#isClosed) asked.fail(noResponseError(asked));
+    if (this.#isClosed) asked.fail(isQuery(asked) ? this.#closedError() : raftError('RAFT_OUTCOME_UNKNOWN'));
     else if (generation !== this.#store.generation) asked.fail(sessionError('session-expired', asked));
     else return false;
     return true;
@@ -576,7 +572,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     if (response.type === 'session-refused') return asked.fail(sessionError(response.reason, asked));
     if (response.type === 'unknown') {
       asked.isUncertain = true;
-      return isRepeatable(asked) ? this.#retry(asked) : asked.fail(noResponseError(asked));
+      return isRepeatable(asked) ? this.#retry(asked) : asked.fail(raftError('RAFT_OUTCOME_UNKNOWN'));
     }
 
     // The server has refused the request without executing it.
@@ -749,19 +745,6 @@ function asSlowLinkError({ code, kind, traits, context, hint }: GrpError, addres
   const message = `The request has no response: ${stillMoving(address)}.`;
   const next = code === 'RAFT_OUTCOME_UNKNOWN' ? hint : 'Nothing was changed.';
   return new GrpError({ code, kind, traits, context, message, hint: `Raise timeoutMs. ${next}` });
-}
-
-function noResponseError({ payload }: Asked): GrpError {
-  return payload.type === 'query' ? readTimedOut() : raftError('RAFT_OUTCOME_UNKNOWN');
-}
-
-/**
- * Wraps the error for `propose` on a closed client in RAFT_OUTCOME_UNKNOWN. Existing programs check for that code, and
- * then repeat the command with another client.
- */
-function asOutcomeUnknown(cause: GrpError): GrpError {
-  const { message, hint, context } = cause;
-  return new GrpError({ code: 'RAFT_OUTCOME_UNKNOWN', kind: 'unreachable', message, hint, context, cause });
 }
 
 /**

@@ -7,8 +7,8 @@
 //   client -> server   requests, each with a number called its "ticket"
 //   server -> client   responses in any order, each with the ticket of its request
 //
-// Ticket 0 marks messages that are not responses, such as the greeting and keep-alives. Older servers omit some or all
-// of the greeting. The wire format is in PROTOCOL.md, under "Clients".
+// Ticket 0 marks messages that are not responses, such as the greeting and keep-alives.
+// The wire format is in PROTOCOL.md, under "Clients".
 //
 // The connection detects four kinds of trouble. It handles the last itself, and reports the others to the client.
 // - A server is "silent" if nothing arrives from it.
@@ -73,11 +73,11 @@ const silentTicks = failoverDefaults.silentMs / tickMs;
 interface ConnectionListener {
   /** Reports how an attempt ended. `not-sent` means that the connection closed before the request was written. */
   readonly settle: (asked: Asked, response: ClientResponse | 'not-sent') => void;
-  /** Receives the addresses of the group's servers. Servers of older versions do not send them. */
+  /** Receives the addresses of the group's servers. */
   readonly learn: (servers: readonly string[]) => void;
   /**
-   * Called when the server has sent the name of its store, which precedes the addresses. Servers up to 0.4.0 do not
-   * send it.
+   * Called when the server has sent the name of its store, which precedes the addresses. A server made with
+   * `createRaft` may have none.
    */
   readonly named: (connection: ClientConnection) => void;
   readonly opened: () => void;
@@ -198,7 +198,7 @@ export class ClientConnection {
   }
 
   /**
-   * Whether nothing has arrived for too long. The server may have failed, but an older server that sends no keep-alives
+   * Whether nothing has arrived for too long. The server may have failed, but one that has sent no keep-alive yet
    * may just be slow.
    */
   get isSilent(): boolean {

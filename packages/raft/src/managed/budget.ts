@@ -9,9 +9,8 @@
 // - If the state keeps a history, such as old revisions of keys, the leader proposes a command that drops some of it
 //   when memory is short. This is called "tidying".
 //
-// The leader decides before it proposes, so the log needs no new kind of entry, and followers that run older releases
-// are protected too. The limit is not exact: a new leader, for example, can exceed it briefly. See
-// docs/adr/0028-the-leader-keeps-the-budget.md.
+// The leader decides before it proposes, so the log needs no new kind of entry. The limit is not exact: a new leader,
+// for example, can exceed it briefly. See docs/adr/0028-the-leader-keeps-the-budget.md.
 import { defineErrors, type Clock, type Logger, type Millis } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import {
@@ -41,47 +40,17 @@ const idleHeapBytes = 32 * mebibyte;
 /** The total memory that a node uses when it holds no data. */
 const idleBytes = 160 * mebibyte;
 
-/** The shape of `memoryLimits` in release 0.2.0. It now has the fields of `MemorySize` as well. */
-interface OlderLimits {
-  readonly heapBytes: number;
-  readonly containerBytes?: number | undefined;
-}
+const atLeastOneMebibyte = (bytes: number): number => Math.max(mebibyte, Math.floor(bytes));
 
-/**
- * Returns the budget for `memoryLimits`. The result also converts to a single number, because programs written for
- * release 0.2.0 do arithmetic with it.
- */
-export function budgetOf(limits: MemorySize & Required<OlderLimits>): MemorySize & number;
 /**
  * Returns the total size of the replicated states that a process with these limits can hold. This is well under half of
  * its memory, because a server holds its state twice while it installs a snapshot. The rest is left for history,
  * requests and garbage, and more garbage accumulates outside the heap than inside it.
  * @param givenBytes the setting `memoryBudgetBytes`, which replaces the calculation unless it is 0
  */
-export function budgetOf(limits: MemorySize, givenBytes?: number): MemorySize;
-/**
- * For limits without `memoryBytes`, returns a single number for all data, which is at most about a third of the heap.
- */
-export function budgetOf(limits: OlderLimits): number;
-export function budgetOf(limits: OlderLimits & Partial<MemorySize>, givenBytes = 0): MemorySize | number {
+export function budgetOf({ heapBytes, memoryBytes }: MemorySize, givenBytes = 0): MemorySize {
   if (givenBytes > 0) return { heapBytes: givenBytes, memoryBytes: givenBytes };
-
-  const { heapBytes, containerBytes = Infinity, memoryBytes = containerBytes } = limits;
-  const size = sizeWithin({ heapBytes, memoryBytes });
-  const bytes = Math.min(atLeastOneMebibyte((heapBytes - idleHeapBytes) / 3), size.memoryBytes);
-
-  // `bytes` is the budget as one number, for programs written for release 0.2.0.
-  if (limits.memoryBytes === undefined) return bytes;
-  return Object.defineProperty(size, Symbol.toPrimitive, { value: () => bytes });
-}
-
-const atLeastOneMebibyte = (bytes: number): number => Math.max(mebibyte, Math.floor(bytes));
-
-/**
- * Subtracts what an idle node needs, and allows the state 40% of the remaining heap and a third of the remaining
- * memory.
- */
-function sizeWithin({ heapBytes, memoryBytes }: MemorySize): MemorySize {
+  // Subtract what an idle node needs, and allow the state 40% of the remaining heap and a third of the remaining memory.
   return {
     heapBytes: atLeastOneMebibyte(0.4 * (heapBytes - idleHeapBytes)),
     // The first term lets a container that is smaller than `idleBytes` still hold a small state.
@@ -121,11 +90,8 @@ interface BudgetPorts {
   readonly group: string;
   /** The name of this server in errors. */
   readonly name: string;
-  /**
-   * Returns how large this server currently allows the state to be. A single number limits both the heap and all
-   * memory.
-   */
-  readonly ownBytes: () => MemorySize | number;
+  /** Returns how large this server currently allows the state to be. */
+  readonly ownBytes: () => MemorySize;
   readonly clock: Clock;
   readonly logger: Logger;
   /** True if nobody reads the log output. Dropped history is then reported as a process warning instead. */
@@ -143,7 +109,7 @@ interface Peers {
   ): { readonly facts: object | undefined; readonly reach?: string; readonly heardAt?: Millis } | undefined;
 }
 
-/** The budget that a server reports to its peers. Release 0.1.0 reports none, and 0.2.0 knows only `budgetBytes`. */
+/** The budget that a server reports to its peers. */
 export interface BudgetFacts {
   /** Both limits as one number: the total size at which the state is full if all further growth is in the heap. */
   readonly budgetBytes: number;
@@ -219,11 +185,6 @@ export class Budget {
     return { limit, usedBytes, maxBytes, server: maxBytes === peer.maxBytes ? peer.server : this.#ports.name };
   }
 
-  /** @deprecated Use `used`. */
-  get usedBytes(): number {
-    return this.#state.usedBytes();
-  }
-
   /** The size of the state. `memoryBytes` is the total, which includes `heapBytes`. */
   get used(): MemorySize {
     const memoryBytes = this.#state.usedBytes();
@@ -232,7 +193,7 @@ export class Budget {
 
   /** This server's own budget, as it reports it to its peers. */
   get facts(): BudgetFacts {
-    const [used, { heapBytes, memoryBytes }] = [this.used, this.#own];
+    const [used, { heapBytes, memoryBytes }] = [this.used, this.#ports.ownBytes()];
     const budgetBytes = Math.min(memoryBytes, Math.floor(heapBytes + used.memoryBytes - used.heapBytes));
     return { budgetBytes, heapBudgetBytes: heapBytes, memoryBudgetBytes: memoryBytes };
   }
@@ -254,7 +215,7 @@ export class Budget {
 
   /**
    * Finds the smallest budgets among the peers, warns if the state is nearly full, and drops history if necessary. Call
-   * this about once a second. A peer that reports no budget, such as one of release 0.1.0, does not lower the limit.
+   * this about once a second. A peer that reports no budget does not lower the limit.
    */
   look(peers: Peers): void {
     const { clock, logger, group } = this.#ports;
@@ -340,14 +301,9 @@ export class Budget {
     );
   }
 
-  get #own(): MemorySize {
-    const own = this.#ports.ownBytes();
-    return typeof own === 'number' ? { heapBytes: own, memoryBytes: own } : own;
-  }
-
   /** The group's limits: the smallest budget of any server, for each kind of memory. */
   get #max(): MemorySize {
-    const [own, { heap, memory }] = [this.#own, this.#smallestPeers];
+    const [own, { heap, memory }] = [this.#ports.ownBytes(), this.#smallestPeers];
     return {
       heapBytes: Math.min(own.heapBytes, heap.maxBytes),
       memoryBytes: Math.min(own.memoryBytes, memory.maxBytes),
@@ -423,10 +379,7 @@ export class Budget {
    */
   #tidy(): void {
     if (this.#isTidying || this.#state.tidying === undefined) return;
-    // A program that gives its budget as one number expects `tidying` to receive exactly that number, as in release
-    // 0.2.0.
-    const isNumber = typeof this.#ports.ownBytes() === 'number';
-    const [max, factor] = [this.#max, isNumber ? 1 : historyFactors[this.#isAlone ? 'alone' : 'withPeers']];
+    const [max, factor] = [this.#max, historyFactors[this.#isAlone ? 'alone' : 'withPeers']];
     const command = this.#state.tidying(factor * max.memoryBytes, factor * max.heapBytes);
     if (command === undefined || this.#server?.replica.status().role !== 'leader') return;
     this.#isTidying = true;

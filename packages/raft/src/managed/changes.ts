@@ -9,12 +9,11 @@
 import { defined, GrpError, sleep, type Clock, type Millis } from '@grp/core';
 import { mayRetry, retryUntil } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
-import { isFromMuteServer, wasConnected } from '../network/peer-requests.ts';
+import { wasConnected } from '../network/peer-requests.ts';
 import type { MembershipStep } from '../protocol/effects.ts';
 import type { Raft } from '../server/api.ts';
 import type { GroupManager } from './group/manager.ts';
 import { wireGroup } from './lineage.ts';
-import { abilitiesOf } from './older-releases.ts';
 import { errorResponse, unwrapStatus, type AskServer, type ChangeResponse, type GroupRequest } from './rpc.ts';
 
 /** The part of a `ManagedServer` that a change needs. */
@@ -126,7 +125,7 @@ function leaderElsewhere(server: ChangingServer): RemoteLeader | undefined {
 /** Forwards a request to the leader, and translates network failures into errors that say whether to retry. */
 async function askLeader(
   server: ChangingServer,
-  { leader, address }: RemoteLeader,
+  { address }: RemoteLeader,
   request: Extract<GroupRequest, { ask: 'change' | 'transfer' }>,
   timeoutMs: Millis,
 ): Promise<ChangeResponse> {
@@ -134,10 +133,6 @@ async function askLeader(
   try {
     return await server.ask(address, request, timeoutMs);
   } catch (cause) {
-    // The leader is running but does not accept forwarded requests, so the caller has to ask it directly.
-    if (isFromMuteServer(cause)) {
-      throw raftError('RAFT_NOT_LEADER', { context: { id, leader }, cause, traits: { isTransient: false } });
-    }
     // The leader cannot be reached. It has probably crashed and this server has not noticed yet, so report an error
     // that makes the caller retry.
     if (cause instanceof GrpError && cause.context['isConnected'] === false) {
@@ -152,18 +147,7 @@ async function changeOnce(server: ChangingServer, change: Change): Promise<Chang
   const remote = leaderElsewhere(server);
   if (remote === undefined) return changeHere(server, change);
 
-  // A leader older than 0.2.0 (`isOlder`) does not understand node names, so translate them to server ids here. A
-  // leader of 0.1.0, which is the only older release with `reportsView`, would also promote a demoted server again by
-  // itself, so refuse a demotion.
-  const facts = server.manager.peer(remote.leader)?.facts;
-  const { reportsView, pinsLearners } = abilitiesOf(facts?.view);
-  const isOlder = facts !== undefined && !pinsLearners;
-  const steps = isOlder ? await server.manager.withIds(change.steps) : change.steps;
-  if (isOlder && reportsView && steps.some(({ type }) => type === 'demote')) {
-    throw raftError('RAFT_LEADER_OLDER', { context: { leader: remote.leader } });
-  }
-
-  const request = { ask: 'change', group: remote.wireName, ...change, steps } as const;
+  const request = { ask: 'change', group: remote.wireName, ...change } as const;
   return askLeader(server, remote, request, (change.timeoutMs ?? changeTimeoutMs) + requestTimeoutMs);
 }
 
@@ -273,7 +257,7 @@ async function probeNewServer(server: ChangingServer, step: MembershipStep): Pro
       ? `The node at ${address} has no server of the group ${server.group}.`
       : `The server at ${address} is ${facts.id}, not ${id}.`;
   } catch (cause) {
-    if (wasConnected(cause)) return undefined; // something is listening, perhaps a release without this request
+    if (wasConnected(cause)) return undefined; // something is listening, perhaps a node that is still starting
     return `Nobody responds at ${address}: check the address, and that ${id} runs. Add it again with the right address.`;
   }
 }

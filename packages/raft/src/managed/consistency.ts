@@ -25,7 +25,6 @@ import { GroupVersion, type VersionedState } from './level/group-version.ts';
 import type { LevelFacts, LevelQuestion, LeveledState } from './level/rules.ts';
 import type { RaftNetwork } from '../network/network.ts';
 import type { ReplicaGuard, GuardedServer } from '../server/api.ts';
-import { isFromMuteServer } from '../network/peer-requests.ts';
 import type { DiskState } from '../state/disk-state.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { ServerId } from '../protocol/types.ts';
@@ -168,14 +167,9 @@ export class ReplicaConsistency implements ReplicaGuard {
    */
   async #ask(id: ServerId, request: LevelQuestion & WithCheck): Promise<(LevelFacts & WithCheck) | undefined> {
     const { ask, group } = this.#ports;
-    try {
-      const facts = await ask(id, { ask: 'server', group: group().wireName, ...request }, responseTimeoutMs);
-      return facts?.id === id ? facts : undefined;
-    } catch (cause) {
-      // A running server of the oldest release closes the stream instead of responding. Treat that as a response
-      // without any fields, except in a replica check, because a server that is still starting does the same.
-      return isFromMuteServer(cause) && request.check === undefined ? {} : undefined;
-    }
+    const asked = ask(id, { ask: 'server', group: group().wireName, ...request }, responseTimeoutMs);
+    const facts = await asked.catch(() => undefined);
+    return facts?.id === id ? facts : undefined;
   }
 
   /** Starts or ends the quarantine, and logs and emits the current result of the replica check. */

@@ -15,7 +15,7 @@ export type GroupRequest =
         readonly group: string;
         /**
          * The id of the sender's group, once it is final (see "The id of a group" in PROTOCOL.md). It accompanies
-         * requests about format levels and replica checks. Releases up to 0.7.0 do not send it.
+         * requests about format levels and replica checks.
          */
         readonly finalId?: string | undefined;
       })

@@ -13,11 +13,7 @@
 // In a large group, a link that has had no message for 5 s can become "dormant": it sends no keep-alives and expects
 // none. If it has already sent keep-alives on the current stream, the peer closes that stream as silent, but the
 // replacement stays open. The next message wakes the link, so a stream that has since died is replaced within 1.5 s.
-//
-// Servers of the oldest release (preview 1) send no keep-alives and cannot encrypt. The link therefore enforces the
-// silence limit only for a peer that has responded before, and can fall back to an unencrypted stream during an
-// upgrade.
-import type { ByteStream, Cancel, Clock, Logger, StreamEnd } from '@grp/core';
+import type { ByteStream, Cancel, Clock, Logger } from '@grp/core';
 import { type ByteWriter, frameOf } from '@grp/core/wire';
 import type { Dial } from './dial.ts';
 import { FrameSender, handOver, keepalive } from './frames.ts';
@@ -31,8 +27,6 @@ const redialMaxMs = 500;
 const dialTimeoutMs = 1_000;
 /** A stream is aborted when the peer has been silent for this many ticks (1.5 s). */
 const silentTicksMax = 3;
-/** If a peer sends no keep-alives, its stream is considered to work once it has stayed open for this many ticks. */
-const provenTicks = 3;
 /** A link can become dormant after this many ticks without a message (5 s). */
 const dormantTicks = 10;
 
@@ -40,11 +34,6 @@ interface LinkOptions {
   readonly group: string;
   readonly peer: string;
   readonly dial: Dial;
-  /**
-   * Returns a `Dial` for unencrypted streams. Returns undefined if the peer must use the cluster's key, or if the
-   * cluster has no key.
-   */
-  readonly plainDial: () => Dial | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly addresses: PeerAddresses;
@@ -52,8 +41,7 @@ interface LinkOptions {
   readonly hello: () => Uint8Array;
   /** Whether the link may stop its keep-alives while it has no messages to send. */
   readonly mayBeDormant: () => boolean;
-  /** Called when a stream opens. If `isPlain`, it is unencrypted, so the peer has not proved that it has the key. */
-  readonly onOpen: (isPlain: boolean) => void;
+  readonly onOpen: () => void;
   /** Called when an open stream ends, unless the link was closed. */
   readonly onBroken: () => void;
 }
@@ -70,7 +58,6 @@ interface Connection {
   hasSent: boolean;
   /** The peer has sent something since the last tick. */
   isHeard: boolean;
-  openTicks: number;
   silentTicks: number;
 }
 
@@ -82,12 +69,13 @@ export class Link {
   #isClosed = false;
   /** The number of failed attempts in a row, which selects the next address to try. */
   #attempt = 0;
-  /** Whether the current stream, or the next attempt, is unencrypted because the peer reset an encrypted one. */
-  #isPlain = false;
   #redialMs = redialMinMs;
   #cancelRedial: Cancel = () => {};
-  /** Whether the peer is known to respond with keep-alives. Unlike `hasResponded`, this outlasts a stream. */
-  #sendsKeepAlives = false;
+  /**
+   * Whether silence ends a stream. This is false until the peer has responded, and again after a new stream has stayed
+   * silent. The peer's kernel accepts streams while its process is paused, so dialing again would only pile them up.
+   */
+  #expectsResponses = false;
   /** Ticks since the last message. The initial value lets a link be dormant until its first message. */
   #idleTicks = dormantTicks;
 
@@ -131,12 +119,8 @@ export class Link {
     this.#idleTicks++;
     if (!this.isOpen || connection === undefined) return;
 
-    // A peer without keep-alives cannot confirm that the address works, so go by how long the stream has stayed open.
-    if (++connection.openTicks === provenTicks && !this.#sendsKeepAlives) this.#markWorking();
-
-    // Count silence only while keep-alives are expected.
-    connection.silentTicks =
-      connection.isHeard || !this.#sendsKeepAlives || this.#isDormant ? 0 : connection.silentTicks + 1;
+    const isExpected = this.#expectsResponses && !this.#isDormant;
+    connection.silentTicks = connection.isHeard || !isExpected ? 0 : connection.silentTicks + 1;
     connection.isHeard = false;
     if (connection.silentTicks >= silentTicksMax) return this.#giveUp(connection);
 
@@ -144,14 +128,6 @@ export class Link {
     // keep-alive is never skipped, because it makes the peer watch this stream for silence.
     if (connection.hasResponded && !(connection.hasSent && connection.isWatched)) this.#keepAlive(connection);
     connection.hasSent = false;
-  }
-
-  /**
-   * Aborts the stream if it is unencrypted. Called once the peer has proved that it has the key, because the other end
-   * of an unencrypted stream could then be an impostor.
-   */
-  refusePlaintext(): void {
-    if (this.#isPlain) this.#connection?.stream.abort();
   }
 
   /** Discards all unsent messages, including those in the kernel's buffer, by aborting the stream and reconnecting. */
@@ -180,9 +156,8 @@ export class Link {
   /** Aborts a stream on which the peer has fallen silent. */
   #giveUp({ hasResponded, stream }: Connection): void {
     const { group, peer, logger } = this.#options;
-    // If the peer never responded on this stream, it may have been downgraded to a release without keep-alives.
-    if (!hasResponded) this.#sendsKeepAlives = false;
-    else logger.log('info', 'raft.peer-silent', { group, peer, address: this.#address });
+    this.#expectsResponses = hasResponded;
+    if (hasResponded) logger.log('info', 'raft.peer-silent', { group, peer, address: this.#address });
     stream.abort();
   }
 
@@ -192,23 +167,21 @@ export class Link {
   }
 
   #dial(): void {
-    const { hello, dial, plainDial, onOpen } = this.#options;
+    const { hello, dial, onOpen } = this.#options;
     this.#cancelRedial();
     this.#address = this.#nextAddress();
-    const plain = this.#isPlain ? plainDial() : undefined;
-    this.#isPlain = plain !== undefined;
-    const stream = (plain ?? dial)(
+    const stream = dial(
       this.#address,
       {
         onOpen: () => {
           this.isOpen = !this.#isClosed;
-          if (this.isOpen) onOpen(this.#isPlain);
+          if (this.isOpen) onOpen();
         },
         onData: () => this.#onData(connection),
         onDrain: () => connection.frames.drained(),
         // The kernel ends the stream when the peer's process exits. Abort it, so that the link dials again.
         onEnd: () => stream.abort(),
-        onClose: (reason) => this.#onClose(connection, reason),
+        onClose: () => this.#onClose(connection),
       },
       { timeoutMs: dialTimeoutMs },
     );
@@ -223,7 +196,6 @@ export class Link {
       isWatched: false,
       hasSent: false,
       isHeard: false,
-      openTicks: 0,
       silentTicks: 0,
     };
     this.#connection = connection;
@@ -235,30 +207,22 @@ export class Link {
     connection.isHeard = true;
     if (connection.hasResponded) return;
     connection.hasResponded = true;
-    this.#sendsKeepAlives = true;
-    this.#markWorking();
-    this.#keepAlive(connection);
-  }
-
-  /** Records that the current address works, and resets the backoff. */
-  #markWorking(): void {
+    this.#expectsResponses = true;
     this.#attempt = 0;
     this.#redialMs = redialMinMs;
     this.#options.addresses.worked(this.#address);
+    this.#keepAlive(connection);
   }
 
-  #onClose({ hasResponded, openTicks }: Connection, reason: StreamEnd): void {
-    const { clock, onBroken, plainDial } = this.#options;
+  #onClose({ hasResponded }: Connection): void {
+    const { clock, onBroken } = this.#options;
     const wasOpen = this.isOpen;
-    // A peer that resets an encrypted stream before it opens may be unable to encrypt. If unencrypted streams are still
-    // allowed, try the same address once without encryption.
-    this.#isPlain = !wasOpen && !this.#isPlain && reason === 'reset' && plainDial() !== undefined;
     this.#connection = undefined;
     this.isOpen = false;
     if (this.#isClosed) return;
 
-    // Move on to the next address if this stream never worked, unless the unencrypted attempt comes first.
-    if (!hasResponded && openTicks < provenTicks && !this.#isPlain) this.#attempt++;
+    // Move on to the next address if this stream never worked.
+    if (!hasResponded) this.#attempt++;
     this.#cancelRedial = clock.wakeAt(clock.now() + this.#redialMs, () => this.#dial());
     this.#redialMs = Math.min(this.#redialMs * 2, redialMaxMs);
     if (wasOpen) onBroken();

@@ -24,11 +24,6 @@
 // - The "store name" identifies the group to its clients, for which the group is the store of their data. This check
 //   runs the other way: the server sends the name, and the client compares it with the one that it expects.
 // The last three come from the option `groupId` (`GroupGreeting`).
-//
-// If the cluster has a key, streams are encrypted. The oldest release cannot encrypt, so a group that is being upgraded
-// from it goes through a "plaintext phase". In this phase, a server may use unencrypted ("plain") streams for as long
-// as it is "unproven". It proves that it has the key by opening or accepting an encrypted stream. The phase ends when
-// no unproven server is left.
 import {
   tryParseAddress,
   type ByteStream,
@@ -69,32 +64,9 @@ const keepaliveGapMs = 400;
  */
 const trickleMs = 1_500;
 
-/**
- * Allows unencrypted streams while a cluster that has a key is being upgraded from a release that does not encrypt
- * Raft's streams.
- */
-export interface PlaintextPhase {
-  /** The streams of the same port without encryption. */
-  readonly streams: Streams;
-  /** Whether unencrypted streams of this group are still accepted. */
-  accepts(group: string): boolean;
-  /**
-   * Called twice a second during the phase, with the servers that have not yet proved that they have the key. Return
-   * false to end the phase.
-   */
-  continues?(group: string, unproven: readonly string[]): boolean;
-  /**
-   * Called when the phase has ended for a group, normally because all its other servers have proved that they have the
-   * key. From then on, the group refuses unencrypted streams.
-   */
-  ended(group: string): void;
-}
-
 interface NetworkPorts {
   /** Opens and accepts streams. They are encrypted if the cluster has a key (`sealStreams` in `@grp/transport-udp`). */
   readonly streams: Streams;
-  /** Allows unencrypted streams during an upgrade. Without it, only the streams from `streams` are accepted. */
-  readonly plaintext?: PlaintextPhase | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Resolves the host names in addresses, anew for each connection. Without it, only IP addresses work. */
@@ -103,7 +75,6 @@ interface NetworkPorts {
 
 const portChecks: OptionChecks<NetworkPorts> = {
   streams: required(is.objectWith('dial', 'onAccept')),
-  plaintext: is.objectWith('accepts', 'ended'),
   clock: required(clockCheck),
   logger: openChecks.logger,
   resolve: is.function,
@@ -143,9 +114,6 @@ export class RaftNetwork {
   readonly #awaitingHello = new Map<ByteStream, number>();
   readonly #cancelAccept: Cancel;
   #cancelTick: Cancel | undefined;
-  /** The groups that are in their plaintext phase. */
-  readonly #plainGroups = new Set<string>();
-  #cancelPlain: Cancel | undefined;
   #droppedCount = 0;
 
   constructor(given: NetworkPorts) {
@@ -156,9 +124,12 @@ export class RaftNetwork {
       [...this.#groups.values()].some((group) => group.hearsFrom(address));
     this.requests = new PeerRequests({ dial: this.#dial, clock: ports.clock, hearsFrom });
     this.#cancelAccept = ports.streams.onAccept((stream) => this.#accept(stream));
-    // Listen for unencrypted streams from the start, because older servers may connect before the first group has
-    // joined. They are refused until then, and connect again.
-    this.#listenForPlaintext();
+  }
+
+  /** The ports with which a `RaftClient` connects to servers in the same way as this network. */
+  get dialing(): Pick<NetworkPorts, 'streams' | 'resolve'> {
+    const { streams, resolve } = this.#ports;
+    return { streams, resolve };
   }
 
   /** The number of dropped messages and refused streams. */
@@ -170,8 +141,7 @@ export class RaftNetwork {
   join(options: GroupOptions): RaftPeers & { close(): void } {
     const { clock, logger, streams } = this.#ports;
     const drop = (): void => void this.#droppedCount++;
-    const plaintext = this.#startPlaintext(options.group);
-    const group = new Group({ self: streams.self, dial: this.#dial, plaintext, clock, logger, drop }, options);
+    const group = new Group({ self: streams.self, dial: this.#dial, clock, logger, drop }, options);
     this.#groups.set(options.group, group);
     for (const [id, addresses] of this.#learned.get(options.group) ?? []) group.learn(id, addresses);
     this.#scheduleTick();
@@ -181,7 +151,6 @@ export class RaftNetwork {
       dropQueues: () => group.dropQueues(),
       close: () => {
         group.close();
-        this.#endPlaintext(options.group);
         if (this.#groups.get(options.group) === group) this.#groups.delete(options.group);
       },
     };
@@ -210,7 +179,6 @@ export class RaftNetwork {
   /** Disconnects all groups and stops accepting streams. You must close the constructor's `streams` yourself. */
   close(): void {
     this.#cancelAccept();
-    this.#cancelPlain?.();
     this.#cancelTick?.();
     this.requests.close();
     for (const group of this.#groups.values()) group.close();
@@ -218,41 +186,12 @@ export class RaftNetwork {
     for (const stream of Array.from(this.#awaitingHello.keys())) stream.abort();
   }
 
-  /** Starts the plaintext phase for a joining group, if it needs one, and otherwise returns undefined. */
-  #startPlaintext(group: string): GroupPorts['plaintext'] {
-    const { plaintext, clock, resolve } = this.#ports;
-    if (plaintext?.accepts(group) !== true) {
-      this.#endPlaintext(group);
-      return undefined;
-    }
-    this.#plainGroups.add(group);
-    this.#listenForPlaintext();
-    const ended = (): void => {
-      this.#endPlaintext(group);
-      plaintext.ended(group);
-    };
-    const continues = (unproven: readonly ServerId[]): boolean => plaintext.continues?.(group, unproven) !== false;
-    return { dial: dialer({ streams: plaintext.streams, clock }, resolve), continues, ended };
-  }
-
-  #listenForPlaintext(): void {
-    this.#cancelPlain ??= this.#ports.plaintext?.streams.onAccept((stream) => this.#accept(stream, { isPlain: true }));
-  }
-
-  /** Ends a group's plaintext phase, and stops listening for unencrypted streams if no other group needs them. */
-  #endPlaintext(group: string): void {
-    this.#plainGroups.delete(group);
-    if (this.#plainGroups.size > 0) return;
-    this.#cancelPlain?.();
-    this.#cancelPlain = undefined;
-  }
-
   /**
    * Returns the handlers for an incoming stream. They split it into frames, route it by the first frame, and pass the
    * later frames to the receiver. As bytes arrive, they also send keep-alives back, and report the progress of a frame
    * that is still incomplete.
    */
-  #accept(stream: ByteStream, { isPlain = false } = {}): StreamHandlers {
+  #accept(stream: ByteStream): StreamHandlers {
     const { clock } = this.#ports;
     const reader = new FrameReader(frames.frameBytesMax);
     let receiver: Receiver | undefined; // undefined until the first frame is complete
@@ -306,7 +245,7 @@ export class RaftNetwork {
         if (received === undefined) return refuse();
         for (const frame of received) {
           if (receiver === undefined) {
-            receiver = this.#route(stream, frame, isPlain);
+            receiver = this.#route(stream, frame);
             if (receiver === undefined) return refuse();
             this.#awaitingHello.delete(stream);
           } else if (!receiver.take(frame)) return refuse();
@@ -331,19 +270,17 @@ export class RaftNetwork {
   }
 
   /** Finds the receiver of a stream by its first frame. Returns undefined if the stream must be refused. */
-  #route(stream: ByteStream, frame: Uint8Array, isPlain: boolean): Receiver | undefined {
+  #route(stream: ByteStream, frame: Uint8Array): Receiver | undefined {
     const hello = frames.decodeHello(frame);
     if (hello !== undefined) {
       const group = this.#groups.get(hello.group);
       // The stream is refused if no group has this name. But the name may be that of a local group with a new lineage,
       // so show the hello to each of them.
-      if (group === undefined && !isPlain) {
+      if (group === undefined) {
         for (const localGroup of this.#groups.values()) localGroup.called(hello);
       }
-      return hello.to === group?.self ? group?.accepted(stream, hello, isPlain) : undefined;
+      return hello.to === group?.self ? group?.accepted(stream, hello) : undefined;
     }
-    // The plaintext phase is only for servers. Clients and requests must use the key.
-    if (isPlain) return undefined;
     const client = frames.decodeClientHello(frame);
     if (client === undefined) return this.requests.accept(stream, frame);
     // A client may not know the lineage, and then asks for the group by its bare name.
@@ -429,8 +366,6 @@ interface GroupOptions {
   readonly receive: (from: ServerId, message: Message) => void;
   /** Called when more bytes of a large message have arrived, before the message is complete. */
   readonly receiving?: ((from: ServerId) => void) | undefined;
-  /** @deprecated It is never called. Leave it out. */
-  readonly slowRequests?: ((waitedMs: number) => void) | undefined;
   /** `connected` and `disconnected` are called when this server's outgoing stream to a peer opens and ends. */
   readonly connected: (peer: ServerId) => void;
   readonly disconnected: (peer: ServerId) => void;
@@ -449,14 +384,6 @@ interface GroupPorts {
   /** The address that this process listens on. In contrast, `GroupOptions.self` is the server's id. */
   readonly self: string;
   readonly dial: Dial;
-  /** Set if the group joined in its plaintext phase. Undefined if there is no key, or all servers must use it. */
-  readonly plaintext:
-    | {
-        readonly dial: Dial;
-        readonly continues: (unproven: readonly ServerId[]) => boolean;
-        readonly ended: () => void;
-      }
-    | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Counts a dropped message. */
@@ -467,7 +394,6 @@ interface GroupPorts {
 interface Accepted {
   readonly from: ServerId;
   readonly address: string;
-  readonly isPlain: boolean;
   /** Whether the peer has sent a keep-alive on this stream. Only then does silence mean that it has failed. */
   sendsKeepalives: boolean;
   silentTicks: number;
@@ -494,11 +420,6 @@ class Group {
   /** The servers of the Raft configuration, and any others for which it has an address. */
   #configured: ReadonlySet<ServerId> = new Set();
   #voters: readonly ServerId[] = [];
-  /**
-   * In the plaintext phase: the servers that may still run a release without encryption. The set starts with the
-   * servers that `configure` is first given, and only shrinks. Servers that are added later must use the key.
-   */
-  #unproven: Set<ServerId> | undefined;
 
   constructor(ports: GroupPorts, options: GroupOptions) {
     this.#entries = new EntriesCodec(options.payloads);
@@ -512,13 +433,6 @@ class Group {
     const { addresses } = configuration;
     this.#configured = new Set([...allServers(configuration), ...Object.keys(addresses)]);
     this.#voters = allVoters(configuration);
-
-    // In the plaintext phase, the servers of the first configuration start out unproven. The phase does not wait for
-    // this server itself, nor for one that has left the configuration.
-    if (this.#ports.plaintext !== undefined && this.#configured.size > 0) {
-      this.#unproven ??= new Set([...this.#configured, this.self]);
-      for (const id of this.#unproven) if (id === this.self || !this.#configured.has(id)) this.#requireKey(id);
-    }
 
     for (const id of this.#configured) {
       if (id === this.self) continue;
@@ -560,26 +474,21 @@ class Group {
 
   /**
    * Handles a stream that the network has accepted from another server, and returns its receiver. Returns undefined to
-   * refuse it, because the sender belongs to another cluster or group, or must use the key.
-   * @param isPlain The cluster has a key, but this stream is unencrypted.
+   * refuse it, because the sender belongs to another cluster or group.
    */
-  accepted(stream: ByteStream, hello: Hello, isPlain: boolean): Receiver | undefined {
+  accepted(stream: ByteStream, hello: Hello): Receiver | undefined {
     const { from, address, groupId: greeting = '', label } = hello;
     const { groupId: identity } = this.#options;
     if (this.#isOtherLabel(label)) return undefined;
-    if (isPlain && this.#unproven?.has(from) !== true) return undefined;
     this.#refused.delete(from);
     if (identity?.admits(from, greeting) === false) {
       if (this.#refused.size < addressBooksMax) this.#refused.set(from, { from, address, silentTicks: 0 });
       return undefined;
     }
 
-    const accepted: Accepted = { from, address, isPlain, sendsKeepalives: false, silentTicks: 0 };
+    const accepted: Accepted = { from, address, sendsKeepalives: false, silentTicks: 0 };
     this.#accepted.set(stream, accepted);
-    if (!isPlain) {
-      this.#markProven(from);
-      this.#dialBack(accepted);
-    }
+    this.#dialBack(accepted);
     return {
       keepalive: frameOf(frames.keepalive),
       take: (frame) => {
@@ -623,13 +532,12 @@ class Group {
   tick(): void {
     for (const link of this.#links.values()) link.tick();
     for (const [id, refused] of this.#refused) if (++refused.silentTicks > silentTicksMax) this.#refused.delete(id);
-    this.#checkPlaintext();
 
     // Check the accepted streams. A caller may still lack a link, for example because `unknownPeersMax` was reached.
     const calling = new Set<ServerId>();
     for (const [stream, accepted] of this.#accepted) {
       calling.add(accepted.from);
-      if (!this.#links.has(accepted.from) && !accepted.isPlain) this.#dialBack(accepted);
+      if (!this.#links.has(accepted.from)) this.#dialBack(accepted);
       if (accepted.sendsKeepalives && ++accepted.silentTicks > silentTicksMax) stream.abort();
     }
 
@@ -681,33 +589,6 @@ class Group {
     return [...this.#configured].flatMap((id) => (id === this.self ? address : (this.addressOf(id) ?? [])));
   }
 
-  /** Ends the plaintext phase early if `continues` says so, by treating all remaining servers as proven. */
-  #checkPlaintext(): void {
-    const unproven = [...(this.#unproven ?? [])];
-    if (unproven.length === 0 || this.#ports.plaintext?.continues(unproven) !== false) return;
-    for (const id of unproven) this.#markProven(id);
-  }
-
-  /**
-   * Refuses new unencrypted streams from the server `id`, and ends the plaintext phase if it was the last unproven
-   * server. Returns false if it already had to use the key.
-   */
-  #requireKey(id: ServerId): boolean {
-    if (this.#unproven?.delete(id) !== true) return false;
-    if (this.#unproven.size === 0) this.#ports.plaintext?.ended();
-    return true;
-  }
-
-  /**
-   * Records that a server has proved that it has the key. Closes the unencrypted streams to and from it, because their
-   * other end could be an impostor.
-   */
-  #markProven(id: ServerId): void {
-    if (!this.#requireKey(id)) return;
-    this.#links.get(id)?.refusePlaintext();
-    for (const [stream, { from, isPlain }] of this.#accepted) if (isPlain && from === id) stream.abort();
-  }
-
   #receive(from: ServerId, frame: Uint8Array): void {
     const message = decodeMessage(frame, this.#options.payloads);
     if (message === undefined) this.#ports.drop();
@@ -724,13 +605,12 @@ class Group {
   #ensureLink(id: ServerId): Link {
     const known = this.#links.get(id);
     if (known !== undefined) return known;
-    const { self: listenAddress, plaintext, dial, clock, logger } = this.#ports;
+    const { self: listenAddress, dial, clock, logger } = this.#ports;
     const { group, address = listenAddress, connected, disconnected, groupId: identity } = this.#options;
     const link = new Link({
       group,
       peer: id,
       dial,
-      plainDial: () => (this.#unproven?.has(id) === true ? plaintext?.dial : undefined),
       clock,
       logger,
       addresses: this.#addressBook(id),
@@ -747,10 +627,7 @@ class Group {
       // voters stay awake while idle, because an election needs them.
       mayBeDormant: () =>
         this.#configured.size > smallGroupMax && !(this.#voters.includes(id) && this.#voters.includes(this.self)),
-      onOpen: (isPlain) => {
-        if (!isPlain) this.#markProven(id);
-        connected(id);
-      },
+      onOpen: () => connected(id),
       onBroken: () => disconnected(id),
     });
     this.#links.set(id, link);

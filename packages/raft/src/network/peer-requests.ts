@@ -17,8 +17,7 @@
 // Otherwise a node that responds late because it is short of CPU would get a new handshake with every poll, and would
 // never catch up.
 //
-// Servers of the oldest release, and those made with `createRaft`, close the stream without responding. They are called
-// "mute" servers: see `isFromMuteServer`.
+// A server made with `createRaft` closes the stream without responding. It is called "mute": see `isFromMuteServer`.
 import { GrpError, type ByteStream, type Cancel, type Clock, type Millis } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { ByteReader, ByteWriter, frameOf, FrameReader } from '@grp/core/wire';
@@ -277,7 +276,7 @@ export function wasConnected(cause: unknown): boolean {
 /**
  * Whether a request failed because it went to a mute server, which is running but closes all requests.
  *
- * Callers relax some rules for mute servers, so a stopped server must not be mistaken for one. A TCP forwarder in front
+ * The operator is told to replace a mute server, so a stopped one must not be mistaken for it. A TCP forwarder in front
  * of a stopped server also accepts the connection and then closes it. The difference is that a mute server sends Raft
  * messages to this node (`isHeard`).
  */

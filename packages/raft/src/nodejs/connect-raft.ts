@@ -1,6 +1,6 @@
 // Outgoing connections to Raft servers over the sockets of Node.js: `connectRaft` for clients, and `dialRequests` for
 // recovery commands that have to query running servers.
-import { defined, jsonCodec, systemClock, type Address, type OpenOptions } from '@grp/core';
+import { jsonCodec, systemClock, type Address, type OpenOptions } from '@grp/core';
 import { checkOptions, is, type OptionChecks } from '@grp/core/edge';
 import { dialStreams, resolveSeeds } from '@grp/transport-udp';
 import { clientChecks, RaftClient, type RaftClientOptions } from '../client/client.ts';
@@ -47,9 +47,9 @@ const connectChecks: OptionChecks<ConnectRaftOptions> = { ...clientChecks, ...ke
 export function connectRaft<Command = unknown, Answer = unknown, Query = Command, Result = Answer>(
   options: ConnectRaftOptions,
 ): RaftClient<Command, Answer, Query, Result> {
-  const { signal, keys, key, oldHandshake, ...own } = checkOptions('connectRaft', options, connectChecks);
+  const checked = checkOptions('connectRaft', options, connectChecks, { meant: { key: 'keys' } });
+  const { signal, keys: _keys, oldHandshake: _oldHandshake, codec = jsonCodec, ...own } = checked;
   signal?.throwIfAborted();
-  const streams = protection('connectRaft', defined({ keys, key, oldHandshake }))(dialStreams());
-  // An explicit `codec: undefined` overrides the JSON default and yields raw bytes. Existing programs rely on this.
-  return new RaftClient({ streams, clock: systemClock(), resolve, ownsStreams: true }, { codec: jsonCodec, ...own });
+  const streams = protection('connectRaft', checked)(dialStreams());
+  return new RaftClient({ streams, clock: systemClock(), resolve, ownsStreams: true }, { ...own, codec });
 }

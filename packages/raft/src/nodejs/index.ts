@@ -8,6 +8,6 @@
  */
 export { connectRaft, type ConnectRaftOptions } from './connect-raft.ts';
 export { openRaft, type RaftServer } from './open-raft.ts';
-export type { OpenRaftOptions, RaftServerOptions } from './program-options.ts';
+export type { OpenRaftOptions } from './program-options.ts';
 export { recoverRaft, restoreRaft } from './program-recovery.ts';
 export type { RaftBackup, RaftRemains, RecoverRaftOptions, RestoreRaftOptions } from './program-recovery.ts';

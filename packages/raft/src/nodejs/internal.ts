@@ -8,6 +8,7 @@ export { withoutTracing } from '../client/client.ts';
 export { changeServers, transferLeadership, type Change } from '../managed/changes.ts';
 export { groupOfWire, wireGroup } from '../managed/lineage.ts';
 export { addRaftMetrics } from '../managed/metrics.ts';
+export { raftError } from '../errors.ts';
 export { positionInRefusal } from '../managed/request-gate.ts';
 export { encodeJson, isGroupResponse, isGroupRequest } from '../managed/rpc.ts';
 export type { GroupResponses, GroupRequest } from '../managed/rpc.ts';

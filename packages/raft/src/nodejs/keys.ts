@@ -11,21 +11,14 @@ export interface KeyOptions {
    * accepted for decryption. Without a key, anyone who can connect to the port can read and write.
    */
   readonly keys?: readonly (string | Uint8Array)[];
-  /** @deprecated Use `keys`. */
-  readonly key?: Uint8Array;
-  /**
-   * Whether to accept peers that have the key but use the handshake from before TLS, which has no forward secrecy
-   * (default `accept`).
-   */
-  readonly oldHandshake?: 'accept' | 'refuse';
+  /** Has no effect, because encrypted streams always use TLS. */
+  readonly oldHandshake?: 'refuse' | undefined;
 }
 
-// These checks accept anything. `protection` validates the values instead, so that `null` is rejected rather than
-// treated as "no key".
 export const keyChecks: OptionChecks<KeyOptions> = {
+  // `protection` validates the keys instead, so that `null` is rejected rather than treated as "no key".
   keys: secret(is.anything),
-  key: secret(is.anything),
-  oldHandshake: is.anything,
+  oldHandshake: is.oneOf('refuse'),
 };
 
 const keysCheck = secret(is.listOf(keyCheck, { min: 1 }));
@@ -36,20 +29,11 @@ const keysCheck = secret(is.listOf(keyCheck, { min: 1 }));
  * @param call the name of the calling function, for error messages
  * @throws GrpError ARGUMENT_INVALID, KEY_SIZE, RAFT_KEYS_UNSUPPORTED
  */
-export function protection(call: string, { keys, key, oldHandshake }: KeyOptions): (streams: Streams) => Streams {
-  if (keys === undefined && key === undefined) {
-    checkValue(call, 'oldHandshake', oldHandshake ?? 'accept', is.oneOf('accept', 'refuse'));
-    return (streams) => streams;
-  }
-  if (keys === undefined) checkValue(call, 'key', key, keyCheck);
-  else {
-    checkValue(call, 'keys', keys, keysCheck);
-    checkValue(call, 'key', key, secret(is.such('left out if keys is given', (value) => value === undefined)));
-  }
-  // Existing programs pass a string as `key`. Unlike a string in `keys`, it is not base64: its UTF-8 bytes are the key.
-  const given = keys?.map(keyBytes) ?? [new Uint8Array(Buffer.from(key as Uint8Array))];
-  const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: given });
+export function protection(call: string, { keys }: KeyOptions): (streams: Streams) => Streams {
+  if (keys === undefined) return (streams) => streams;
+  checkValue(call, 'keys', keys, keysCheck);
+  const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: keys.map(keyBytes) });
   const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions);
   if (runtime !== undefined) throw raftError('RAFT_KEYS_UNSUPPORTED', { context: { runtime } });
-  return (streams) => sealStreams({ streams, keyring, oldHandshake });
+  return (streams) => sealStreams({ streams, keyring });
 }

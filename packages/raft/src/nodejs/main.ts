@@ -9,5 +9,5 @@
  */
 export * from '../index.ts';
 export { connectRaft, openRaft, recoverRaft, restoreRaft } from './index.ts';
-export type { ConnectRaftOptions, OpenRaftOptions, RaftServer, RaftServerOptions } from './index.ts';
+export type { ConnectRaftOptions, OpenRaftOptions, RaftServer } from './index.ts';
 export type { RaftBackup, RaftRemains, RecoverRaftOptions, RestoreRaftOptions } from './index.ts';

@@ -16,12 +16,25 @@
 //    a restored, recovered or forked group from its original). It then replaces its `Raft`, and is open again.
 // 4. Fenced or stopped. A conflict is "final" if it cannot go away, as when the group has been replaced. That "fences"
 //    the server, which stops its `Raft` for good. `stop` closes everything.
-import { causeText, defined, sleep, type Clock, type GrpError, type Logger, type Millis, type Random } from '@grp/core';
+import {
+  causeText,
+  defined,
+  silentLogger,
+  sleep,
+  type Clock,
+  type GrpError,
+  type Logger,
+  type Millis,
+  type Random,
+} from '@grp/core';
 import { nextTurn, within, type MemorySize, type SizedState } from '@grp/core/edge';
+import type { OwnStore } from '@grp/core/internal';
 import { firstNodeOf } from '@grp/core/judgement';
 import { Histogram } from '@grp/core/metrics';
 import { newestLevel, openLog, type Log, type LogConfig, type SnapshotReader } from '@grp/storage';
-import { raftError } from '../errors.ts';
+import manifest from '../../package.json' with { type: 'json' };
+import { RaftClient, withoutTracing, type RaftClientOptions } from '../client/client.ts';
+import { raftError, stopped } from '../errors.ts';
 import { Budget } from '../managed/budget.ts';
 import { changeHere, transferHere } from '../managed/changes.ts';
 import { differenceText } from '../managed/check/rules.ts';
@@ -31,6 +44,7 @@ import type { PeerFacts } from '../managed/group/facts.ts';
 import { GroupManager, type Origin } from '../managed/group/manager.ts';
 import type { GroupOptions, Surroundings } from '../managed/group/state.ts';
 import { lineageToAdopt, wireGroup } from '../managed/lineage.ts';
+import { ownStoreOf } from '../managed/own-store.ts';
 import type { AskServer, GroupResponses, GroupRequest } from '../managed/rpc.ts';
 import { notReadyBy, notReadyByConflict, roleNews, type NotReady } from '../managed/readiness.ts';
 import { statusOf } from '../managed/status.ts';
@@ -39,7 +53,7 @@ import { allVoters } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../protocol/types.ts';
 import { refuseLoss } from '../server/lone-server.ts';
-import { createRaft, summaryOf } from '../server/node.ts';
+import { createManagedRaft, summaryOf } from '../server/node.ts';
 import type { Raft, RaftEvent, RaftOptions, ReadOptions } from '../server/api.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import { newcomer, type Identity, type ServerFolder } from './server-folder.ts';
@@ -53,6 +67,8 @@ export interface ServerPorts {
   readonly network: RaftNetwork;
   readonly folder: ServerFolder;
   readonly ask: AskServer;
+  /** The address at which this server reaches itself (default: the address of the network's streams). */
+  readonly localAddress?: string;
   /** Schedules a callback for the next turn of the event loop (default: the real event loop). */
   readonly defer?: (callback: () => void) => void;
   /** The newest format level that this server reads. Only simulations set it, to try a rise beyond today's level. */
@@ -102,6 +118,8 @@ export interface ServerOptions extends GroupOptions {
   /** True if nobody reads the logger's output. `budget` then emits its warnings as process warnings. */
   readonly isUnread: boolean;
   readonly raft: Pick<RaftOptions, 'priority' | 'preset' | 'config' | 'clients'>;
+  /** The options of `client`. Without a codec, its commands and responses are bytes. */
+  readonly client?: Pick<RaftClientOptions, 'codec' | 'timeoutMs'>;
   readonly log?: Partial<LogConfig>;
   /** The data directory as the operator knows it. It is only used in messages. */
   readonly dataDir: string;
@@ -131,6 +149,8 @@ export class ManagedServer {
   readonly consistency: ReplicaConsistency;
   /** Undefined if the option `sized` is not set. */
   readonly budget: Budget | undefined;
+  /** The name by which clients recognize this server's group. */
+  readonly ownStore: OwnStore = ownStoreOf(this);
   /** The fsync latency of the log, in seconds. */
   readonly syncs = new Histogram();
   readonly clock: Clock;
@@ -143,6 +163,8 @@ export class ManagedServer {
   readonly #countUnloggedRoles = roleNews();
   #identity: Identity | undefined;
   #open: OpenServer | undefined;
+  /** The result of `client`, with the name under which it asks for the group. */
+  #client: { readonly client: RaftClient; readonly group: string } | undefined;
   /** The latest attempt to open or reopen the log, which may still be in progress. */
   #opening: Promise<void> = Promise.resolve();
   /** True if `resume` found an "orphaned" log: one that has data, but no identity files. */
@@ -200,6 +222,23 @@ export class ManagedServer {
       if (this.current === raft) throw cause;
       return this.read(query, options);
     });
+  }
+
+  /**
+   * Returns the client through which this server sends requests to its group. Commands go straight to the leader, even
+   * if that is this server, and the client refuses servers of any other group. `stop` closes it.
+   *
+   * Ask for it anew for each request. A node's client names the lineage, so it is replaced if this server takes another.
+   * @throws GrpError RAFT_STOPPED
+   */
+  client(): RaftClient {
+    if (this.#isStopped) throw stopped(this.#options.name, 'it is closed');
+    const group = this.#isEmbedded ? this.group : this.wireName;
+    if (this.#client?.group !== group) {
+      void this.#client?.client.close();
+      this.#client = { client: withoutTracing(this.#newClient(group)), group };
+    }
+    return this.#client.client;
   }
 
   /** Why this server must not serve although its log is open, as of the last poll. */
@@ -275,8 +314,11 @@ export class ManagedServer {
 
   /** Returns the address of another server of the group, if it is known. */
   addressOf(id: ServerId): string | undefined {
-    const reported = this.manager.peer(id)?.facts.peer;
-    return this.#ports.network.addressOf(this.wireName, id) ?? reported ?? this.status()?.configuration.addresses[id];
+    return (
+      this.#ports.network.addressOf(this.wireName, id) ??
+      this.manager.peer(id)?.facts.peer ??
+      this.status()?.configuration.addresses[id]
+    );
   }
 
   document(): object {
@@ -340,6 +382,7 @@ export class ManagedServer {
    */
   async stop(last?: () => Promise<void>): Promise<void> {
     this.#isStopped = true;
+    await this.#client?.client.close();
     await this.manager.stop();
     await this.#opening.catch(() => {});
     const open = this.#open;
@@ -446,6 +489,39 @@ export class ManagedServer {
     throw raftError('RAFT_STARTING', { context: { group: this.group, reason } });
   }
 
+  #newClient(group: string): RaftClient {
+    const { clock, random, network, surroundings } = this.#ports;
+    const { streams, resolve } = network.dialing;
+    const { localAddress = streams.self } = this.#ports;
+    const addressOf = (id: ServerId): string | undefined =>
+      id === this.#identity?.id ? localAddress : this.addressOf(id);
+    const leader = (): string | undefined => {
+      const id = this.#refusal === undefined ? summaryOf(this.current)?.leader : undefined;
+      return id === undefined ? undefined : addressOf(id);
+    };
+    // A program's contacts are the servers of its group, whereas those of a node include nodes without this group.
+    const listed = this.#isEmbedded ? surroundings().contacts : [];
+    const servers = new Set([localAddress, ...listed, ...this.manager.servers().flatMap((id) => addressOf(id) ?? [])]);
+    return new RaftClient(
+      {
+        streams,
+        clock,
+        random: random.fork(`client-${this.group}`),
+        ...defined({ resolve }),
+        leader,
+        ownStore: this.ownStore.expected,
+      },
+      // The logger is silent, because the server already warns when its group has no leader.
+      {
+        ...this.#options.client,
+        servers: [...servers],
+        group,
+        label: this.manager.groupId.label,
+        logger: silentLogger,
+      },
+    );
+  }
+
   #newConsistency(): ReplicaConsistency {
     const { clock, logger, folder, onError, onFatal } = this.#ports;
     // Unlike the getter `raft`, this also works while the server is still checking its group.
@@ -512,7 +588,7 @@ export class ManagedServer {
           const fromOwner = surroundings();
           const { isAside } = this.consistency.check;
           const isUnused = this.#options.isUnused?.();
-          return { announced: [], ...fromOwner, members: fromOwner.members ?? members(), isAside, isUnused };
+          return { ...fromOwner, members: fromOwner.members ?? members(), isAside, isUnused };
         },
         ask: (to, { from, ...rest }) => {
           const request = { ...rest, from: from && this.#withExtraFacts(from) };
@@ -529,7 +605,7 @@ export class ManagedServer {
   }
 
   #withExtraFacts<Facts extends PeerFacts>(facts: Facts): Facts {
-    return { ...facts, ...this.budget?.facts, ...this.#ports.facts?.() };
+    return { ...facts, release: manifest.version, ...this.budget?.facts, ...this.#ports.facts?.() };
   }
 
   /**
@@ -591,7 +667,7 @@ export class ManagedServer {
     } catch (cause) {
       // Close everything, so that nothing keeps writing to the directory of a server that failed to start. Errors
       // during this cleanup are ignored, because they would hide the original one.
-      await raft?.stop().catch(() => {});
+      await raft?.close().catch(() => {});
       await log?.close().catch(() => {});
       disk.close();
       throw cause;
@@ -621,7 +697,7 @@ export class ManagedServer {
   #newRaft({ id, bootstrap, forkedAt }: Identity, log: Log): Raft {
     const { clock, random, logger, network, onError, defer = nextTurn } = this.#ports;
     const { group, address } = this.#options;
-    const raft = createRaft(
+    const raft = createManagedRaft(
       { log, network, clock, random: random.fork(`raft-${group}`), logger, defer },
       {
         ...this.#options.raft,
@@ -633,18 +709,16 @@ export class ManagedServer {
         // lineage from that node.
         groupId: { ...this.manager.groupId, forkedAt, ...(this.#isEmbedded && { clientGroup: group }) },
         stateMachine: this.#stateMachine,
-        overseer: this.consistency,
-        budget: this.budget,
-        onDisk: this.#options.state.onDisk,
         onError,
       },
+      { overseer: this.consistency, budget: this.budget, onDisk: this.#options.state.onDisk },
     );
     raft.on((event) => this.#onEvent(event));
     return raft;
   }
 
   async #close(open: OpenServer | undefined): Promise<void> {
-    await open?.raft.stop();
+    await open?.raft.close();
     await this.#ports.folder.stop();
     await open?.log.close();
     open?.disk.close();
@@ -680,7 +754,7 @@ export class ManagedServer {
     // replaced must not acknowledge writes.
     if (conflict?.isFinal !== true || this.#isFenced) return;
     this.#isFenced = true;
-    open?.raft.stop().catch(this.#ports.onFatal);
+    open?.raft.close().catch(this.#ports.onFatal);
   }
 
   #noteSlowFollowers(): void {

@@ -2,8 +2,7 @@
 //
 // Opening a server takes these steps:
 // 1. `createLifetime` sets up the shutdown, which either `close` or a fault (such as a failed disk) triggers.
-// 2. `openParts` locks the directory, opens the port, and starts a `ManagedServer` with the user's state machine. It
-//    also creates a `RaftClient`, through which this server sends commands to the leader, even if that is itself.
+// 2. `openParts` locks the directory, opens the port, and starts a `ManagedServer` with the user's state machine.
 // 3. `openServer` builds the handle from `propose` and `read` (program-requests.ts) and the calls for operators
 //    (`createOperations`).
 //
@@ -21,7 +20,6 @@ import {
   GrpError,
   jsonCodec,
   sleep,
-  silentLogger,
   systemClock,
   systemRandom,
   type Clock,
@@ -55,7 +53,7 @@ import { raftBackup, replaceFile } from '@grp/storage/internal';
 import { memoryLimits } from '@grp/storage/node';
 import { openNetwork } from '@grp/transport-udp';
 import { responseTimeoutMs, stepsCheck, type WaitOptions } from '../checks.ts';
-import { RaftClient, withoutTracing, type ClientReadOptions } from '../client/client.ts';
+import type { ClientReadOptions, RaftClient } from '../client/client.ts';
 import { needsOtherCode, raftError, stopped } from '../errors.ts';
 import { budgetOf, sizedValues } from '../managed/budget.ts';
 import { changeServers } from '../managed/changes.ts';
@@ -70,19 +68,14 @@ import type { MembershipStep } from '../protocol/effects.ts';
 import { eventNames } from '../server/node.ts';
 import type { Raft, RaftEvent } from '../server/api.ts';
 import { decoded } from '../state/callbacks.ts';
-import { checkVersioned, valueMachine, type ValueMachine } from '../state/value-machine.ts';
+import { valueMachine, type ValueMachine } from '../state/value-machine.ts';
 import { resolve } from './connect-raft.ts';
 import { protection } from './keys.ts';
 import { ManagedServer } from './managed-server.ts';
 import { draftName } from './new-group.ts';
 import { advisedNotReady, adviceWatch, otherGroupError } from './program-advice.ts';
 import { claimFolder, fileFailure, firstVoter, programAsk, parseProgramRequest } from './program-formats.ts';
-import {
-  checkedOptions,
-  type CheckedOptions,
-  type OpenRaftOptions,
-  type RaftServerOptions,
-} from './program-options.ts';
+import { checkedOptions, type CheckedOptions, type OpenRaftOptions } from './program-options.ts';
 import { lockedFolder, type RaftBackup } from './program-recovery.ts';
 import { lastingRaft, createRequests } from './program-requests.ts';
 import type { ServerFolder } from './server-folder.ts';
@@ -131,8 +124,7 @@ export interface RaftServer<Command, Answer, Query, Result = Answer> extends Lis
   /**
    * Adds, removes, promotes or demotes servers. This works on every server. If a learner is to become a voter, the call
    * waits until it has caught up.
-   * @throws GrpError RAFT_NO_LEADER, RAFT_SERVER_UNKNOWN, RAFT_CHANGE_REFUSED, RAFT_OUTCOME_UNKNOWN; RAFT_NOT_LEADER if
-   * the leader runs release 0.2.0
+   * @throws GrpError RAFT_NO_LEADER, RAFT_SERVER_UNKNOWN, RAFT_CHANGE_REFUSED, RAFT_OUTCOME_UNKNOWN
    */
   change(steps: readonly MembershipStep[], options?: WaitOptions): Promise<void>;
   /**
@@ -172,7 +164,7 @@ export interface RaftServer<Command, Answer, Query, Result = Answer> extends Lis
  * await server.close();
  */
 export function openRaft<Command, Answer, Query = Command, Result = Answer>(
-  options: RaftServerOptions<Command, Answer, Query, Result> | OpenRaftOptions<Command, Answer, Query, Result>,
+  options: OpenRaftOptions<Command, Answer, Query, Result>,
 ): Promise<RaftServer<Command, Answer, Query, Result>> {
   // `namingCaller` adds the caller to the stack of an error. `detached` keeps the server's sockets and timers out of
   // the caller's async context.
@@ -188,14 +180,6 @@ async function openServer<Command, Answer, Query, Result>(
   const { id, dataDir, signal } = checked;
   const logger = guardedLogger(checked.logger);
   const report = reporterOf({ onError: checked.onError, logger }, 'raft.error');
-  try {
-    checkVersioned('openRaft', checked.stateMachine);
-  } catch (error) {
-    // `checkedOptions` has already thrown this error, unless the program uses the older option `folder`. Such a program
-    // must keep working, so the error is only reported.
-    report(error as GrpError);
-  }
-
   const onFault = guarded(report, 'onFault', checked.onFault ?? endProcess);
   const clock = systemClock();
   const { close, closed, call, ...lifetime } = createLifetime(id, clock, onFault);
@@ -338,7 +322,7 @@ async function openParts<Command, Answer, Query, Result>(
   opening: Opening,
 ): Promise<Parts<Command, Answer, Query, Result>> {
   const { clock, logger, report, ends } = opening;
-  const { id, group, servers, autopilot = false, codec = jsonCodec, timeoutMs } = options;
+  const { id, group, servers, autopilot = false } = options;
   const encrypt = protection('openRaft', options); // leaves the streams unchanged if there is no key
 
   // Lock the directory, and check that it belongs to this server. Without autopilot, a log whose identity files were
@@ -368,6 +352,7 @@ async function openParts<Command, Answer, Query, Result>(
   const server: ManagedServer = newServer(options, opening, {
     folder,
     network,
+    localAddress: localAddress(port.bound),
     values,
     fault,
     onEvent(event) {
@@ -386,18 +371,8 @@ async function openParts<Command, Answer, Query, Result>(
   await startServer(server, folder, options);
   if (autopilot) ends.push(() => giveUpVote(server));
 
-  // Create the client. `leader` tells it where the leader is, as far as this server knows.
-  const ownAddress = localAddress(port.bound);
-  const addresses = Object.values({ ...servers, [id]: ownAddress });
-  // The client's logger is silent, because the server already warns when its group has no leader.
-  const clientOptions = { servers: addresses, group, codec, logger: silentLogger, ...defined({ timeoutMs }) };
-  const leader = (): string | undefined => {
-    if (leaderId === undefined || server.refusal !== undefined) return undefined;
-    return leaderId === server.identity?.id ? ownAddress : network.addressOf(server.wireName, leaderId);
-  };
-  const client = withoutTracing(
-    new RaftClient<Command, Answer, Query, Result>({ streams, clock, resolve, leader }, clientOptions),
-  );
+  // The client encodes and decodes values with the program's codec.
+  const client = server.client() as RaftClient<Command, Answer, Query, Result>;
   ends.push(() => client.close());
   const raft = lastingRaft(server, events, closed.promise);
   return { server, raft, network, client, values, hasLeader: () => leaderId !== undefined };
@@ -461,12 +436,13 @@ function newServer<Command, Answer, Query, Result>(
     readonly fault: Opening['fault'];
     readonly folder: ServerFolder;
     readonly network: RaftNetwork;
+    readonly localAddress: string;
     readonly values: ValueMachine<Result, Query>;
     readonly onEvent: (event: RaftEvent) => void;
     readonly onOpen: (raft: Raft) => void;
   },
 ): ManagedServer {
-  const { id, group, servers, autopilot = false, codec = jsonCodec, memory, onError } = options;
+  const { id, group, servers, autopilot = false, codec = jsonCodec, timeoutMs, memory, onError } = options;
   const { priority = 0, preset = 'lan', config = {} } = options;
   const { values, fault, ...ports } = own;
   const { network, folder } = ports;
@@ -514,6 +490,7 @@ function newServer<Command, Answer, Query, Result>(
       sized: memory && sizedValues(memory, { decode: (command) => decoded(command, codec), report }),
       isUnread: options.logger === undefined, // nobody reads the logger, so memory warnings become process warnings
       raft: { priority, preset, config, clients: true },
+      client: { codec, ...defined({ timeoutMs }) },
       dataDir: folder.path,
     },
   );
@@ -548,7 +525,7 @@ function createOperations<Command, Answer, Query, Result>(
     if (error !== undefined) throw error;
   };
   const notReady = (): NotReady | undefined => {
-    // This detects a `Raft` that has stopped although the handle is still open, such as after `server.raft.stop()`.
+    // This detects a `Raft` that has stopped although the handle is still open, such as after `server.raft.close()`.
     const isStopped = server.current !== undefined && server.conflict === undefined && server.status() === undefined;
     if (isStopped || stoppedError() !== undefined) return { code: 'stopping', reason: 'it is closed' };
     return advisedNotReady(server, options);

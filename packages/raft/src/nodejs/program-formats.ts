@@ -30,7 +30,7 @@ interface OwnerRecord extends Omit<Identity, 'bootstrap'> {
   readonly group: string;
   /**
    * The voters with which the group began, or an empty list if this server was not one of them. Absent while the
-   * directory is only reserved, and in files written before release 0.1.0.
+   * directory is only reserved, and in the oldest files.
    */
   readonly voters?: readonly string[];
 }
@@ -49,7 +49,7 @@ export function firstVoter({ id, servers }: Owner, voters: readonly string[] = O
   return { id, bootstrap: voters.length === 0 ? undefined : { voters, addresses } };
 }
 
-/** The fields in the files of release 0.1.0, which have no checksum. */
+/** The fields that a file without a checksum may have. */
 const olderFields = ['id', 'group', 'voters', 'groupId', 'removals'];
 
 /** The format of the files: a JSON object with an additional field `checksum`. */
@@ -59,7 +59,7 @@ export function programFormat(folder: string, owner: Owner): FolderFormat {
     decode(text) {
       const record = parseRecord(text);
       const { checksum, ...value } = record ?? {};
-      // Accept a missing checksum only if all fields are those of release 0.1.0. Otherwise, a flipped bit in the name
+      // Accept a missing checksum only if all fields are in that list. Otherwise, a flipped bit in the name
       // `checksum` would turn off the check.
       const isOlder = checksum === undefined && Object.keys(value).every((name) => olderFields.includes(name));
       return record !== undefined && (isOlder || checksum === checksumOf(value)) ? value : undefined;
@@ -109,7 +109,6 @@ export async function claimFolder(folder: ServerFolder, owner: Owner, keepsName:
   if (record?.voters !== undefined) return;
   const isUsed = record === undefined ? keepsName && (await folder.findOrphanedLog()) : (await folder.lastIndex()) > 0;
   if (isUsed) await folder.writeIdentity(firstVoter(owner));
-  // The reservation has no checksum, because release 0.1.0 may add `voters` to the file and leave the checksum stale.
   else await folder.reserve(JSON.stringify({ id: owner.id, group: owner.group }));
 }
 

@@ -1,17 +1,17 @@
 // The options of `openRaft` and their validation. `restoreRaft` and `recoverRaft` take the same options.
 import type { Codec, GrpError, Millis, OpenOptions } from '@grp/core';
-import { checkOptions, checkValue, edgeError, is, openChecks, required, warn, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, checkValue, is, openChecks, required, type OptionChecks } from '@grp/core/edge';
 import { codecCheck, nameCheck, serverChecks } from '../checks.ts';
 import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from '../config.ts';
 import { raftError } from '../errors.ts';
 import { memoryCheck, type StateMemory } from '../managed/budget.ts';
 import { checkMachine } from '../state/callbacks.ts';
-import type { DatabaseStateMachine, TypedStateMachine, VersionedStateMachine } from '../state/state-machine.ts';
+import type { DatabaseStateMachine, VersionedStateMachine } from '../state/state-machine.ts';
 import { checkVersioned } from '../state/value-machine.ts';
 import { keyChecks, type KeyOptions } from './keys.ts';
 
 /** The options of `openRaft`. */
-export interface RaftServerOptions<Command, Answer, Query, Result = Answer> extends OpenOptions, KeyOptions {
+export interface OpenRaftOptions<Command, Answer, Query, Result = Answer> extends OpenOptions, KeyOptions {
   /** The name of this server. It must be one of the keys of `servers`. */
   readonly id: string;
   /**
@@ -66,33 +66,18 @@ export interface RaftServerOptions<Command, Answer, Query, Result = Answer> exte
   readonly onFault?: (error: GrpError) => void;
 }
 
-/** The options of `openRaft` for programs that still use `folder`, the older name of `dataDir`. */
-export interface OpenRaftOptions<Command, Answer, Query, Result = Answer> extends Omit<
-  RaftServerOptions<Command, Answer, Query, Result>,
-  'dataDir' | 'stateMachine'
-> {
-  readonly stateMachine: TypedStateMachine<Command, Answer, Query, Result>;
-  /** @deprecated Use `dataDir`. */
-  readonly folder: string;
-}
-
-type AnyOptions<Command, Answer, Query, Result> = RaftServerOptions<Command, Answer, Query, Result> & {
-  readonly folder?: string;
-};
-
 /** The options as `checkedOptions` returns them. */
-export type CheckedOptions<Command, Answer, Query, Result> = RaftServerOptions<Command, Answer, Query, Result> & {
+export type CheckedOptions<Command, Answer, Query, Result> = OpenRaftOptions<Command, Answer, Query, Result> & {
   readonly group: string;
 };
 
-const optionChecks: OptionChecks<AnyOptions<unknown, unknown, unknown, unknown>> = {
+const optionChecks: OptionChecks<OpenRaftOptions<unknown, unknown, unknown, unknown>> = {
   ...openChecks,
   ...keyChecks,
   ...serverChecks,
   id: is.anything,
   servers: required(is.recordOf(is.string)),
-  dataDir: is.name,
-  folder: is.string,
+  dataDir: required(is.name),
   stateMachine: is.anything,
   autopilot: is.boolean,
   memory: memoryCheck,
@@ -103,37 +88,26 @@ const optionChecks: OptionChecks<AnyOptions<unknown, unknown, unknown, unknown>>
 };
 
 /**
- * Validates the options before anything is written to disk, and returns a copy in which `dataDir` and `group` are set.
+ * Validates the options before anything is written to disk, and returns a copy in which `group` is set.
  * @param call the name of the calling function, for error messages
  */
 export function checkedOptions<Command, Answer, Query, Result>(
   call: string,
-  passed: RaftServerOptions<Command, Answer, Query, Result> | OpenRaftOptions<Command, Answer, Query, Result>,
+  given: OpenRaftOptions<Command, Answer, Query, Result>,
 ): CheckedOptions<Command, Answer, Query, Result> {
-  const given = passed as AnyOptions<Command, Answer, Query, Result>;
   // Likely mistakes in option names, each with the option that was probably meant.
-  const meant = { dir: 'dataDir', path: 'dataDir', peers: 'servers', name: 'id' };
-  // Programs written for earlier releases pass `folder`. They may use `dataDir`, or the state machine's `version` and
-  // `migrate`, for purposes of their own, so these are not validated here for such programs.
-  const isOlder = typeof given?.folder === 'string' && given.folder !== given.dataDir;
-  const checks = isOlder ? { ...optionChecks, dataDir: is.anything } : optionChecks;
-  const { folder, ...options } = checkOptions(call, given, checks, { meant });
+  const meant = { dir: 'dataDir', folder: 'dataDir', key: 'keys', path: 'dataDir', peers: 'servers', name: 'id' };
+  const options = checkOptions(call, given, optionChecks, { meant });
   const { id, servers, stateMachine, preset = 'lan', config, signal } = options;
-  const dataDir = folder ?? options.dataDir;
   if (typeof id === 'symbol' || !Object.hasOwn(servers, id)) {
     throw raftError('RAFT_SERVER_UNNAMED', {
       context: { id: typeof id === 'string' ? id : `The id (${typeof id})`, servers: Object.keys(servers).join(', ') },
     });
   }
   checkValue(call, 'id', id, nameCheck);
-  checkValue(call, 'dataDir', dataDir, is.string);
-  if (isOlder && options.dataDir !== undefined) {
-    const reason = 'its older name folder is given, too';
-    warn(edgeError('OPTION_IGNORED', { context: { call, name: 'dataDir', reason } }));
-  }
   checkMachine(call, 'stateMachine', stateMachine);
-  if (!isOlder) checkVersioned(call, stateMachine);
+  checkVersioned(call, stateMachine);
   raftConfig.resolve({ ...raftPresets[preset], ...config });
   signal?.throwIfAborted();
-  return { ...options, dataDir, group: options.group ?? 'raft', servers: { ...servers }, config: { ...config } };
+  return { ...options, group: options.group ?? 'raft', servers: { ...servers }, config: { ...config } };
 }

@@ -38,7 +38,7 @@ import { dialRequests } from './connect-raft.ts';
 import { finishSwap } from './log-swap.ts';
 import { continueAlone, inspectRemains, pollOldGroup, refuseLeader, restoreInto, type Remains } from './new-group.ts';
 import { fileFailure, firstVoter, ownRecord, programAsk, programFormat } from './program-formats.ts';
-import { checkedOptions, type CheckedOptions, type RaftServerOptions } from './program-options.ts';
+import { checkedOptions, type CheckedOptions, type OpenRaftOptions } from './program-options.ts';
 import { ServerFolder } from './server-folder.ts';
 import { randomDigits } from './server-system.ts';
 
@@ -70,7 +70,7 @@ export type RaftRemains = Remains;
  * STORAGE_BACKUP_INCOMPLETE, STORAGE_BACKUP_DAMAGED
  */
 export async function restoreRaft<Command, Answer, Query = Command, Result = Answer>(
-  options: RaftServerOptions<Command, Answer, Query, Result>,
+  options: OpenRaftOptions<Command, Answer, Query, Result>,
   backup: RestoreRaftOptions,
 ): Promise<RaftBackup> {
   const checked = checkedOptions('restoreRaft', options);
@@ -127,7 +127,7 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
  * repeated after each of them. Use a fresh state machine for that if its `snapshot` fails on the initial state
  */
 export async function recoverRaft<Command, Answer, Query = Command, Result = Answer>(
-  options: RaftServerOptions<Command, Answer, Query, Result>,
+  options: OpenRaftOptions<Command, Answer, Query, Result>,
   how: RecoverRaftOptions,
 ): Promise<RaftRemains> {
   const checked = checkedOptions('recoverRaft', options);

@@ -25,7 +25,7 @@ import {
   type WaitOptions,
 } from '../checks.ts';
 import type { ClientReadOptions, RaftClient } from '../client/client.ts';
-import { raftError, readTimedOut } from '../errors.ts';
+import { raftError } from '../errors.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../protocol/types.ts';
 import type { Raft, RaftEvent } from '../server/api.ts';
@@ -125,6 +125,14 @@ export function createRequests<Command, Answer, Query, Result>(
   const { id, group, stateMachine, codec = jsonCodec, timeoutMs = responseTimeoutMs } = options;
   const { versions, check: replicaCheck } = server.consistency;
 
+  /** Reads at another server. If this server closes in the meantime, the error says that instead of naming its client. */
+  function forwardRead(query: Query, how: ClientReadOptions): Promise<Result> {
+    return client.read(query, how).catch((cause: unknown) => {
+      requireOpen(refusal);
+      throw cause;
+    });
+  }
+
   /** Performs a linearizable read. Each attempt decides anew whether to read locally or to forward the read. */
   async function readLatest(query: Query, { signal, timeoutMs: waitMs = timeoutMs }: WaitOptions): Promise<Result> {
     const bytes = encodeValue(query, codec);
@@ -134,7 +142,6 @@ export function createRequests<Command, Answer, Query, Result>(
     let isForwarded = false;
     const retriesAfter = (error: GrpError): boolean => {
       if (isForwarded || !mayRetry(error, { isRepeatable: true, canFailOver: true })) return false;
-      if (refusal()?.code === 'RAFT_STOPPED') throw readTimedOut();
       requireOpen(refusal);
       return true;
     };
@@ -148,7 +155,7 @@ export function createRequests<Command, Answer, Query, Result>(
       const leftMs = Math.max(0, waitMs - waitedMs);
       const status = server.status();
       isForwarded = isLagging(status, waitedMs) || lacksState(server, waitedMs);
-      if (isForwarded) return client.read(codec.decode(bytes) as Query, defined({ timeoutMs: leftMs, signal }));
+      if (isForwarded) return forwardRead(codec.decode(bytes) as Query, defined({ timeoutMs: leftMs, signal }));
 
       // A follower waits only briefly, so that the next attempt can forward the read. A leader uses all the remaining
       // time: it is waiting for a round of heartbeats, and the round for a second attempt would only queue up behind
@@ -164,7 +171,7 @@ export function createRequests<Command, Answer, Query, Result>(
     how.signal?.throwIfAborted();
     // A server is "aside", or quarantined, if its state differs from that of the majority.
     if (replicaCheck.isAside) throw server.consistency.problem;
-    if (server.isEmpty) return client.read(query, how);
+    if (server.isEmpty) return forwardRead(query, how);
 
     const wait = { ...how, timeoutMs: how.timeoutMs ?? timeoutMs };
     const queryNow = (): Result | Promise<Result> => {
@@ -219,12 +226,11 @@ export function lastingRaft(server: ManagedServer, events: Events<RaftEvent>, cl
     if (server.current === undefined) throw raftError('RAFT_NOT_STARTED', { context: { id: status.id } });
     return server.current;
   };
-  const stop = async (): Promise<void> => (server.current === undefined ? server.stop() : server.current.stop());
+  const close = async (): Promise<void> => (server.current === undefined ? server.stop() : server.current.close());
   return {
     start: async () => current().start(),
-    close: stop,
-    stop,
-    [Symbol.asyncDispose]: stop,
+    close,
+    [Symbol.asyncDispose]: close,
     closed,
     propose: async (command, options) => current().propose(command, options),
     openSession: async (options) => current().openSession(options),

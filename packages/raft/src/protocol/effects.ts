@@ -48,8 +48,6 @@ export type Input =
    * link.
    */
   | { readonly type: 'receiving'; readonly from: ServerId }
-  /** Has no effect. Hosts that were written for 0.7.0 may send it. */
-  | { readonly type: 'slow-requests'; readonly waitedMs: number }
   /** Asks the leader to append an entry. Answered by `accepted` or `refused`. */
   | { readonly type: 'propose'; readonly ticket: Ticket; readonly payload: ClientPayload }
   /**

@@ -204,8 +204,8 @@ export function acknowledge(state: RaftState): void {
 
   const verified = Math.min(following.verified, log.lastIndex);
   const stored = rules.appendsWaitForDisk ? Math.min(verified, log.durable) : verified;
-  // While we recover from a corrupt log, report 0 until this leader has sent the goal. Leaders up to 0.4.0 only try to
-  // commit when a match index rises, so ours has to rise in the same response that ends the recovery.
+  // While we recover from a corrupt log, report 0 until this leader has sent the goal. Our match index then rises in
+  // the same response that ends the recovery.
   const match = recovery.isNeeded && recovery.goal?.term !== term ? 0 : stored;
   checkGoal(state, match);
   if (!following.mustRespond && match <= following.acknowledged) return;

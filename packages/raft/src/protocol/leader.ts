@@ -338,7 +338,6 @@ export function onAppendResponse(state: RaftState, from: ServerId, response: App
  *
  * Marks such a follower as recovering, and returns true until it has reached the current end of our log. It has no life
  * of its own yet, so we use the placeholder `unnoticedLife`, which in our next request tells it to start a recovery.
- * Followers of older releases ignore that, and simply catch up.
  */
 function detectSetBack({ log }: RaftState, progress: Progress, { mismatch, match, round }: AppendResponse): boolean {
   if (mismatch !== undefined && mismatch.previous <= progress.match && round > progress.matchRound) {
@@ -686,8 +685,7 @@ export function continueHandover(state: RaftState): void {
   target.isNotified = true;
   // Give up the lease. Voters don't wait for it to expire in an election that we have asked for.
   leading.hasAbdicated = true;
-  // A heartbeat with `isChosen` tells the target that it is chosen. The flag cannot go into `timeout-now`, because
-  // older releases would reject that message.
+  // A heartbeat with `isChosen` tells the target that it is chosen. The format of `timeout-now` has no flags.
   if (target.isLasting) sendEntries(state, progress, []);
   send(state, target.id, { type: 'timeout-now', term: state.term });
 }

@@ -272,8 +272,6 @@ const inputHandlers: {
     follower.onReceiving(state, from);
     repair.onReceiving(state, from);
   },
-  // Obsolete, but hosts that were written for 0.7.0 may send it.
-  'slow-requests': () => {},
   propose(state, { ticket, payload }) {
     if (admitOrRefuse(state, ticket)) leader.propose(state, ticket, payload);
   },

@@ -60,7 +60,7 @@ export interface AppendRequest {
   readonly recovery?: { readonly life: number; readonly through: LogIndex };
   /**
    * The leader is handing over to the receiver, which should keep the leadership even if another server with the same
-   * priority has a higher id. Releases up to 0.3.0 ignore this flag.
+   * priority has a higher id.
    */
   readonly isChosen?: boolean;
 }
@@ -161,8 +161,7 @@ export interface RecoveryResponse {
 }
 
 /**
- * A server that has no leader asks for the terms in the receiver's log, and for good copies of entries. Releases up to
- * 0.4.0 drop this message.
+ * A server that has no leader asks for the terms in the receiver's log, and for good copies of entries.
  */
 export interface RepairRequest {
   readonly type: 'repair-request';

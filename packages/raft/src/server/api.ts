@@ -70,13 +70,15 @@ export interface RaftOptions {
    * process warnings.
    */
   readonly onError?: ((error: GrpError) => void) | undefined;
-  /** For use by grp itself: a `ReplicaConsistency` from `@grp/raft/protocol`, which checks that the replicas agree. */
+}
+
+/** The parts with which `ManagedServer` extends a server. */
+export interface ManagedParts {
+  /** Checks that the replicas agree. */
   readonly overseer?: ReplicaGuard;
-  /** For use by grp itself: a `Budget` from `@grp/raft/protocol`, which keeps the state within a memory limit. */
+  /** Keeps the state within a memory limit. */
   readonly budget?: Pick<Budget, 'attach' | 'propose'> | undefined;
-  /**
-   * For use by grp itself: the `onDisk` of a `valueMachine` from `@grp/raft/protocol`, if it keeps its state on disk.
-   */
+  /** The `onDisk` of a `valueMachine`, if it keeps its state on disk. */
   readonly onDisk?: DiskState | undefined;
 }
 
@@ -180,8 +182,6 @@ export interface Raft extends Listenable<RaftEvent>, Closable {
   start(): Promise<void>;
   /** Hands over the leadership and stops. Pending requests fail. The log and the network stay open. */
   close(): Promise<void>;
-  /** The same as `close`. */
-  stop(): Promise<void>;
   /**
    * Replicates a command, and returns the state machine's response once this server has applied it. Call it on the
    * leader.

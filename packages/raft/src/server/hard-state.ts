@@ -15,10 +15,7 @@ export interface HardStateRecord {
   readonly configuration?: ConfigurationEntry | undefined;
 }
 
-/**
- * The bits that encode a `Damage`. Releases up to 0.4.0 know only the first three, and ignore the bytes that follow the
- * index `committed`.
- */
+/** The bits that encode a `Damage`. */
 const flags = { log: 1, hardState: 2, committed: 4, held: 8, isEndKnown: 16 } as const;
 
 /**

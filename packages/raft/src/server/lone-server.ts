@@ -36,7 +36,7 @@ export async function refuseLoss(found: LogInspection, server: LogUser): Promise
   const newest = (await readNewestConfiguration(found))?.configuration ?? (snapshot && configurationOf(snapshot));
   const voters = newest === undefined ? (loss.isSnapshotLost ? undefined : firstVoters) : allVoters(newest);
   const hasOthers = (voters ?? firstVoters ?? []).some((voter) => voter !== id);
-  // Releases up to 0.4.0 don't copy the configuration into the hard state, so the lost entries may have added voters.
+  // If the hard state has no copy of the configuration, the lost entries may have added voters.
   const mayHaveGrown = decodeHardState(hardState).configuration === undefined;
   if (hasOthers || (mayHaveGrown && hasPeers)) return;
 

@@ -9,10 +9,10 @@
 // - Created: requests fail with RAFT_NOT_STARTED.
 // - Starting: `start` reads the log, restores the state machine and joins the network. It can be retried if it fails.
 // - Running: `#parts` is set.
-// - Ended: `#endReason` is set, and requests fail with RAFT_STOPPED. A server ends through `stop`, which first hands
+// - Ended: `#endReason` is set, and requests fail with RAFT_STOPPED. A server ends through `close`, which first hands
 //   over the leadership, or through a fault, such as a failed disk. It cannot be started again.
 //
-// grp's higher layers plug in through four optional settings:
+// grp's higher layers plug in through the `ManagedParts`, and through the option `groupId`:
 // - `overseer` compares this server's state with the others'. If it differs, the overseer can "quarantine" the server,
 //   which then still votes and stores entries, but neither leads nor serves reads.
 // - `budget` sits in front of `Replica.propose`, and refuses commands for which the state has no memory left.
@@ -88,7 +88,16 @@ import { SessionedStateMachine, type StateMachine } from '../state/state-machine
 import { sessionRules } from '../state/sessions.ts';
 import type { LogIndex, ServerId } from '../protocol/types.ts';
 import { positionOf } from '../position.ts';
-import type { Join, ProposeOptions, Raft, RaftEvent, RaftOptions, RaftPorts, ReadOptions } from './api.ts';
+import type {
+  Join,
+  ManagedParts,
+  ProposeOptions,
+  Raft,
+  RaftEvent,
+  RaftOptions,
+  RaftPorts,
+  ReadOptions,
+} from './api.ts';
 
 export type { WaitOptions };
 
@@ -105,12 +114,17 @@ const snapshotReportMs: Millis = 60_000;
  * @throws GrpError CONFIG_INVALID, ARGUMENT_INVALID
  */
 export function createRaft(ports: RaftPorts, options: RaftOptions): Raft {
+  return createManagedRaft(ports, options, {});
+}
+
+/** Like `createRaft`, but with the parts that only grp's own servers have. */
+export function createManagedRaft(ports: RaftPorts, options: RaftOptions, parts: ManagedParts): Raft {
   const checked = checkOptions('createRaft', options, optionChecks);
   checkMachine('createRaft', 'stateMachine', checked.stateMachine);
   if (checked.stateMachine.inPieces !== undefined) {
     checkValue('createRaft', 'stateMachine.inPieces', checked.stateMachine.inPieces, is.boolean);
   }
-  return new RaftNode(checkOptions('createRaft', ports, portChecks), checked);
+  return new RaftNode(checkOptions('createRaft', ports, portChecks), { ...checked, ...parts });
 }
 
 /**
@@ -144,9 +158,6 @@ const optionChecks: OptionChecks<RaftOptions> = {
     learners: is.listOf(nameCheck),
   }),
   clients: is.boolean,
-  overseer: is.objectWith('attach'),
-  budget: is.objectWith('attach', 'propose'),
-  onDisk: is.objectWith('resume'),
   onError: openChecks.onError,
 };
 
@@ -175,7 +186,7 @@ interface RunningParts {
 
 class RaftNode implements Raft {
   readonly #ports: RaftPorts & Required<Pick<RaftPorts, 'clock' | 'random' | 'logger'>>;
-  readonly #options: RaftOptions;
+  readonly #options: RaftOptions & ManagedParts;
   readonly #config: RaftConfig;
   readonly #events: Events<RaftEvent>;
   readonly #payloads = new PayloadCodec();
@@ -201,16 +212,14 @@ class RaftNode implements Raft {
   #snapshotProblem = { reason: '', reportedAt: -Infinity };
   readonly closed = this.#ending.closed;
 
-  constructor(ports: RaftPorts, options: RaftOptions) {
+  constructor(ports: RaftPorts, options: RaftOptions & ManagedParts) {
     const { clock = systemClock(), random = systemRandom(), log } = ports;
-    const { bootstrap, priority = 0, onError } = options;
+    const { bootstrap, onError } = options;
     const logger = guardedLogger(ports.logger);
     this.#ports = { ...ports, clock, random, logger };
     this.#report = reporterOf({ onError, logger }, 'raft.error');
     this.#options = {
       ...options,
-      // oxlint-disable-next-line typescript/no-unnecessary-type-conversion -- the check accepts a numeric string
-      priority: Number(priority),
       stateMachine: checkedMachine(options.stateMachine, this.#report),
       ...(bootstrap && { bootstrap: { voters: [...bootstrap.voters], addresses: { ...bootstrap.addresses } } }),
     };
@@ -300,8 +309,8 @@ class RaftNode implements Raft {
     const { configuration, configurationIndex } = machine.status();
     peers.configure(configuration);
     // The storage keeps a copy of the configuration in the hard state, in case the log gets corrupted. Don't save that
-    // copy if entries are already lost, which is when `damage.committed` is set. Older releases kept no such copy, so a
-    // corrupt log that one of them wrote may show outdated voters.
+    // copy if entries are already lost, which is when `damage.committed` is set. If the hard state has no copy yet,
+    // the corrupt log may show outdated voters.
     if (restored?.damage.committed === undefined) {
       storage.saveConfiguration({ index: configurationIndex, configuration });
     }
@@ -385,17 +394,13 @@ class RaftNode implements Raft {
     return scrubber;
   }
 
-  stop(): Promise<void> {
+  close(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
   }
 
-  close(): Promise<void> {
-    return this.stop();
-  }
-
   [Symbol.asyncDispose](): Promise<void> {
-    return this.stop();
+    return this.close();
   }
 
   async propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {

@@ -172,9 +172,6 @@ export class Replica {
     this.#driver.push({ type: 'receiving', from });
   }
 
-  /** @deprecated It has no effect. Leave the call out. */
-  slowRequests(_waitedMs: number): void {}
-
   /**
    * Reports that a connection to a peer is open. A follower waits longer for a silent leader to which it is connected.
    * Calling this is optional, but if you do, also report the end of the connection with `disconnected`.

@@ -62,7 +62,6 @@ export function errorOfThrown({ message, name, code, cause }: Thrown): Error {
 
 /**
  * Serializes a thrown value as text: its message, followed by a line of JSON with its other fields, if it has any.
- * Clients of release 0.1.0 don't parse this, and show the whole text as the reason.
  */
 export function textOfThrown(thrown: unknown): string {
   const { message, ...rest } = describeThrown(thrown);

@@ -37,7 +37,7 @@ export function machineOfState<State, Command, Answer>(
 ): VersionedStateMachine<Command, Answer, never> & { readonly state: () => State } {
   // Pass the initial state through the snapshot encoding, so that it looks the same before and after the first restore.
   // This uses the older encoding, in which a typed array becomes a plain object, because every release must apply the
-  // log to the same initial state, and because a new group starts at format level 1 (ADR 20).
+  // log to the same initial state.
   const { bytes } = encodeOlderState(functions.initial);
   const initial = (): State => decodeState(bytes).state as State;
   let state = initial();

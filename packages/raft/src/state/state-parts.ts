@@ -34,7 +34,7 @@ export interface PartsHeader {
   readonly version: number;
   /** If false, the snapshot has a single value, which is the whole state. */
   readonly isInParts: boolean;
-  /** The applied index of a state on disk. It is stored in a frame before the values, which older releases skip. */
+  /** The applied index of a state on disk. It is stored in a frame before the values. */
   readonly applied?: number | undefined;
 }
 

@@ -37,13 +37,7 @@ import { codecCheck, commandBytes } from '../checks.ts';
 import { answerLost, resultNotKept, raftError } from '../errors.ts';
 import type { VersionedState } from '../managed/level/group-version.ts';
 import { levelInEntry, versionInEntry, versionMax, type LeveledState } from '../managed/level/rules.ts';
-import type {
-  DatabaseMembers,
-  PiecePlace,
-  StateMachine,
-  TypedStateMachine,
-  VersionedStateMachine,
-} from './state-machine.ts';
+import type { DatabaseMembers, StateMachine, TypedStateMachine, VersionedStateMachine } from './state-machine.ts';
 import { onePart, partsOf } from './state-parts.ts';
 import { checkKnown, ValueSnapshots, type Numbers } from './value-snapshots.ts';
 
@@ -142,16 +136,13 @@ export function valueMachine<Command, Answer, Query, Result>(
   const incompleteError = lackOf(machine);
   if (incompleteError !== undefined) report(incompleteError);
 
-  const declared = isPlain ? undefined : declaredVersion(machine, report);
+  const declared = isPlain ? undefined : machine.version;
   // The state's current format level and version, and the newest version that this code knows. Log entries and restores
   // update the first two.
   const numbers: Numbers = { level: 1, version: 1, known: declared ?? 1 };
-  // Pass the version only to a machine that declares one. The functions of an application that was written for an
-  // earlier release may have a parameter with a default value in that position.
-  const versionArgument = (): number => (declared === undefined ? undefined : numbers.version) as number;
   const neededBy = (command: Command): number => (declared === undefined ? 1 : (machine.versionOf?.(command) ?? 1));
 
-  const { calls, onDisk, isFatal } = guardedCalls(machine, { ...options, answers, versionArgument, numbers });
+  const { calls, onDisk, isFatal } = guardedCalls(machine, { ...options, answers, numbers });
   const { query, digest } = calls;
   const captureState = (): unknown => callNow('snapshot', calls.snapshot);
   const restore = (saved: unknown): unknown =>
@@ -179,9 +170,7 @@ export function valueMachine<Command, Answer, Query, Result>(
       if (incompleteError !== undefined) throw incompleteError;
       return snapshots.write(captureState());
     },
-    // An application that was written for an earlier release may call this without a position.
-    restore: (piece, position?: PiecePlace) =>
-      snapshots.read(piece, position ?? { isFirst: true, isLast: true }) as void,
+    restore: (piece, position) => snapshots.read(piece, position) as void,
     ...(!isPlain && { inPieces: true }),
   };
 
@@ -218,11 +207,10 @@ function guardedCalls<Command, Answer, Query, Result>(
   machine: VersionedStateMachine<Command, Answer, Query, Result>,
   ports: ValueMachineOptions & {
     readonly answers: AnswerFormat;
-    readonly versionArgument: () => number;
     readonly numbers: Numbers;
   },
 ) {
-  const { report, onCorrupt = report, isPlain = false, answers, versionArgument, numbers } = ports;
+  const { report, onCorrupt = report, isPlain = false, answers, numbers } = ports;
   const { appliedIndex, isFatal, isCorruption, digest } = databaseMembers(machine, report, !isPlain);
   const guard: CorruptionGuard = new CorruptionGuard(isCorruption, (error) => {
     onDisk?.markCorrupt();
@@ -231,12 +219,12 @@ function guardedCalls<Command, Answer, Query, Result>(
   const onDisk = appliedIndex && diskStateOf(guard.wrap(appliedIndex), answers, numbers);
 
   const calls = {
-    apply: guard.wrap((command: Command, index: number) => machine.apply(command, index, versionArgument())),
-    query: guard.wrap((query: Query) => machine.query?.(query, versionArgument())),
+    apply: guard.wrap((command: Command, index: number) => machine.apply(command, index, numbers.version)),
+    query: guard.wrap((query: Query) => machine.query?.(query, numbers.version)),
     migrate: guard.wrap((...step: [version: number, index?: number]) => machine.migrate?.(...step)),
-    snapshot: guard.wrapParts(() => machine.snapshot(versionArgument())),
-    restore: guard.wrap((saved: unknown): unknown => machine.restore(saved, versionArgument())),
-    digest: digest && guard.wrapParts(() => digest(versionArgument())),
+    snapshot: guard.wrapParts(() => machine.snapshot(numbers.version)),
+    restore: guard.wrap((saved: unknown): unknown => machine.restore(saved, numbers.version)),
+    digest: digest && guard.wrapParts(() => digest(numbers.version)),
   };
   return { calls, onDisk, isFatal: (error: unknown) => guard.error !== undefined || isFatal?.(error) === true };
 }
@@ -331,7 +319,7 @@ function commandsOf<Command>(
  * Returns the function that runs one migration step on a state on disk, for the entry at `index` that raises the
  * version to `version`. That function does nothing if the state already contains the entry.
  *
- * Release 0.3.0 can raise the version by several steps with one entry. Only the last step gets the entry's index, and
+ * An entry in a stored log may raise the version by several steps. Only the last step gets the entry's index, and
  * earlier ones get `midMigration`. Otherwise, after a crash between the steps to versions 2 and 3, the stored index
  * would claim that the state has both.
  */
@@ -418,29 +406,17 @@ function ownDigests(digest: () => unknown, report: Report): () => AsyncGenerator
 }
 
 /**
- * Checks that a machine with `versionOf` or `migrate` declares a `version`, without which neither would ever be called.
+ * Checks a machine's `version`. One with `versionOf` or `migrate` must declare it, or neither would ever be called.
  * @throws GrpError ARGUMENT_INVALID
  */
 export function checkVersioned(call: string, machine: object): void {
   const members = machine as Readonly<Record<string, unknown>>;
+  if (members['version'] !== undefined)
+    checkValue(call, 'version of the state machine', members['version'], versionCheck);
   for (const name of ['versionOf', 'migrate']) {
     if (members[name] === undefined || members[name] === null) continue;
     checkValue(call, `${name} of the state machine`, members[name], is.function);
     checkValue(call, `version of a state machine with ${name}`, members['version'], required(versionCheck));
-  }
-}
-
-/**
- * Returns the machine's `version`, if it is valid. An invalid one is only reported, because an application that was
- * written for an earlier release may use that field for something else.
- */
-function declaredVersion({ version }: { readonly version?: unknown }, report: Report): number | undefined {
-  try {
-    if (version !== undefined) checkValue('The state machine', 'version, which is ignored,', version, versionCheck);
-    return version as number | undefined;
-  } catch (error) {
-    report(error as GrpError);
-    return undefined;
   }
 }
 

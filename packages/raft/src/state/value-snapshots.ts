@@ -114,9 +114,7 @@ export class ValueSnapshots {
     const header = { level, version, isInParts: parts !== undefined, applied: onDisk?.appliedIndex() };
     const isExport = onDisk !== undefined;
     const encode = (value: unknown): Uint8Array =>
-      codec === jsonCodec
-        ? encodeState(value, /* lowest level */ 1, undefined, { isExport }).bytes
-        : encoded(value, codec);
+      codec === jsonCodec ? encodeState(value, /* lowest level */ 1, { isExport }).bytes : encoded(value, codec);
 
     if (parts !== undefined) return writeParts(header, parts, encode);
     // Encode a whole state now, because later commands will change it while the snapshot is waiting to be written.

@@ -46,8 +46,8 @@ export class Deployment {
   /** For `StoreCode`. */
   readonly bytesClient: RaftClient;
   readonly errors: GrpError[] = [];
-  /** Servers that respond as release 0.1.0 does. */
-  readonly old = new Set<string>();
+  /** Servers that ignore requests to compare replicas, as those with another scheme do. */
+  readonly unchecked = new Set<string>();
   /** The memory of servers, for code that reports its size. */
   readonly budgets = new Map<string, number>();
   readonly #code = new Map<string, Code | StoreCode>();
@@ -126,7 +126,7 @@ export class Deployment {
         log: small,
       },
     });
-    const { server, folder, network } = simulated;
+    const { server, folder } = simulated;
     const app: Server = {
       machine,
       overseer: server.consistency,
@@ -136,9 +136,8 @@ export class Deployment {
       },
     };
 
-    const { answer } = network.requests;
-    const oldFacts = { node: id, id, peer: this.world.address(id, port), wantsIn: false, formatLevel: 3 };
-    network.requests.answer = (bytes) => (this.old.has(id) ? jsonCodec.encode(oldFacts) : answer!(bytes));
+    const factsFor = server.factsFor.bind(server);
+    server.factsFor = (request) => ({ ...factsFor(request), ...(this.unchecked.has(id) && { check: undefined }) });
 
     const start = async (): Promise<void> => {
       if ((await folder.readIdentity()) === undefined) {

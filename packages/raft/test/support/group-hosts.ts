@@ -1,4 +1,4 @@
-// Simulated hosts that run one group with the server, the directory and the founder of a node. Older releases are stubs.
+// Simulated hosts that run one group with the server, the directory and the founder of a node. Previews are stubs.
 import { createHash } from 'node:crypto';
 import { defined, sleep } from '@grp/core';
 import type { NodeAdvice, ServerReport } from '@grp/core/judgement';
@@ -29,9 +29,7 @@ export interface Flags {
   expect?: number;
   /** The first voters of a cluster file. */
   listed?: readonly string[];
-  /** A release without ids and requests. */
-  isOld?: boolean;
-  /** Preview 3: it responds to requests without a view, and only an operator changes its group. */
+  /** Writes the directory of a preview, without a group id. Only an operator changes its group. */
   isPreview?: boolean;
   neverVotes?: boolean;
   label?: string;
@@ -100,7 +98,7 @@ function machineOf(app: { commands: string[] }, isOdd = (): boolean => false): S
 }
 
 /** Runs a server of a release that has no group ids and no levels. */
-async function startOldRelease(
+async function startPreview(
   host: Host,
   { folder, network }: SimulatedServer,
   first: () => Identity,
@@ -341,7 +339,7 @@ export class Platform {
     const { name, clock } = host;
     const { mistakes } = this;
     const flags = this.flags.get(name) as Flags;
-    const isOld = flags.isOld === true || flags.isPreview === true;
+    const { isPreview = false } = flags;
     const state = { commands: [], hasRecovered: false };
     const machine = machineOf(state, () => this.differing.has(name));
     const restore: StateMachine['restore'] = (...piece) =>
@@ -359,12 +357,12 @@ export class Platform {
         keeper: manager,
         disk: host.disk,
         raft: undefined,
-        status: () => (isOld ? statusOf(() => oldRaft) : server.status()),
-        isReady: () => (isOld ? app.status()?.isCaughtUp === true : server.notReady() === undefined),
+        status: () => (isPreview ? statusOf(() => oldRaft) : server.status()),
+        isReady: () => (isPreview ? app.status()?.isCaughtUp === true : server.notReady() === undefined),
         async stop() {
           if (mistakes.stopsAtOnce !== true) await Promise.race([manager.leave(), sleep(clock, 3_000)]);
           await simulated.stop();
-          await oldRaft?.stop();
+          await oldRaft?.close();
         },
       }),
       'raft',
@@ -374,14 +372,13 @@ export class Platform {
 
     if (mistakes.ignoresRival === true || mistakes.ignoresOriginal === true) manager.conflict = () => undefined;
     const options = this.#founderOptions(name, flags);
-    const facts = () => ({ node: name, id: app.status()?.id ?? null, peer: options.self.address, wantsIn: false });
-    const answersLittle = flags.lacksRole === true || flags.isPreview === true;
-    if (answersLittle) network.requests.answer = () => encode({ ...facts(), hasRemovedYou: false });
-    else if (isOld) network.requests.answer = undefined;
+    const absent = { node: name, id: null, peer: options.self.address, wantsIn: false, hasRemovedYou: false };
+    if (flags.lacksRole === true) network.requests.answer = () => encode(absent);
+    else if (isPreview) network.requests.answer = undefined;
 
     const start = async (): Promise<void> => {
       const first = (): Identity => firstIdentity(options, folder);
-      if (isOld) oldRaft = await startOldRelease(host, simulated, () => ({ ...first(), id: name }), machine);
+      if (isPreview) oldRaft = await startPreview(host, simulated, () => ({ ...first(), id: name }), machine);
       else {
         if (mistakes.alwaysFirstVoter === true && (await folder.readIdentity()) === undefined) {
           await folder.withLog(() => folder.writeIdentity(first()));

@@ -20,33 +20,22 @@ export interface Server {
 interface ServerOptions {
   readonly port?: number;
   readonly groupId?: Parameters<RaftNetwork['join']>[0]['groupId'];
-  readonly plaintextContinues?: () => boolean;
   readonly receiving?: (from: string) => void;
   readonly peers?: Readonly<Record<string, string>>;
   readonly names?: Readonly<Record<string, Address>>;
   /** Seals, with the first of them. */
   readonly keys?: readonly Uint8Array[];
-  /** Earlier servers are still understood, until this is called. */
-  readonly plaintextEnded?: () => void;
 }
 
 /** One end of the streams between servers, on a simulated host. */
 export function server(host: Host, options: ServerOptions = {}): Server {
-  const {
-    port: own = port,
-    peers = {},
-    names = {},
-    keys,
-    plaintextEnded: ended,
-    plaintextContinues: continues = () => true,
-  } = options;
+  const { port: own = port, peers = {}, names = {}, keys } = options;
   const { clock, logger, name: self } = host;
   const resolve = async (name: string): Promise<readonly Address[]> => [names[name]].filter((one) => one !== undefined);
   const bare = host.streams(own);
   const keyring = keys && new Keyring({ aead: nodeAead(), random: systemRandom(), keys });
   const sealed = keyring && sealStreams({ streams: bare, keyring, clock, logger });
-  const plaintext = sealed && ended && { streams: sealed.plain, accepts: () => true, continues, ended };
-  const network = new RaftNetwork({ streams: sealed ?? bare, plaintext, clock, logger, resolve });
+  const network = new RaftNetwork({ streams: sealed ?? bare, clock, logger, resolve });
   const [received, heard, links]: [string[], string[], string[]] = [[], [], []];
   const joined = network.join({
     group,

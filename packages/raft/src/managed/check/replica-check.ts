@@ -51,8 +51,8 @@ interface CheckPorts {
   /** @throws GrpError while the server does not run */
   readonly raft: () => Raft;
   /**
-   * Sends a request to another server. Resolves to `unable` if that server doesn't support the check, as with an older
-   * release, and to undefined if it doesn't respond. Never rejects.
+   * Sends a request to another server. Resolves to `unable` if that server uses another `checkScheme`,
+   * and to undefined if it doesn't respond. Never rejects.
    */
   readonly ask: (id: ServerId, request: CheckRequest) => Promise<CheckResponse | 'unable' | undefined>;
   /** Called when `difference` or `isAside` has changed. */
@@ -233,11 +233,7 @@ export class ReplicaCheck {
 
       // Otherwise keep waiting. While there is no new mark, ask for one every `roundMs`.
       if (clock.now() >= deadline) {
-        throw failure(
-          isBegun
-            ? `it takes longer than ${timeoutMs} ms`
-            : 'there is no leader, or a server with an older release prevents it',
-        );
+        throw failure(isBegun ? `it takes longer than ${timeoutMs} ms` : 'there is no leader');
       }
       if (isBegun || clock.now() < askedAt + roundMs || status.leader === undefined) continue;
       askedAt = clock.now();

@@ -89,7 +89,7 @@ export interface CheckRequest {
   readonly cleared?: LogIndex;
 }
 
-/** The response to a `CheckRequest`. Servers with an older release or a different scheme ignore the request. */
+/** The response to a `CheckRequest`. Servers with a different scheme ignore the request. */
 export interface CheckResponse {
   /** Whether the responder is quarantined. */
   readonly isAside: boolean;

@@ -60,7 +60,7 @@ export interface GroupMemory {
   readonly removals?: LeaderList | undefined;
   /** The nodes whose servers are "pinned", which means that they stay learners until an operator promotes them. */
   readonly pinned?: LeaderList | undefined;
-  /** This server's directory was created by a "preview", a release before 0.1.0, to which an operator may roll back. */
+  /** This server's directory was created by a "preview" (../old-data.ts). */
   readonly isFromPreview?: boolean | undefined;
   /**
    * Set on a founder, and on a server that was restored from a backup: the format level at which its group began. Its
@@ -82,7 +82,7 @@ export interface GroupMemory {
  */
 export type Phase = 'starting' | 'looking' | 'new' | 'member';
 
-/** A server's view of itself and its group. Older releases omit optional fields; see `abilitiesOf`. */
+/** A server's view of itself and its group. */
 export interface GroupFacts extends GroupMemory {
   readonly phase: Phase;
   /** The name of the cluster. Nodes with different labels ignore each other. */
@@ -118,11 +118,9 @@ export interface GroupFacts extends GroupMemory {
   readonly isAside?: boolean | undefined;
   /** The server is shutting down, for a restart or permanently, and wants to give up its vote. */
   readonly isLeaving: boolean;
-  /** The server is leaving permanently. Releases up to 0.7.0 don't send this. */
+  /** The server is leaving permanently. */
   readonly isRetiring?: boolean | undefined;
-  /**
-   * The server has applied only the group's own bookkeeping, and no user data. Releases up to 0.7.0 don't send this.
-   */
+  /** The server has applied only the group's own bookkeeping, and no user data. */
   readonly isUnused?: boolean | undefined;
   /** The server's node is configured never to vote. */
   readonly neverVotes?: boolean | undefined;
@@ -146,7 +144,9 @@ export interface PeerFacts {
   readonly peer: string;
   /** The server has an empty log and waits to be added. */
   readonly wantsIn: boolean;
-  /** Absent if the node has no such group, or runs a release before 0.1.0. */
+  /** The server's release of grp, such as `0.10.0`, by which later releases can refuse it. 0.9.0 sends none. */
+  readonly release?: string | undefined;
+  /** Absent, with `id` null, if the node has no such group or cannot take part in it yet. */
   readonly view?: GroupFacts | undefined;
 }
 
@@ -158,7 +158,7 @@ export interface Verdict {
   readonly isSuperseded?: boolean | undefined;
   /** The sender is in the responder's configuration. */
   readonly hasYou?: boolean | undefined;
-  /** The sender is a voter in that configuration. Older releases omit this, so read it with `countsAsVoter`. */
+  /** The sender is a voter in that configuration. */
   readonly isVoter?: boolean | undefined;
   /** Another server with the sender's id runs at this address. */
   readonly twinAt?: string | undefined;
@@ -172,14 +172,14 @@ export interface PeerQuestion {
   readonly id?: ServerId | undefined;
   /** The index of the newest configuration that the sender knows. */
   readonly configurationIndex?: LogIndex | undefined;
-  /** The sender's own facts. Older releases omit them. */
+  /** The sender's own facts. Only polls have them. */
   readonly from?: PeerFacts | undefined;
   /**
    * The sender's seeds, membership or server list say that the receiver belongs to its cluster. The receiver then
    * treats the sender as part of its own cluster, so that the sender's group can stop or replace the receiver's.
    */
   readonly isInvited?: boolean | undefined;
-  /** Restricts the invitation to a receiver with this `groupKey`. Releases up to 0.7.0 ignore the restriction. */
+  /** Restricts the invitation to a receiver with this `groupKey`. */
   readonly invitedGroup?: string | undefined;
 }
 
@@ -200,9 +200,9 @@ const idStates: readonly unknown[] = ['founded', 'assigned', 'final'];
 /** Whether a value from the network has the fields of `PeerFacts`. */
 export function isPeerFacts(value: unknown): value is PeerFacts {
   if (!isRecord(value)) return false;
-  const { node, id, peer, view, twinAt } = value;
+  const { node, id, peer, view, twinAt, release } = value;
   const hasNames = isText(node) && isText(peer) && (id === null || isText(id));
-  return hasNames && isOptional(view, isGroupFacts) && isOptional(twinAt, isText);
+  return hasNames && isOptional(view, isGroupFacts) && isOptional(twinAt, isText) && isOptional(release, isText);
 }
 
 /** Whether a value from the network has the fields of `PeerQuestion`. */

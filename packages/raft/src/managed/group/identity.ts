@@ -2,8 +2,7 @@
 // meet. These are functions of `GroupState` without side effects, used mainly by machine.ts and manager.ts. See ADR 24,
 // and "The id of a group" in PROTOCOL.md.
 //
-// The id is not in the log, because older releases must be able to apply every entry. Instead, the voters agree on it
-// through the status messages ("facts") that they exchange:
+// The id is not in the log. The voters agree on it through the status messages ("facts") that they exchange:
 // 1. Each voter stores a "reading": `f`, the time on its clock, and random digits.
 // 2. A voter turns the median of the voters' readings into a "proposal", which starts with `0`. The id also tells the
 //    group's age, and the median keeps a single wrong clock from deciding that.
@@ -35,7 +34,6 @@ import { currentNodeOf, firstNodeOf, type NodeName } from '@grp/core/judgement';
 import { allVoters, majority } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { isLineage } from '../lineage.ts';
-import { abilitiesOf, countsAsVoter, hasMutePeer } from '../older-releases.ts';
 import type { GroupFacts, GroupId, GroupMemory, PeerFacts } from './facts.ts';
 import { isSearchingRestored } from './restored.ts';
 import {
@@ -62,8 +60,8 @@ const agreeingMs: Millis = 3_600_000;
 const clockTimeoutMs: Millis = 60_000;
 
 /**
- * Creates a reading of this server's clock. The leading `f` makes it greater than every proposal, so even a release
- * that doesn't know about readings never adopts it as the smallest id.
+ * Creates a reading of this server's clock. The leading `f` makes it greater than every proposal, so that it is never
+ * adopted as the smallest id.
  */
 export function newGroupId(
   { random, now, wallOffsetMs }: Pick<GroupState, 'random' | 'now' | 'wallOffsetMs'>,
@@ -117,7 +115,7 @@ export function greetingOf({ groupId }: GroupMemory): string {
 
 /**
  * Whether to accept Raft messages from the server `from`, which has sent `greeting` (see `greetingOf`). Different ids
- * are accepted only while neither is final. An empty greeting, as from an older release, passes that test.
+ * are accepted only while neither is final. The empty greeting of a server without an id passes that test.
  */
 export function admits(state: GroupState, from: ServerId, greeting: string): boolean {
   const { status, memory } = state;
@@ -144,22 +142,16 @@ function mayHaveLostDisk(state: GroupState): boolean {
 
 /**
  * Whether the peer `id` has confirmed that this server is not a voter, which makes its empty log harmless. The peer
- * must be the leader, because a follower may not know the newest voters. That is not required of releases that don't
- * report their leader, and those that refuse all requests need not confirm anything.
+ * must be the leader, because a follower may not know the newest voters.
  */
 function hasConfirmedNonVoter(state: GroupState, id: ServerId): boolean {
-  const peer = peerOf(state, id);
-  if (peer === undefined) return hasMutePeer(state);
-  const { verdict } = peer;
-  if (verdict === undefined || countsAsVoter(verdict, state.options.address)) return false;
-  return !abilitiesOf(verdict.view).reportsQuorum || verdict.view?.leader === id;
+  const verdict = peerOf(state, id)?.verdict;
+  return verdict?.isVoter === false && verdict.view?.leader === id;
 }
 
 /** Whether some peer has responded that this server's id belongs to a voter. */
 export function isCountedAsVoter(state: GroupState): boolean {
-  return knownPeers(state).some(
-    ({ verdict }) => verdict !== undefined && countsAsVoter(verdict, state.options.address),
-  );
+  return knownPeers(state).some(({ verdict }) => verdict?.isVoter === true);
 }
 
 /** Whether a peer is known to hold the log of another group with the same name. */
@@ -185,7 +177,7 @@ function isOfOtherGroup(state: GroupState, { facts, verdict, unconfirmedSince }:
 
 /**
  * Whether a server may belong to the group that the second argument describes. The answer is yes in case of doubt:
- * older releases report no view or no id, and ids may differ while neither is final.
+ * a server may report no view or no id yet, and ids may differ while neither is final.
  */
 export function mayBeInGroup({ view }: PeerFacts, { groupId, lineage }: GroupFacts): boolean {
   if (view === undefined) return true;
@@ -246,8 +238,8 @@ export function supersedes(
  * Whether `view` may come from the group that this group was recovered from. `formerStore` is that group's `groupKey`.
  *
  * Matching server ids are not enough: staging and production may both have the servers a, b and c, and a recovery of
- * staging must not stop production. So the keys are compared where possible. If a key is missing or provisional, as
- * after a recovery by an early release, this returns true and leaves the decision to the server ids.
+ * staging must not stop production. So the keys are compared where possible. If a key is missing or provisional,
+ * this returns true and leaves the decision to the server ids.
  */
 function mayBeFormerStore({ formerStore, formerLineage = '' }: ServerIdentity, view: GroupFacts): boolean {
   const key = groupKey(view);
@@ -311,10 +303,8 @@ const merits: readonly ((a: GroupFacts, b: GroupFacts) => boolean)[] = [
 export function compareGroups(a: GroupFacts, b: GroupFacts): number {
   const one = a.groupId?.value ?? '';
   const other = b.groupId?.value ?? '';
-  // Both sides must reach the same result, so skip the merits if one side's release doesn't report what they need.
-  const usableMerits = abilitiesOf(a).reportsQuorum && abilitiesOf(b).reportsQuorum ? merits : [];
   return (
-    usableMerits.reduce((order, has) => order || Number(has(b, a)) - Number(has(a, b)), 0) ||
+    merits.reduce((order, has) => order || Number(has(b, a)) - Number(has(a, b)), 0) ||
     b.runningCount - a.runningCount ||
     b.voters.length - a.voters.length ||
     Number(a.hasSeeds) - Number(b.hasSeeds) ||

@@ -3,8 +3,7 @@
 // and adds new servers as learners. `mayLeave` tells a server that is shutting down when it can go.
 //
 // The inputs are Raft's own status and the "facts" that each server reports about itself, mainly in `facts.view`
-// (facts.ts). A peer's `reach` is `answers` while it responds to requests for them. Several rules exist for "previews",
-// the releases before 0.1.0, which report no view. The oldest is "mute": it refuses requests for facts altogether.
+// (facts.ts). A peer's `reach` is `answers` while it responds to requests for them.
 //
 // A "pinned" learner is one that an operator has added or demoted, and that the leader must not promote by itself. The
 // group's id is "final" once all voters have stored it, and its "lineage" is a tag that changes when the group is
@@ -16,11 +15,10 @@ import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import type { LevelFacts } from '../level/rules.ts';
-import { abilitiesOf, hasMutePeer } from '../older-releases.ts';
 import { nodeOf, peerOf } from './identity.ts';
 import { isPinned, neverVotes } from './pinned.ts';
 import { hasServer, isFull, knownPeers, type GroupState, type KnownPeer, type RunningServer } from './state.ts';
-import { absenceLimits, isForgotten, voteSteps, type ServerHealth, type VoteSituation } from './votes.ts';
+import { isForgotten, voteSteps, type ServerHealth, type VoteSituation } from './votes.ts';
 
 /**
  * A follower is missing if it doesn't respond to requests for its facts, and Raft has not heard from it for this long.
@@ -31,41 +29,22 @@ const serversMax = 256;
 
 function isRunning(state: GroupState, status: RaftStatus, id: ServerId): boolean {
   if (id === status.id || peerOf(state, id)?.reach === 'answers') return true;
-  // A mute server sends no facts, so also accept Raft traffic as a sign of life. In the mode `probe`, the leader is
+  // A poll can fail while Raft's stream works, so also accept that as a sign of life. In the mode `probe`, the leader is
   // still searching for the point where the follower's log matches its own.
   const follower = status.followers[id];
   return follower !== undefined && follower.mode !== 'probe' && (follower.silentMs ?? 0) < silenceMs;
 }
 
-/** Records since when each server has been missing (`absentSince`), and missing or leaving (`goingSince`). */
+/** Records since when each server has been missing. */
 export function noteAbsences(state: GroupState, status: RaftStatus): void {
-  const note = (since: Map<ServerId, Millis>, ids: readonly ServerId[]): void => {
-    for (const id of since.keys()) if (!ids.includes(id)) since.delete(id);
-    for (const id of ids) if (!since.has(id)) since.set(id, state.now);
-  };
-  const servers = allServers(status.configuration);
-  const missing = servers.filter((id) => !isRunning(state, status, id));
-  note(state.absentSince, missing);
-  note(
-    state.goingSince,
-    servers.filter((id) => missing.includes(id) || wantsToLeave(state, id)),
-  );
+  const { absentSince, now } = state;
+  const missing = allServers(status.configuration).filter((id) => !isRunning(state, status, id));
+  for (const id of absentSince.keys()) if (!missing.includes(id)) absentSince.delete(id);
+  for (const id of missing) if (!absentSince.has(id)) absentSince.set(id, now);
 }
 
 function wantsToLeave(state: GroupState, id: ServerId): boolean {
   return id === state.status?.id ? state.leavingSince !== undefined : peerOf(state, id)?.facts.view?.isLeaving === true;
-}
-
-/**
- * Whether a running server of the group is a preview. If it became the leader, it would neither add dropped servers
- * again nor give them back their votes.
- */
-function hasPreview(state: GroupState, status: RaftStatus): boolean {
-  return allServers(status.configuration).some((id) => {
-    if (id === status.id || !isRunning(state, status, id)) return false;
-    const peer = peerOf(state, id);
-    return peer === undefined ? hasMutePeer(state) : !abilitiesOf(peer.facts.view).reportsView;
-  });
 }
 
 /** `isFull` refers to the disk. `isAside` means quarantined, because the server's state differs from the majority's. */
@@ -98,7 +77,7 @@ export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) 
       const facts = peerOf(state, id)?.facts;
       const isSelf = id === status.id;
       // A learner whose facts have not arrived yet must not be promoted, because it may be configured never to vote.
-      const isUnknown = !isSelf && facts === undefined && !hasMutePeer(state);
+      const isUnknown = !isSelf && facts === undefined;
       const isLearner = status.configuration.learners.includes(id);
       return [
         id,
@@ -122,13 +101,7 @@ function voteSituation(state: GroupState, status: RaftStatus): VoteSituation | u
   if (limits === undefined) return undefined;
   const { configuration, configurationIndex } = status;
   const minima = allServers(configuration).map((id) => peerOf(state, id)?.facts.view?.votersMin ?? 0);
-  const isGone = (id: ServerId): boolean =>
-    state.now - (state.goingSince.get(id) ?? state.now) >= absenceLimits.shrinkMs;
-  // Don't shrink the group during a rolling upgrade or rollback with previews. A server that stops will return soon,
-  // but a preview may lead by then, and would not promote it again. This ends once a voter has been away for
-  // `shrinkMs`.
-  const kept = hasPreview(state, status) && !configuration.voters.some(isGone) ? configuration.voters.length : 0;
-  const bounds = { min: Math.max(limits.min, kept, ...minima), max: limits.max };
+  const bounds = { min: Math.max(limits.min, ...minima), max: limits.max };
   return { configuration, isFirst: configurationIndex === 0, healthOf: healthIn(state, status), bounds };
 }
 
@@ -140,11 +113,9 @@ function voteSituation(state: GroupState, status: RaftStatus): VoteSituation | u
 function asksToJoin(state: GroupState, status: RaftStatus, { facts, isInvited }: KnownPeer): boolean {
   const { groupId: own } = state.memory;
   const { view, wantsIn } = facts;
-  // `wantsIn` marks a new server with an empty log. A former member that runs a preview cannot prove its group, so it
-  // is added only if this server has seen it leave the configuration (`forgotten`).
-  if (view === undefined) return wantsIn ? isInvited : state.forgotten.includes(facts.id ?? '');
+  if (view === undefined) return false;
 
-  // A new server shows which group it has chosen by storing that group's final id.
+  // A new server (`wantsIn`) shows which group it has chosen by storing that group's final id.
   const chosen = view.groupId?.state === 'final' ? view.groupId.value : undefined;
   if (wantsIn) return isInvited && !view.isLeaving && chosen === (own?.state === 'final' ? own.value : undefined);
 
@@ -164,19 +135,9 @@ function newServers(state: GroupState, status: RaftStatus): readonly RunningServ
   const asking = peers
     .filter((peer) => asksToJoin(state, status, peer))
     .map(({ facts: { node, id, peer } }) => ({ name: node, id: id ?? '', address: peer }));
-  // Some previews cannot ask to join through their facts, so this node learns of them in another way (`announced`).
-  const isPreview = ({ address }: RunningServer): boolean => {
-    const peer = state.peers.get(address);
-    return (
-      peer !== undefined &&
-      (peer.refusals > 0 || (peer.reach === 'answers' && !abilitiesOf(peer.facts?.view).reportsView))
-    );
-  };
   // Never add a server that an operator has removed.
   const removed = state.memory.removals?.ids ?? [];
-  const wanted = [...asking, ...state.surroundings.announced.filter(isPreview)].filter(
-    ({ id }) => id !== '' && !hasServer(state, id) && !removed.includes(id),
-  );
+  const wanted = asking.filter(({ id }) => id !== '' && !hasServer(state, id) && !removed.includes(id));
   const room = Math.max(0, serversMax - allServers(status.configuration).length);
   return [...new Map(wanted.map((server) => [server.id, server])).values()].slice(0, room);
 }
@@ -225,10 +186,7 @@ export function nextSteps(state: GroupState, status: RaftStatus): readonly Membe
   const forgotten = status.configuration.learners.filter((id) => {
     const health = situation.healthOf(id);
     if (health.isReplaced) return true;
-    // A learner that shuts down is normally removed right away. Keep it if it may return as a preview, which cannot ask
-    // to be added again.
-    const mayRollBack = peerOf(state, id)?.facts.view?.isFromPreview === true || hasPreview(state, status);
-    const isLeaving = health.isLeaving && !mayRollBack && !mustOutlastRestart(peerOf(state, id));
+    const isLeaving = health.isLeaving && !mustOutlastRestart(peerOf(state, id));
     return mayForget && !isPinned(state, id) && isForgotten({ ...health, isLeaving });
   });
   return [

@@ -30,7 +30,7 @@ import { firstNodeOf } from '@grp/core/judgement';
 import { allServers, allVoters, majority } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
-import { abilitiesOf, isFromPreview } from '../older-releases.ts';
+import { isFromPreview } from '../old-data.ts';
 import {
   addressesOfOriginal,
   isCheckingMove,
@@ -93,8 +93,8 @@ export type GroupInput =
   | { readonly type: 'glanced'; readonly status: RaftStatus | undefined }
   /** A peer has sent a request. */
   | { readonly type: 'asked'; readonly request: PeerQuestion }
-  /** A request has ended. `refused` means that a running server closed the stream, as old ones do (`hasMutePeer`). */
-  | { readonly type: 'answered'; readonly from: string; readonly response: PeerAnswer | 'silent' | 'refused' }
+  /** A request has ended. */
+  | { readonly type: 'answered'; readonly from: string; readonly response: PeerAnswer | 'silent' }
   /** The effect `save` has finished, and `memory` is on disk. */
   | { readonly type: 'saved'; readonly memory: GroupMemory }
   /** The effect `change` has ended, whether or not it succeeded. */
@@ -133,13 +133,11 @@ export class ManagerMachine implements Machine<GroupInput, GroupEffect> {
       identity: undefined,
       search: undefined,
       status: undefined,
-      surroundings: { contacts: [], members: [], announced: [] },
+      surroundings: { contacts: [], members: [] },
       memory: {},
       isSaving: false,
       peers: new Map(),
       dropped: [],
-      forgotten: [],
-      goingSince: new Map(),
       absentSince: new Map(),
       isChanging: false,
       operatorChanges: 0,
@@ -251,31 +249,22 @@ function observe(state: GroupState, status: RaftStatus | undefined): void {
   if (status?.leader !== before?.leader || status?.isCaughtUp !== before?.isCaughtUp) notifyPeers(state, needsProgress);
 }
 
-/**
- * Adds the servers that a configuration change has removed to `state.dropped`. They are also added to `state.forgotten`
- * if both they and the leader run 0.1.0 or later, so that `memory.removals` tells whether an operator removed them.
- */
+/** Adds the servers that a configuration change has removed to `state.dropped`. */
 function noteDropped(state: GroupState, before: RaftStatus, status: RaftStatus): void {
   const nodes: readonly string[] = allServers(status.configuration).map(firstNodeOf);
   // An operator can add a learner by its node's name, as a placeholder until the server's id is known. Replacing the
   // placeholder with the real id does not drop a server.
   const isPlaceholder = (id: ServerId): boolean => nodes.includes(id) && state.memory.pinned?.ids.includes(id) === true;
   const gone = allServers(before.configuration).filter((id) => !isPlaceholder(id));
-  const outside = (ids: readonly ServerId[]): readonly ServerId[] =>
-    [...new Set(ids)].filter((id) => !hasServer(state, id)).slice(-removalsMax);
-  // Whether a server runs 0.1.0 or later. Earlier releases don't tell an operator's removal from an automatic one.
-  const isModern = (id: ServerId | undefined): boolean =>
-    id !== undefined && (id === status.id || abilitiesOf(peerOf(state, id)?.facts.view).reportsView);
-  state.dropped = outside([...state.dropped, ...gone]);
-  state.forgotten = outside([...state.forgotten, ...(isModern(status.leader) ? gone.filter(isModern) : [])]);
+  state.dropped = [...new Set([...state.dropped, ...gone])].filter((id) => !hasServer(state, id)).slice(-removalsMax);
 }
 
 /**
  * Called when this server's facts have changed. Each peer that `needsIt` is asked as soon as no request to it is in
- * flight, unless it refuses requests.
+ * flight.
  */
 function notifyPeers(state: GroupState, needsIt: typeof needsProgress = () => true): void {
-  for (const peer of state.peers.values()) if (needsIt(state, peer)) peer.hasNews = peer.refusals === 0;
+  for (const peer of state.peers.values()) if (needsIt(state, peer)) peer.hasNews = true;
 }
 
 /**
@@ -298,7 +287,6 @@ function trackPeer(state: GroupState, address: string): Peer | undefined {
     isAsked: false,
     hasNews: false,
     checkedAt: -Infinity,
-    refusals: 0,
   };
   peer.wantedAt = now;
   peers.set(address, peer);
@@ -332,7 +320,6 @@ function recordFacts(state: GroupState, peer: Peer, facts: PeerFacts): void {
   peer.facts = facts;
   peer.heardAt = state.now;
   peer.reach = 'answers';
-  peer.refusals = 0;
   state.gaveWay ??= replacementIn(state, facts);
 
   const { id } = facts;
@@ -352,16 +339,14 @@ function onRequest(state: GroupState, request: PeerQuestion): void {
 }
 
 /** Records how a request has ended. `checkedAt` is when the last completed request was sent. */
-function onResponse(state: GroupState, from: string, response: PeerAnswer | 'silent' | 'refused'): void {
+function onResponse(state: GroupState, from: string, response: PeerAnswer | 'silent'): void {
   const peer = state.peers.get(from);
   if (peer === undefined) return;
   peer.isAsked = false;
   peer.checkedAt = peer.askedAt;
   peer.tookMs = state.now - peer.askedAt;
-  peer.isUnreached = response === 'silent';
-  if (response === 'silent' || response === 'refused') {
+  if (response === 'silent') {
     peer.reach = 'silent';
-    if (response === 'refused' && peer.facts === undefined) peer.refusals++;
     return;
   }
 
@@ -414,10 +399,7 @@ function decide(state: GroupState, isPoll: boolean): void {
   updateMemory(state);
 
   // Only the leader times the absence of servers and plans changes. In a large, stable group it plans only at polls.
-  if (status.role !== 'leader' || isIsolated(state)) {
-    state.goingSince.clear();
-    return state.absentSince.clear();
-  }
+  if (status.role !== 'leader' || isIsolated(state)) return state.absentSince.clear();
   if (isPoll || !plansAtPolls(state)) planChange(state, status);
 }
 
@@ -570,7 +552,6 @@ export function viewOf(state: GroupState): GroupFacts {
     isRecovering: status?.isRecovering,
     isFull: isFull(state),
     isAside: state.surroundings.isAside,
-    // A 0.1.0 leader promotes any learner that has caught up, so a server that must never vote denies that it has.
     isCaughtUp: status?.isCaughtUp === true && !status.isRecovering && options.neverVotes !== true,
     neverVotes: options.neverVotes === true,
     isLeaving: state.leavingSince !== undefined,
@@ -586,7 +567,7 @@ export function viewOf(state: GroupState): GroupFacts {
 export function factsOf(state: GroupState): PeerFacts {
   const { options, identity } = state;
   const view = viewOf(state);
-  // A copy reports no id, so that no peer, of whichever release, mistakes it for the original.
+  // A copy reports no id, so that no peer mistakes it for the original.
   const id = state.original === undefined ? (identity?.id ?? null) : null;
   return { node: options.name, id, peer: options.address, wantsIn: view.phase === 'new', view };
 }
@@ -611,7 +592,7 @@ export function verdictOn(state: GroupState, request: PeerQuestion): Verdict {
 
 /** Whether to tell the sender of a request that it was removed from the group and will not be added again. */
 function hasRemoved(state: GroupState, id: ServerId, request: PeerQuestion): boolean {
-  const { status, memory, options, forgotten } = state;
+  const { status, memory, options } = state;
   if (status === undefined || request.configurationIndex === undefined) return false;
   const { index, configuration } = status.committedConfiguration;
   // This server cannot know of a removal if the group still has its first configuration (index 0), or if the sender's
@@ -625,11 +606,9 @@ function hasRemoved(state: GroupState, id: ServerId, request: PeerQuestion): boo
   if (view !== undefined && view.phase !== 'member') return false;
   const theirs = view?.groupId;
   // Without the group's id, the sender cannot prove that it belongs here, so the leader won't add it again. An
-  // `assigned` id is no proof, because it only stands in for an id that the sender may not know. A server in
-  // `forgotten` needs no proof if it has returned with a release before 0.1.0, and so sends no view.
-  if (theirs === undefined || theirs.state === 'assigned') {
-    if (view !== undefined || !forgotten.includes(id)) return true;
-  } else if (theirs.value !== memory.groupId?.value) return false;
+  // `assigned` id is no proof, because it only stands in for an id that the sender may not know.
+  if (theirs === undefined || theirs.state === 'assigned') return true;
+  if (theirs.value !== memory.groupId?.value) return false;
   // If the leader manages the servers, it adds a dropped server again unless an operator has removed it.
   return options.voters === undefined || memory.removals?.ids.includes(id) === true;
 }
@@ -653,9 +632,7 @@ export function hasLeft(state: GroupState): boolean {
 
   // A follower waits for the leader's permission.
   const leader = peerOf(state, status.leader);
-  // A leader that sends no facts or no view may run a release before 0.1.0, and would then never send `mayLeave`.
+  // A leader that does not respond to polls cannot give it, so wait only briefly.
   if (leader === undefined) return now - leavingSince >= electionMs || knownPeers(state).length === 0;
-  return (
-    !abilitiesOf(leader.facts.view).reportsView || (leader.heardAt >= leavingSince && leader.verdict?.mayLeave === true)
-  );
+  return leader.heardAt >= leavingSince && leader.verdict?.mayLeave === true;
 }

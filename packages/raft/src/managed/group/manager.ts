@@ -28,17 +28,15 @@ import {
   type Random,
 } from '@grp/core';
 import { storeName, type StoreName } from '@grp/core/internal';
-import { judgeGroup, type NodeName, type GroupReports } from '@grp/core/judgement';
+import type { NodeName, GroupReports } from '@grp/core/judgement';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { changeRefused, majorityLost } from '../../errors.ts';
 import type { WaitOptions } from '../../server/node.ts';
 import type { Raft } from '../../server/api.ts';
-import { isFromMuteServer, wasConnected } from '../../network/peer-requests.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { levelMin } from '../level/rules.ts';
-import { abilitiesOf } from '../older-releases.ts';
 import { statusOf } from '../status.ts';
 import { conflictOf, type GroupConflict } from './conflict.ts';
 import { isCheckingMove, isIsolated } from './copies.ts';
@@ -72,16 +70,6 @@ import {
   type ServerIdentity,
   type Surroundings,
 } from './state.ts';
-
-/** A reason why a server should not be stopped now. */
-export interface Obstacle {
-  /** A sentence for operators, which also says what to do. */
-  readonly reason: string;
-  /**
-   * Roughly how long until the obstacle goes away by itself. Absent if it needs an operator, or the time is unknown.
-   */
-  readonly waitMs?: number;
-}
 
 /** What a `GroupManager` needs from its host. */
 export interface ManagerPorts {
@@ -243,10 +231,7 @@ export class GroupManager {
 
   /** Whether a known peer in this cluster has said that it is a member of some group, even if it is silent now. */
   hasMetServer(): boolean {
-    return knownPeers(this.#state).some(
-      ({ isInvited, facts }) =>
-        isInvited && (facts.view === undefined ? facts.id !== null && !facts.wantsIn : facts.view.phase === 'member'),
-    );
+    return knownPeers(this.#state).some(({ isInvited, facts }) => isInvited && facts.view?.phase === 'member');
   }
 
   /** For an empty server: whether the group already has a voter whose id is this node's name. */
@@ -369,11 +354,9 @@ export class GroupManager {
   #survey(isEnough: (since: Millis) => boolean): Promise<void> {
     const since = this.#ports.clock.now();
     this.#push({ type: 'survey' });
-    // A peer is done if it refuses all requests, has been heard since, or a request sent since has ended (`checkedAt`).
+    // A peer is done if it has been heard since, or a request sent since has ended (`checkedAt`).
     const isDone = (): boolean =>
-      [...this.#state.peers.values()].every(
-        ({ checkedAt, refusals, heardAt }) => refusals > 0 || heardAt > since || checkedAt >= since,
-      );
+      [...this.#state.peers.values()].every(({ checkedAt, heardAt }) => heardAt > since || checkedAt >= since);
     return this.#until(() => this.isSuperseded || isEnough(since) || isDone());
   }
 
@@ -388,12 +371,6 @@ export class GroupManager {
    */
   awaitsOthers(): boolean {
     return awaitsOthers(this.#state);
-  }
-
-  /** @deprecated Use `reports`, which also has what is not known. */
-  obstacleToStop(id: ServerId): Obstacle | undefined {
-    const obstacle = judgeGroup(this.reports()).obstacleTo(this.nodeOf(id));
-    return obstacle && { reason: obstacle.reason, ...(obstacle.waitMs !== null && { waitMs: obstacle.waitMs }) };
   }
 
   /** The learners that are never promoted automatically: an operator has pinned them, or their nodes never vote. */
@@ -411,7 +388,7 @@ export class GroupManager {
    * Returns the steps with node names replaced by server ids. If a step has an address, the server there is asked for
    * its id. A name is kept if no server of that node is known.
    */
-  async withIds(steps: readonly MembershipStep[]): Promise<readonly MembershipStep[]> {
+  async #withIds(steps: readonly MembershipStep[]): Promise<readonly MembershipStep[]> {
     const resolved = steps.map(async (step) => {
       const address = 'address' in step ? step.address : undefined;
       const facts = address === undefined ? undefined : await this.#ports.ask(address, {}).catch(() => undefined);
@@ -437,7 +414,7 @@ export class GroupManager {
       const isSettled = (): boolean => !state.isChanging && state.status?.configuration.outgoing.length === 0;
       await this.#until(() => state.status?.role !== 'leader' || isSettled());
 
-      const steps = await this.withIds(named);
+      const steps = await this.#withIds(named);
       if (steps.some(({ type, id }) => (type === 'promote' || type === 'add-voter') && neverVotes(state, id))) {
         throw changeRefused('never-votes');
       }
@@ -519,7 +496,7 @@ export class GroupManager {
     const lacksPins = (id: ServerId): boolean => {
       const peer = peerOf(state, id);
       const view = peer?.reach === 'answers' ? peer.facts.view : undefined;
-      return abilitiesOf(view).pinsLearners && (view?.pinned?.index ?? 0) < (next.pinned?.index ?? 0);
+      return view !== undefined && (view.pinned?.index ?? 0) < (next.pinned?.index ?? 0);
     };
     const deadline = state.now + spreadMs;
     await this.#until(() => state.now >= deadline || !allVoters(status.configuration).some(lacksPins));
@@ -534,17 +511,6 @@ export class GroupManager {
     await this.#saves;
   }
 
-  /**
-   * Classifies a failed request: `refused` if an old server that is running closed the connection, and otherwise
-   * `silent`. Normally, Raft messages from that address prove that it runs. An empty server sends none before it is
-   * added, so its node's announcement is accepted instead.
-   */
-  #failureOf(to: string, cause: unknown): 'refused' | 'silent' {
-    if (isFromMuteServer(cause)) return 'refused';
-    const isAnnounced = this.#state.surroundings.announced.some(({ address }) => address === to);
-    return isAnnounced && wasConnected(cause) ? 'refused' : 'silent';
-  }
-
   #perform(effect: GroupEffect): void {
     const { ask, learn, startOver } = this.#ports;
     switch (effect.type) {
@@ -552,7 +518,7 @@ export class GroupManager {
         return this.notice();
       case 'ask':
         return void ask(effect.to, effect.request)
-          .catch((cause: unknown) => this.#failureOf(effect.to, cause))
+          .catch(() => 'silent' as const)
           .then((response) => this.#pushWithStatus({ type: 'answered', from: effect.to, response }));
       case 'save':
         return this.#saveWhenSpace(effect.memory);

@@ -21,8 +21,6 @@ export const busyMs: Millis = 100;
 const quietMs: Millis = 1_000;
 /** The pause between two requests from one follower to another. */
 const rareMs: Millis = 5_000;
-/** A peer that refuses requests is asked with exponential backoff, up to this pause. */
-const backoffMsMax: Millis = 60_000;
 /** Poll quickly for this long after a start or the loss of the leader. */
 const fastPollingMs: Millis = 10_000;
 /** A server with more peers than this uses the slower rates for large groups. */
@@ -91,9 +89,8 @@ function isEitherLeader({ status }: GroupState, { facts }: Peer): boolean {
 }
 
 /** The pause that the state of the group calls for, regardless of its size. */
-function pauseByState(state: GroupState, { refusals, facts, reach }: Peer): Millis {
+function pauseByState(state: GroupState, { facts, reach }: Peer): Millis {
   const { status, leavingSince, now } = state;
-  if (refusals > 0) return Math.min(backoffMsMax, quietMs * 2 ** (refusals - 1));
   const { role, leader } = status ?? {};
   const isLeader = leader !== undefined && facts?.id === leader;
   if (isLeader && leavingSince !== undefined && now - leavingSince < fastPollingMs) return busyMs;

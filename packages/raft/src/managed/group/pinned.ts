@@ -14,13 +14,13 @@ import type { MembershipStep } from '../../protocol/effects.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
-import { hasLearnersOfPreview } from '../older-releases.ts';
+import { hasLearnersOfPreview } from '../old-data.ts';
 import { pinnedMax, type LeaderList, type PeerFacts } from './facts.ts';
 import { nodeOf, peerOf } from './identity.ts';
 import { hasServer, type GroupState } from './state.ts';
 
 /**
- * Whether a learner is pinned. After an upgrade from a release before 0.1.0, all learners may be treated as pinned
+ * Whether a learner is pinned. In a group whose data comes from a preview, all learners may be treated as pinned
  * until a leader has stored the first list of pins: see `hasLearnersOfPreview`.
  */
 export function isPinned(state: GroupState, id: ServerId): boolean {

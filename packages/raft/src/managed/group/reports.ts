@@ -8,7 +8,6 @@
 import type { ServerReport } from '@grp/core/judgement';
 import { allServers } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
-import { abilitiesOf } from '../older-releases.ts';
 import { conflictOf } from './conflict.ts';
 import { isCheckingMove } from './copies.ts';
 import type { GroupFacts } from './facts.ts';
@@ -29,7 +28,7 @@ function factsIn(view: GroupFacts) {
 
 /**
  * Whether the leader has removed this server from the configuration, because it stopped responding after it had asked
- * to leave. A leader older than 0.3.0 does not add such a server again.
+ * to leave.
  */
 function isDropped(state: GroupState): boolean {
   const { status, leavingSince, memory } = state;
@@ -55,21 +54,10 @@ function ownReport(state: GroupState): ServerReport {
 }
 
 function peerReport(state: GroupState, { facts, reach, heardAt }: KnownPeer): ServerReport {
-  const { node, id, view, wantsIn } = facts;
+  const { node, id, view } = facts;
   const ageMs = reach === 'answers' ? state.now - heardAt : Infinity;
-  if (view !== undefined) {
-    // Servers older than 0.2.0 do not report their leader, so assume that they follow the same one as this server.
-    const leader = abilitiesOf(view).reportsQuorum ? view.leader : state.status?.leader;
-    return { node, id, ageMs, ...factsIn(view), leader };
-  }
-  // There is no view if the node does not run this group, or if its server is older than 0.1.0.
-  return {
-    node,
-    id,
-    ageMs,
-    state: id === null ? 'absent' : wantsIn ? 'empty' : 'member',
-    leader: state.status?.leader,
-  };
+  // There is no view if the node does not run this group.
+  return view === undefined ? { node, id, ageMs, state: 'absent' } : { node, id, ageMs, ...factsIn(view) };
 }
 
 /**
@@ -81,8 +69,8 @@ function peerReport(state: GroupState, { facts, reach, heardAt }: KnownPeer): Se
  * running, the health check would allow b to stop.
  */
 function hasFallenSilent({ now }: GroupState, peer: KnownPeer, silentMs: number): boolean {
-  const { reach, isUnreached, checkedAt, tookMs = 0 } = peer;
-  return reach === 'silent' && isUnreached === true && now - silentMs < checkedAt + tookMs / 2;
+  const { reach, checkedAt, tookMs = 0 } = peer;
+  return reach === 'silent' && now - silentMs < checkedAt + tookMs / 2;
 }
 
 /**
@@ -100,8 +88,7 @@ function serverReports(state: GroupState): readonly ServerReport[] {
     const silentMs = status.followers[id]?.silentMs ?? 0;
     if (peer !== undefined && hasFallenSilent(state, peer, silentMs)) return [peerReport(state, peer)];
 
-    // The server is running. It may follow the leader without answering polls, as "mute" servers do (`hasMutePeer`). In
-    // that case, build its report from the Raft status.
+    // The server is running. If it follows the leader without answering polls, build its report from the Raft status.
     const report: ServerReport =
       peer?.reach === 'answers'
         ? peerReport(state, peer)

@@ -69,8 +69,8 @@ export interface GroupOptions {
   /** This server stays a learner, and gives up its vote if it has one (default false). */
   readonly neverVotes?: boolean | undefined;
   /**
-   * Releases before 0.1.0 already promoted this group's learners automatically. Learners that are left from such a
-   * release are therefore not "pinned", which would keep them learners until an operator promotes them (default false).
+   * Even a preview (../old-data.ts) promoted this group's learners automatically. Learners that are left from one are
+   * therefore not "pinned", which would keep them learners until an operator promotes them (default false).
    */
   readonly wasAlwaysAutomatic?: boolean | undefined;
 }
@@ -92,11 +92,6 @@ export interface Surroundings {
   readonly isLookingUp?: boolean | undefined;
   /** The addresses at which the servers of the configuration were last reached. */
   readonly members: readonly string[];
-  /**
-   * Servers that this node knows from a source other than facts. This is how the leader finds servers of older
-   * releases, which cannot ask to be added through their facts.
-   */
-  readonly announced: readonly RunningServer[];
   /** This node has found its disk full or failing. The log may not have noticed that yet. */
   readonly isDiskFull?: boolean | undefined;
   /** The state of this server differs from that of the majority. */
@@ -156,13 +151,6 @@ export interface Peer {
   checkedAt: Millis;
   /** How long that request took. */
   tookMs?: Millis;
-  /** That request timed out or could not connect. This is false for a refusal, which comes from a running process. */
-  isUnreached?: boolean;
-  /**
-   * How many requests in a row the peer has refused by closing the stream. "Mute" servers, which speak Raft but do not
-   * know these requests, always do that: see `hasMutePeer`.
-   */
-  refusals: number;
 }
 
 /** An action that `ManagerMachine`, which makes the decisions but does no I/O, asks the `GroupManager` to perform. */
@@ -204,14 +192,6 @@ export interface GroupState {
   readonly peers: Map<string, Peer>;
   /** The servers that have most recently left the configuration, for any reason, as far as this process has seen. */
   dropped: readonly ServerId[];
-  /**
-   * A server leaves the configuration either automatically or by an operator's order, and `memory.removals` lists the
-   * latter. This is the part of `dropped` for which that list is reliable. A server is left out if it or the leader ran
-   * a release before 0.1.0, because those releases do not record the difference.
-   */
-  forgotten: readonly ServerId[];
-  /** On the leader: since when each server of the configuration has been missing or leaving. */
-  readonly goingSince: Map<ServerId, Millis>;
   /** On the leader: since when each server of the configuration has been missing. */
   readonly absentSince: Map<ServerId, Millis>;
   /** An automatic change of the configuration is in progress. */

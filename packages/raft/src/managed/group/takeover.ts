@@ -8,7 +8,6 @@
 //    group does not serve until that list is on disk (`unreplacedRival`).
 // 3. The old group's servers find their group in the `replaced` list that the winner sends with its facts. They store
 //    that as `gaveWay`, and pass it on to each other (`replacementIn`).
-import { abilitiesOf } from '../older-releases.ts';
 import { replacedMax, type GroupFacts, type PeerFacts, type Replacement } from './facts.ts';
 import { compareGroups, groupKey, hasQuorum, maySucceed, rivalOf, foreignServersOf, viewNow } from './identity.ts';
 import { knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
@@ -17,7 +16,7 @@ import { knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts
 function candidatesOf(state: GroupState, own: GroupFacts): readonly KnownPeer[] {
   return foreignServersOf(state).filter((peer) => {
     const view = viewNow(state, peer);
-    return abilitiesOf(view).reportsQuorum && maySucceed(own, view) && !hasQuorum(view);
+    return maySucceed(own, view) && !hasQuorum(view);
   });
 }
 

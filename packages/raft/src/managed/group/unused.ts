@@ -5,10 +5,9 @@
 // write commands for their own bookkeeping: each file server, for example, registers itself in the log. A group that
 // has only such commands is "unused" and reports 0, so that an empty file store cannot beat the one that has the files.
 //
-// Both sides of a conflict must reach the same result, whichever releases they run. So they judge a group only by the
-// `commandIndex` that it reports, and the servers of a group have to agree on whether that is 0. For example, a server
-// of 0.7.0 does not know `isUnused`, and reports the index of the last registration. The newer servers of its group
-// then report their indexes too.
+// Both sides of a conflict must reach the same result. So they judge a group only by the `commandIndex` that it
+// reports, and the servers of a group have to agree on whether that is 0, although they apply the log at different
+// speeds. If one server does not report `isUnused`, the others therefore report their indexes too.
 import { allServers } from '../../protocol/configurations.ts';
 import type { LogIndex } from '../../protocol/types.ts';
 import { peerOf } from './identity.ts';
