@@ -2,7 +2,7 @@ import { mkdtempSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { parseClusterFile } from '@grp/chat';
+import { parseClusterFile } from '@grp/host/internal/cluster-file';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
 import { bringUp } from '../src/index.ts';

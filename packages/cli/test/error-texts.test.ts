@@ -53,7 +53,6 @@ test.each(nesting)('$code does not repeat its own text', ({ code, text, make }) 
 
 /** Only a program that uses a library can get these errors, so their hints may name its functions. */
 const ofPrograms = new Set([
-  'CHAT_CREDENTIALS_UNKNOWN',
   'CLI_ROLE_MISSING',
   'GMS_BATCH_FREED',
   'GMS_READER_BEHIND',

@@ -43,6 +43,8 @@ interface Extra {
   readonly helpGroup?: string;
   /** Other names of the flag on the command line. */
   readonly aliases?: string[];
+  /** Leaves the flag out of the help and the reference. */
+  readonly hidden?: boolean;
 }
 
 /** A flag that takes a duration such as `500ms`, `5s` or `2m`. Its parsed value is in milliseconds. */
@@ -63,8 +65,8 @@ export function whole(description: string, min: number, max: number, char?: 'n')
 }
 
 /** A flag that takes one of the words in `options`. */
-export function choice<const Word extends string>(description: string, options: readonly Word[]) {
-  return Flags.option({ description, options })();
+export function choice<const Word extends string>(description: string, options: readonly Word[], extra: Extra = {}) {
+  return Flags.option({ ...extra, description, options })();
 }
 
 /** A flag that takes a name or an address. Surrounding whitespace is removed, and control characters are rejected. */

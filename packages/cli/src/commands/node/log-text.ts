@@ -15,7 +15,6 @@ import { sanitizeText, type LogFields } from '@grp/core';
 export const warningTexts: Readonly<Record<string, string>> = {
   'chat.failed': 'The chat request $method has failed: $message',
   'chat.keys-not-ended': 'The S3 keys of closed accounts are not revoked yet: $problem',
-  'chat.time-set-back': 'The time of the chat was $aheadMs ms ahead, and is set back.',
   'chat.upkeep-failed': 'The upkeep of the chat has failed: $problem',
   'client.refused': 'The port $port has refused a client at $address: $reason',
   'dfs.backup-failed': 'A backup of the files has failed: $problem',
