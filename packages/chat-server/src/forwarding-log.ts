@@ -4,8 +4,8 @@
 import type { ChatServer, ForwardingLog, ReplicatedLog } from '@grp/chat';
 import { GrpError, type ErrorKind, type Millis } from '@grp/core';
 import type { RoleContext } from '@grp/host';
-import { encrypted, isLoopback } from '@grp/host/internal';
-import { Forwarding, type HostedGroup } from '@grp/host/raft';
+import { isLoopback } from '@grp/host/internal';
+import { forward, type HostedGroup } from '@grp/host/raft';
 
 /** If a leader does not accept forwarded commands (see `takesForwarded`), it is not asked again for this long. */
 const refusedMs: Millis = 60_000;
@@ -48,13 +48,10 @@ export function decodeRefusal(text: string): GrpError | undefined {
 
 /** Wraps this server's log, `own`, so that a follower forwards commands to the leader instead of refusing them. */
 export function forwardingLog(
-  context: RoleContext,
+  { clock }: Pick<RoleContext, 'clock'>,
   group: HostedGroup,
   own: ReplicatedLog & { readonly leading: boolean },
-): ForwardingLog & { close(): void } {
-  const { clock, random } = context;
-  const streams = encrypted(context, context.network().streams);
-  const forwarding = new Forwarding({ group, streams, clock, random: random.fork('chat-log') });
+): ForwardingLog {
   // Set when the leader of `term` has turned out not to accept forwarded commands.
   let refused: { readonly term: number; readonly until: Millis } | undefined;
   const reachesLeader = (): boolean => {
@@ -64,7 +61,7 @@ export function forwardingLog(
   };
   return {
     async propose(command, options) {
-      const forwarded = own.leading || !reachesLeader() ? undefined : forwarding.propose(command, options);
+      const forwarded = own.leading || !reachesLeader() ? undefined : forward({ group, clock }, command, options);
       if (forwarded === undefined) return own.propose(command, options);
       try {
         const result = await forwarded;
@@ -88,6 +85,5 @@ export function forwardingLog(
     get reachesLeader() {
       return reachesLeader();
     },
-    close: () => forwarding.close(),
   };
 }

@@ -65,14 +65,13 @@ export async function openChatRole(context: InternalRoleContext, own: ChatRoleOp
   });
   Object.assign(log, { leadingTerm: () => leadingTerm(group) });
   const leaderPort = watchRedirects(context, group, log);
-  const forwarding = forwardingLog(context, group, log);
   const closed = new ClosedAccounts(context, () => (log.serving ? machine.view : undefined));
   const server: ChatServer = createChatServer({
     bind: formatAddress(options.hostOf('chat'), options.portOf('chat')),
     listener: context.clients.listener('chat'),
     machine,
     log,
-    forwardingLog: forwarding,
+    forwardingLog: forwardingLog(context, group, log),
     trustsVisitor: (visitor, peer) => isVouchedFor(context, visitor, { peer, role: 'web' }),
     webPage: () => (context.host.roles.get('web') as { pageUrl?(): string | undefined } | undefined)?.pageUrl?.(),
     invitedOnly: own.invitedOnly,
@@ -100,7 +99,7 @@ export async function openChatRole(context: InternalRoleContext, own: ChatRoleOp
       closed.stop();
       leaderPort.stop();
       await limits.stop();
-      await stop(group, server, how).finally(() => forwarding.close());
+      await stop(group, server, how);
     },
     notReady: () => group.notReady() ?? limits.notReady(),
     warning: () => leaderPort.warning() ?? limits.warning(),

@@ -7,8 +7,8 @@
 //   server → readers  ConverseResponse with `message`   encodeMessageResponse
 //
 // The bytes are the same as those of the general codecs in messages.ts and log-messages.ts, and the field numbers come
-// from chat.proto and log-messages.ts. The decoders accept only the usual fields in the usual order. For anything else they
-// return undefined, and the caller falls back to the general codec.
+// from chat.proto and log-messages.ts. The decoders accept only the usual fields in the usual order. For anything else
+// they return undefined, and the caller falls back to the general codec.
 //
 // The text of a message stays in UTF-8 all the way, and is not converted to a string and back. Commands and responses
 // are written into Node's buffer pool (`Buffer.allocUnsafe`), because a fresh allocation takes longer than the

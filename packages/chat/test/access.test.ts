@@ -180,7 +180,7 @@ describe('closing an account', () => {
     },
   );
 
-  test('by an older release leaves a session and a link that do not work, and a second closing removes them', async () => {
+  test('that only changed the password leaves a session and a link that do not work, and a second closing removes them', async () => {
     const { chat, server, machine, ann, bob } = await open();
     const invitation = await bob.invite('general', never);
     const { passwordIndex } = machine.view.account('bob') as Account;

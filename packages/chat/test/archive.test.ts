@@ -113,7 +113,7 @@ describe('an export of the chat', () => {
     expect(codeOf(['{"schema":"grp.dfs.ls/1"}'])).toBe('CHAT_ARCHIVE_INVALID');
   });
 
-  test('keeps rooms for invited people closed, in a version that older releases refuse', () => {
+  test('keeps rooms for invited people closed, in version 2 of the format', () => {
     const script = new Script(new ChatState());
     for (const name of ['ann', 'eve']) script.arrive(name);
     script.do({ case: 'createRoom', value: { tokenHash: tokenOf('ann'), room: 'ours' } });

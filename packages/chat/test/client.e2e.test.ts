@@ -156,30 +156,6 @@ describe('a room for invited people', () => {
     await expect(eve().describeRoom(id)).rejects.toMatchObject({ code: 'CHAT_ROOM_INVALID' });
     expect(await eve().whoAmI()).toBe('eve');
   });
-
-  test('waits until all servers know such rooms', async () => {
-    const machineOfOld = new ChatMachine();
-    const log = Object.assign(new LocalLog(machineOfOld), { commandVersion: (): number => 1 });
-    const bind = '127.0.0.1:0' as Address;
-    const server = createChatServer({ bind, machine: machineOfOld, log, clock: systemClock() });
-    const ann = new ChatClient({ servers: [`127.0.0.1:${(await server.start()).port}`] });
-    onTestFinished(async () => {
-      ann.close();
-      await server.close(0);
-    });
-    await ann.register('ann', 'password of ann');
-    await ann.login('ann', 'password of ann');
-
-    // On a busy machine, a call can time out before the first refusal.
-    const expectRefusal = (call: () => Promise<unknown>) =>
-      expect.poll(() => call().catch(String)).toMatch(/have an older release/);
-    await expectRefusal(() => ann.createRoom('ours', { timeoutMs: 300 }));
-    await expectRefusal(() => ann.invite('ours', Date.now() + 9_000, { timeoutMs: 300 }));
-
-    // Another name, because a call that has timed out may still arrive and create its room.
-    log.commandVersion = () => 2;
-    await ann.createRoom('later');
-  });
 });
 
 test('a search finds the newest messages with all words, and says when there are more', async () => {

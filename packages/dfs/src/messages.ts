@@ -1,6 +1,7 @@
 // The requests and replies of the metadata service. Each "shape" below defines both a TypeScript type and its Protocol
 // Buffers encoding. The numbers are field numbers, which must never be changed or reused. A reader skips unknown
-// fields, but refuses a request or reply of an unknown kind. A `hex` field, such as a blob id, is raw bytes on the wire.
+// fields, but refuses a request or reply of an unknown kind. A `hex` field, such as a blob id, is raw bytes on the
+// wire.
 //
 // A put sends `open-put` to learn where its content should go, sends the content to those file servers, and then sends
 // their acknowledgements in `commit-put`. A get sends `lookup`, and reads from a server in the reply. A file server
@@ -172,7 +173,7 @@ export const requestShape = union({
       name: text(1),
       version: optional(uint(2)),
       inlineMax: optional(uint(3)),
-      /** Always send true. Otherwise, a node of release 0.9.0 refuses the lookup of a file that is stored in parts. */
+      /** Always send true. Otherwise, a node of release 0.9.0 refuses to look up a file that is stored in parts. */
       readsParts: optional(bool(4)),
     }),
   ],

@@ -156,7 +156,6 @@ describe('a file with 100,000 versions', () => {
       copy.restorePiece(piece, { isFirst: index === 0, isLast: index === pieces.length - 1 });
       step();
     }
-    // Older releases refuse this format, because they would lose most of the versions.
     expect(pieces[0]?.slice(0, 2)).toEqual(new Uint8Array([8, 3]));
     expect(Math.max(...pieces.map(({ length }) => length))).toBeLessThan(200_000);
     expect(Buffer.from(copy.snapshot()).equals(Buffer.concat(pieces))).toBe(true);
@@ -283,7 +282,7 @@ describe('parts', () => {
   });
 });
 
-test('a snapshot with attributes has a format that older releases refuse', () => {
+test('a snapshot with attributes has format 2', () => {
   const log = started();
   log.put('a', 1, nodes);
   const before = log.meta.snapshot();

@@ -55,7 +55,7 @@ export interface ChatRoomDetails {
    * `identity`, and only if the room exists.
    */
   readonly incarnation?: string | undefined;
-  /** When the room was created, in Unix ms, or 0 if it does not exist. It is present only with the option `identity`. */
+  /** When the room was created, in Unix ms, or 0 if it does not exist. It needs the option `identity`. */
   readonly createdAt?: number | undefined;
   /**
    * True if the chat was never restored, recovered or forked, so that it cannot have lost an earlier room of this name.

@@ -351,7 +351,7 @@ export class ChatOperations {
     await this.#proposer.propose(requestId, { case: 'join', value }, caller);
   }
 
-  /** Proposes a command in the caller's session. If that leaves a private room abandoned, deletes the room afterwards. */
+  /** Proposes a command in the caller's session. If that leaves a private room abandoned, then deletes the room. */
   async change(requestId: Uint8Array, change: Change, caller: Caller): Promise<void> {
     // The gate lets `uninvite` pass for a closed account, because closing needs it. So refuse such a caller here.
     if (change.case === 'uninvite') await this.#authenticate(caller);

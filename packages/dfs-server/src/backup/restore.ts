@@ -87,8 +87,9 @@ export async function advance(part: DfsPart, clock: Clock, backup: BackupPoint) 
   for (const deadline = clock.now() + advanceTimeoutMs; ; await sleep(clock, retryMs)) {
     const reply = await client.request({ kind: 'advance', position });
     if (reply?.kind === 'done') return { position: position - 1 };
-    if (reply?.kind === 'failed' && reply.code === 'DFS_REQUEST_INVALID')
+    if (reply?.kind === 'failed' && reply.code === 'DFS_REQUEST_INVALID') {
       return { position: 0, problem: reply.message };
+    }
     if (clock.now() >= deadline || !part.hasStarted) throw unansweredError(reply, advanceTimeoutMs);
   }
 }

@@ -340,8 +340,8 @@ function detailsOf({
 async function removeFile(ask: FileRequest<'delete'>): Promise<object> {
   const { part, request, name, timeout } = ask;
   // A restore sends `grp-keeps-all` for a file that keeps all its versions. Such a file is not purged after its
-  // removal, so its marker can keep the time from the backup. Any other marker gets the current time, so that the file is
-  // not purged before its later versions are restored.
+  // removal, so its marker can keep the time from the backup. Any other marker gets the current time, so that the file
+  // is not purged before its later versions are restored.
   const { attributes, at } = detailsOf(ask);
   const isKept = ask.takesObjects && headerOf(request, 'grp-keeps-all') === 'true';
   const marker = isKept ? { attributes, at, keep: keepsAll } : {};

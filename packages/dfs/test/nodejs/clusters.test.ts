@@ -17,7 +17,7 @@ const production: ClusterName = { label: '', lineage: '', isFork: false };
 const recovered = { ...production, lineage: '0000abcd' };
 const fork = { label: 'staging', lineage: '1234abcd', isFork: true };
 
-/** File servers that know no leader, and a host from which they are asked. Undefined: a node of release 0.2.0. */
+/** File servers that know no leader, and a host from which they are asked. Undefined: a server that names no cluster. */
 async function startServers(
   names: Readonly<Record<string, ClusterName | undefined>>,
   stores: Readonly<Record<string, string>> = {},

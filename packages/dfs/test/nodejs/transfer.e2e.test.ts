@@ -12,6 +12,7 @@ import {
   encodeFrameHeader,
   kinds,
   type Kind,
+  protocolVersion,
 } from '../../src/nodejs/net/frames.ts';
 import { fileServerOrders } from '../../src/nodejs/net/peer.ts';
 import { get, put, serve, type Served, type World } from './net-support.ts';
@@ -183,7 +184,7 @@ describe('a peer that', () => {
   test('stalls in the middle of a put is cut off, and nothing of the blob is left', async () => {
     world = await serve(folder.above, 1, { stallMs: 200 });
     const socket = await dial(world);
-    say(socket, kinds.hello, 0, encodeHello({ version: 1, node: '', windowBytes: 1_048_576 }));
+    say(socket, kinds.hello, 0, encodeHello({ version: protocolVersion, node: '', windowBytes: 1_048_576 }));
     say(socket, kinds.put, 1, bodies.put.encode({ blob: newBlobId(), epoch: 1, bytesHint: 0 }));
     await closed(socket);
     const of = world;
@@ -216,7 +217,7 @@ describe('a peer that', () => {
     world = await serve(folder.above, 1);
     const socket = await dial(world);
     const blob = newBlobId();
-    say(socket, kinds.hello, 0, encodeHello({ version: 1, node: '', windowBytes: 1_048_576 }));
+    say(socket, kinds.hello, 0, encodeHello({ version: protocolVersion, node: '', windowBytes: 1_048_576 }));
     say(socket, kinds.put, 1, bodies.put.encode({ blob, epoch: 1, bytesHint: 0 }));
     socket.write(encodeFrameHeader(kinds.data, 1, 100_000));
     socket.write(Buffer.concat([encodeDataHead(1, 0), Buffer.alloc(50_000)]));
@@ -230,7 +231,7 @@ describe('a peer that', () => {
     world = await serve(folder.above, 1);
     for (let seed = 1; seed <= 42; seed++) {
       const socket = await dial(world);
-      say(socket, kinds.hello, 0, encodeHello({ version: 1, node: 'x', windowBytes: 0 }));
+      say(socket, kinds.hello, 0, encodeHello({ version: protocolVersion, node: 'x', windowBytes: 0 }));
       const length = (seed * 37) % 90;
       say(
         socket,

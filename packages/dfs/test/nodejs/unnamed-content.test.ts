@@ -64,7 +64,7 @@ const collected = [['monday', 'tuesday'], false];
 
 test.each([
   ['its own store', 'a+', collected],
-  ['no store, as in earlier releases', undefined, collected],
+  ['no store', undefined, collected],
   ['nothing, after a recovery', '', collected],
   ['another store', 'b+', kept],
   ['the same id with another lineage', 'a+0000abcd', kept],
@@ -105,12 +105,12 @@ test('a server that keeps content reports nothing until its metadata has reached
   expect(unnamed.reportable(disk.blobs, 10)).toBeUndefined();
 });
 
-test('the mark of an earlier release stays in force', async () => {
+test('a mark without a record stays in force', async () => {
   const server = await start(diskOf(undefined), newMark('Heading\nmonday\n'), { store: 'a+', names: ['monday'] });
   expect(server.outcome()).toEqual(kept);
 });
 
-test('the mark of an earlier release keeps its ids for a rollback, although newer content comes first', async () => {
+test('a mark without a record keeps its ids, although newer content comes first', async () => {
   const names = Array.from({ length: 100 }, (_, index) => `new-${index}`);
   const mark = newMark('Heading\ntuesday\n');
   await start(diskOf(undefined, [...names, 'tuesday']), mark, { store: 'a+', names });
