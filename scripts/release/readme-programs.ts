@@ -14,6 +14,8 @@ export const guides: readonly string[] = [
 interface ReadmeProgram {
   /** The line number of the program's first opening fence, counted from 1. */
   readonly line: number;
+  /** `ts` or `js`. */
+  readonly language: string;
   /** The code, padded with empty lines so that the line numbers in errors match those of the README. */
   readonly code: string;
 }
@@ -23,7 +25,7 @@ interface ReadmeProgram {
  * is appended to the previous program instead, so that a page can explain a program part by part.
  */
 export function readPrograms(file: string): readonly ReadmeProgram[] {
-  const programs: { readonly line: number; readonly lines: string[] }[] = [];
+  const programs: { readonly line: number; readonly language: string; readonly lines: string[] }[] = [];
   // While inside a program's code block, the lines of that program, indexed by their position in the file.
   let current: string[] | undefined;
   for (const [index, line] of readFileSync(file, 'utf8').split('\n').entries()) {
@@ -40,10 +42,13 @@ export function readPrograms(file: string): readonly ReadmeProgram[] {
     const isContinued = rest.trim() === 'continued';
     const before = programs.at(-1);
     if (isContinued && before === undefined) throw new Error(`${file}:${index + 1}: there is no program to continue`);
-    if (!isContinued) programs.push({ line: index + 1, lines: [] });
+    if (!isContinued) programs.push({ line: index + 1, language, lines: [] });
     current = (programs.at(-1) as (typeof programs)[number]).lines;
   }
-  return programs.map(({ line, lines }) => ({ line, code: Array.from(lines, (text) => text ?? '').join('\n') }));
+  return programs.map(({ lines, ...start }) => ({
+    ...start,
+    code: Array.from(lines, (text) => text ?? '').join('\n'),
+  }));
 }
 
 /** Returns the names of the packages that a program imports, without relative and `node:` imports. */

@@ -34,6 +34,7 @@ const programSeconds = 180;
 interface Program {
   /** Such as `docs/kv.md:20`. */
   readonly place: string;
+  readonly language: string;
   readonly code: string;
   /** The code that is run. Undefined if the program is only compiled. */
   readonly runnable: string | undefined;
@@ -93,12 +94,12 @@ function listPrograms(manual: string): readonly Program[] {
   const pages = globSync(pagePatterns, { cwd: manual });
   const unused = new Set(fragments);
   const blocks = pages.flatMap((page) =>
-    readPrograms(join(manual, page)).map(({ line, code }): Program => {
+    readPrograms(join(manual, page)).map(({ line, language, code }): Program => {
       const fragment = fragments.find((one) => one.page === page && one.marker.test(code));
       const place = `${page}:${line}`;
-      if (fragment === undefined) return { place, code, runnable: code };
+      if (fragment === undefined) return { place, language, code, runnable: code };
       unused.delete(fragment);
-      return { place, code, runnable: typeof fragment.run === 'function' ? fragment.run(code) : undefined };
+      return { place, language, code, runnable: typeof fragment.run === 'function' ? fragment.run(code) : undefined };
     }),
   );
   for (const { page, marker } of unused) throw new Error(`No block of ${page} matches the fragment ${String(marker)}.`);
@@ -108,7 +109,7 @@ function listPrograms(manual: string): readonly Program[] {
   );
   const examples = globSync('packages/*/examples/**/*.ts', { cwd: manual })
     .filter((file) => linked.includes(file) || linked.includes(dirname(file)))
-    .map((file) => ({ place: file, code: read(manual, file), runnable: read(manual, file) }));
+    .map((file) => ({ place: file, language: 'ts', code: read(manual, file), runnable: read(manual, file) }));
   return [...blocks, ...examples];
 }
 
@@ -119,27 +120,30 @@ function folderOf(project: string, { place }: Program): string {
   return folder;
 }
 
-/** Returns the compiler's errors. Its settings are lenient, because some of the programs are JavaScript. */
+/** Returns the compiler's errors. JavaScript need not have the right types, but the names that it uses must exist. */
 async function compile(project: string, root: string, programs: readonly Program[]): Promise<string[]> {
-  for (const program of programs) writeFileSync(join(folderOf(project, program), 'program.ts'), program.code);
+  for (const program of programs)
+    writeFileSync(join(folderOf(project, program), `source.${program.language}`), program.code);
   const compilerOptions = {
     noEmit: true,
-    noImplicitAny: false,
-    useUnknownInCatchVariables: false,
+    checkJs: true,
     experimentalDecorators: true,
     skipLibCheck: true,
-    module: 'nodenext',
+    module: 'preserve',
+    customConditions: ['node'],
     target: 'esnext',
     types: ['node'],
     typeRoots: [join(root, 'node_modules/@types')],
   };
-  writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['programs'] }));
+  writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['programs/**/source.*'] }));
   const tsc = join(root, 'node_modules/.bin/tsc');
   const { code, output } = await runCommand(tsc, ['--pretty', 'false'], { cwd: project, timeoutMs: commandMs });
   const errors = output.split('\n').filter((line) => /error TS\d+/.test(line));
   if (code !== 0 && errors.length === 0) return [`tsc: ${output}`];
   // A fragment may use names and modules from the program around it.
-  return errors.filter((line) => !/Cannot find (?:name|module '(?!@grp\/))/.test(line));
+  const isFromOutside = /Cannot find (?:name|module '(?!@grp\/))/;
+  const isAboutNames = /Cannot find module|has no exported member|may only specify known properties/;
+  return errors.filter((line) => !isFromOutside.test(line) && (line.includes('source.ts(') || isAboutNames.test(line)));
 }
 
 async function runProgram(machine: Machine, program: Program): Promise<void> {
