@@ -157,7 +157,7 @@ test.each([
   [
     ['n4', 'n5'],
     'ok',
-    'The network to n4 and n5 is cut: this side sees 3 of 5 nodes, and n4 and n5 still respond over HTTP.',
+    'The network to n4 and n5 is cut: this side sees 3 of 5 nodes, and n4 and n5 still respond over TCP.',
   ],
   [['n4'], 'silent', 'n4 is down or cut off: this side sees 4 of 5 nodes.'],
 ])('down are %j, and their reach is %s: the page says no more than n1 can know', (down, reach, sentence) => {

@@ -8,8 +8,8 @@ import { decodeResponse } from '../src/cluster/peer-channel.ts';
 
 test.each([
   [403, { reach: 'ok', documents: { history: '/log' } }],
-  [401, { reach: 'denied' }],
-  [421, { reach: 'refused' }],
+  [401, { reach: 'denied', http: expect.stringContaining('http://127.0.0.1:') }],
+  [421, { reach: 'refused', http: null }],
 ])('if a local node responds with %i on the channel, the outcome is %j', async (status, expected) => {
   await using api = createServer(({ url }, response) => response.end(JSON.stringify({ documents: { history: url } })));
   await once(api.listen(0, '127.0.0.1'), 'listening');

@@ -33,7 +33,7 @@ export { callServers, isSetback, type FailoverAttempt, type FailoverCallOptions 
 export { FailoverServers, type FailoverServersOptions } from './failover.ts';
 export { freeMemory } from './wire/bytes.ts';
 export { Keyring, type KeyringOptions } from './keyring.ts';
-export { foreignNotation, sanitizeText, type SanitizeOptions } from './text.ts';
+export { sanitizeText, type SanitizeOptions } from './text.ts';
 export { decodeText, TextLines, type TextLine, type TextLinesOptions } from './decoding.ts';
 export { isGranted, type Grants, type Right } from './rights.ts';
 export { below, chance, fraction, pick, sample, shuffle } from './random.ts';

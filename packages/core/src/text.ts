@@ -57,24 +57,3 @@ export function sanitizeText(text: string, options: SanitizeOptions = {}): strin
   const cut = safe.slice(0, lengthMax - 1).replace(/[\p{Surrogate}\u200C\u200D]$/u, '');
   return `${cut}…`;
 }
-
-/** Patterns that get into settings files by pasting from chats, web pages and word processors, each with its advice. */
-const pasteMistakes: readonly (readonly [pattern: RegExp, problem: string])[] = [
-  [/^\s*```/, 'has the ``` of a chat or web page: remove it'],
-  [/^\s*(?:\/\/|\/\*)/, 'is a comment after // or /*: remove it'],
-  [/[[{,]\s*(?:\/\/|\/\*)/, 'has a comment after // or /*: remove it'],
-  [/[“”„‟]/, 'has typographic quotes: write plain ones'],
-];
-
-/**
- * Suggests why a JSON or YAML parser has rejected a text, by describing the first line with a Markdown code fence, a
- * JavaScript comment or typographic quotes. Returns undefined if there is no such line. Call it only after parsing has
- * failed, because these can also occur in valid strings.
- */
-export function foreignNotation(text: string): string | undefined {
-  for (const [index, line] of text.split('\n').entries()) {
-    const mistake = pasteMistakes.find(([pattern]) => pattern.test(line));
-    if (mistake !== undefined) return `line ${index + 1} ${mistake[1]}`;
-  }
-  return undefined;
-}

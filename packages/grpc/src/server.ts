@@ -70,7 +70,8 @@ export interface GrpcServerOptions {
   readonly errorOf: (cause: unknown, path: string, peer?: string) => GrpcStatus;
 }
 
-const tlsCheck = secret(is.recordOf(is.anything));
+/** `node:tls` checks the values. A misspelt `ca` must be refused here, or clients would need no certificate. */
+const tlsCheck = secret(is.options({ cert: required(is.anything), key: required(is.anything), ca: is.anything }));
 const amountCheck = is.numeric(is.number({ min: 0, max: Infinity }));
 
 const optionChecks: OptionChecks<GrpcServerOptions> = {

@@ -399,3 +399,7 @@ test('a second close without grace also ends the first one', async () => {
   await Promise.all([server.close(3_600_000), server.close(0)]);
   expect(server.calls()).toEqual([]);
 });
+
+test('a misspelt ca is refused, so that the server cannot run without client certificates', async () => {
+  await expect(open({ tls: { cert, key, CA: cert } as never })).rejects.toMatchObject({ code: 'OPTION_UNKNOWN' });
+});

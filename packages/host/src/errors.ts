@@ -153,12 +153,6 @@ export const nodeError = defineErrors({
     message: 'The node $name still runs, or is not known to be down yet.',
     hint: 'To remove a node that runs, use "grp node retire" and then stop it.',
   },
-  RAFT_STARTING: {
-    kind: 'no-quorum',
-    traits: sharedTraits.RAFT_STARTING,
-    message: 'The server of the Raft group $group is not ready, because $reason.',
-    hint: 'Try again later.',
-  },
   RAFT_LOG_NONE: {
     kind: 'not-found',
     message: '$folder contains no raft log$group.',

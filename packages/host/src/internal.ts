@@ -1,6 +1,6 @@
 // For other packages of grp. These names can change in any release.
 export { isOwnHost, isWildcard } from '@grp/transport-udp/internal';
-export { readOwnText, writeAtomically, openDataDir } from './data/data-dir.ts';
+export { readOwnText, openDataDir } from './data/data-dir.ts';
 export { diskContents, type DiskContents } from './data/disk-contents.ts';
 export { History, type HistoryKind } from './data/history.ts';
 export {
@@ -56,5 +56,4 @@ export { realParts, assembleHost } from './lifecycle/create-host.ts';
 export { resolveOptions } from './options/resolve-options.ts';
 export { sharePort } from './network/shared-port.ts';
 export { createMetrics } from './health/host-metrics.ts';
-export { ownStoreOf } from './raft/own-store.ts';
 export { storeRecordName } from './data/layout.ts';

@@ -4,7 +4,7 @@ export { encodeJson, newcomer } from '@grp/raft/internal';
 export { raftBackup } from '@grp/storage/internal';
 export { Departure } from './raft/departure.ts';
 export { GroupLevel } from '@grp/raft/protocol';
-export { forward, Forwarding } from './raft/forwarding.ts';
+export { forward } from './raft/forwarding.ts';
 export { HostedGroup } from './raft/hosted-group.ts';
 export { LeaderPort } from './raft/leader-port.ts';
 export type { Beginning } from './raft/founder.ts';

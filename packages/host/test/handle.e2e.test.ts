@@ -42,8 +42,9 @@ test('a wait ends with its time or its signal, and the node continues', async ()
   await expect(host.ready({ timeoutMs: 1 })).rejects.toThrow('oven: it is cold');
   await expect(host.ready({ signal: AbortSignal.abort('enough') })).rejects.toBe('enough');
   expect(host.status().state).toBe('running');
-  await host.stop({ timeoutMs: 'soon' as never });
-  expect([host.status().state, errors]).toMatchObject(['stopped', [{ code: 'ARGUMENT_INVALID' }]]);
+  await expect(host.stop({ timeoutMs: 'soon' as never })).rejects.toMatchObject({ code: 'ARGUMENT_INVALID' });
+  await expect(host.stop({ leaf: false } as never)).rejects.toMatchObject({ code: 'OPTION_UNKNOWN' });
+  expect([host.status().state, errors]).toEqual(['running', []]);
 });
 
 test('a signal cancels the opening, also of a role that never opens, and frees the directory', async () => {

@@ -1,5 +1,5 @@
 // Two nodes over real sockets: a thousand messages arrive once and in order.
-import { openLinks } from '@grp/link/node';
+import { openLinks } from '@grp/link';
 
 const [ann, bob] = [await openLinks({ bind: '127.0.0.1:0' }), await openLinks({ bind: '127.0.0.1:0' })];
 let count = 0;

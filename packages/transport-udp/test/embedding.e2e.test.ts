@@ -22,7 +22,7 @@ test('wrong values fail at the call', async () => {
   for (const options of [undefined, {}, { bind: 7946 }, { bind, allow: '10.0.0.0/8' }, { bind, logger: 'debug' }]) {
     await expect(openNetwork(options as never)).rejects.toMatchObject(invalid);
   }
-  await expect(openUdp({ bind, key } as never)).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
+  await expect(openUdp({ bind, key } as never)).rejects.toMatchObject({ code: 'OPTION_UNKNOWN' });
   await expect(openUdp({ bind, signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
   await expect(resolveSeeds(bind as never, { defaultPort: 1 })).rejects.toMatchObject(invalid);
   await using network = await openNetwork({ bind });

@@ -162,7 +162,7 @@ describe('sealed streams', () => {
 
   test('refuse the old handshake without a response, and do not take its dialer for one without the key', async () => {
     const pair = new Pair();
-    const [logger, onRefused, accept] = [{ log: vi.fn() }, vi.fn(), vi.fn()];
+    const [logger, onRefused, accept] = [{ log: vi.fn<() => void>() }, vi.fn<() => void>(), vi.fn<() => undefined>()];
     sealStreams({ streams: pair, keyring: ring(keyA), logger, onRefused }).onAccept(accept);
     const dialer = new Heard();
     pair.dial(far, dialer.handlers).write(Buffer.concat([Buffer.from('GRPS\u0001'), Buffer.alloc(48)]));

@@ -9,7 +9,7 @@ import { parseRecord, type Cancel, type Clock } from '@grp/core';
 import type { HostConfig } from '@grp/host';
 import { EventHub, httpModule, readWhole, type EventSink, type Subscription } from '@grp/host/api';
 import { isLoopback } from '@grp/host/internal';
-import { decodeResponse, responseBytesMax, type PeerChannel, type PeerResponse } from './peer-channel.ts';
+import { decodeResponse, misdirected, responseBytesMax, type PeerChannel, type PeerResponse } from './peer-channel.ts';
 import { urlOf, type PeerAddress } from './peers.ts';
 import { record, type Json } from './read.ts';
 
@@ -17,7 +17,7 @@ import { record, type Json } from './read.ts';
 export interface ClusterNode {
   readonly name: string;
   readonly isSelf: boolean;
-  /** The URL of its HTTP API. Null if it has not sent its status, or if the API is out of this node's reach. */
+  /** The URL of its HTTP API. Null if that is unknown, or if the API is out of this node's reach. */
   readonly http: string | null;
   /** The outcome of the request, or `skipped` if the node was not asked. */
   readonly reach: PeerResponse['reach'] | 'skipped';
@@ -90,14 +90,19 @@ export class ClusterView {
 
   /** Requests `path` from one node. If `path` is undefined, reports the node as skipped. */
   async #askPeer(peer: PeerAddress, path: string | undefined, timeoutMs: number): Promise<ClusterNode> {
-    const { channel } = this.#parts;
-    const node = { name: peer.name, isSelf: false, http: null, documents: {} };
+    const { channel, self } = this.#parts;
+    // Without a node's status, its API is known to be within reach only if the node is on this machine.
+    const expected = isLoopback(peer.host) ? urlOf(peer, schemeOf(self().http)) : undefined;
+    const node = { name: peer.name, isSelf: false, http: expected ?? null, documents: {} };
     if (channel === undefined || path === undefined) return { ...node, reach: 'skipped' };
     let response = await channel.ask(peer, path, timeoutMs);
     if (response.reach === 'denied' && response.status === 403 && isLoopback(peer.host)) {
       response = await askLocalApi(peer, path, timeoutMs).catch(() => response);
     }
-    if (response.reach !== 'ok') return { ...node, reach: response.reach, reason: response.reason };
+    if (response.reach !== 'ok') {
+      const { reach, reason, status } = response;
+      return { ...node, ...(status === misdirected && { http: null }), reach, reason };
+    }
     const documents = record(response.document['documents']);
     return { ...node, http: reachableUrl(peer, record(documents['node.status'])), reach: 'ok', documents };
   }
@@ -124,7 +129,11 @@ async function askLocalApi(peer: PeerAddress, path: string, timeoutMs: number): 
 function reachableUrl(peer: PeerAddress, { http, isApiLocal }: Json): string | null {
   if (typeof http !== 'string') return null;
   if (isLoopback(peer.host)) return http;
-  return isApiLocal === true ? null : (urlOf(peer, http.startsWith('https:') ? 'https' : 'http') ?? null);
+  return isApiLocal === true ? null : (urlOf(peer, schemeOf(http)) ?? null);
+}
+
+function schemeOf(url: string): 'http' | 'https' {
+  return url.startsWith('https:') ? 'https' : 'http';
 }
 
 interface ClusterEventsParts {

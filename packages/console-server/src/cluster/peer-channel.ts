@@ -115,6 +115,8 @@ const requestBytesMin = 64;
 const requestBytesMax = 2_048;
 /** The server aborts a stream that is still open after this long, unless it is an event stream. */
 const exchangeMs = 10_000;
+/** The status of a request that was meant for a different node or cluster. */
+export const misdirected = 421;
 export const responseBytesMax = 2 * 1_048_576;
 /**
  * An event stream that is idle for this long is closed. By default, nodes send a keep-alive ping every 15 s, so such a
@@ -132,8 +134,7 @@ function parseResponse(text: string): PeerResponse {
 /** Interprets the status and the body of a response. */
 export function decodeResponse(status: number, text: string): PeerResponse {
   if (status === 401 || status === 403) return { reach: 'denied', reason: 'it wants another token', status };
-  // 421 is "Misdirected Request": the request was meant for a different node or cluster.
-  if (status === 421) return { reach: 'refused', reason: 'another node has its address' };
+  if (status === misdirected) return { reach: 'refused', reason: 'another node has its address', status };
   const document = status === 200 ? parseRecord(text) : undefined;
   return document === undefined
     ? { reach: 'failed', reason: `it responded with status ${status}`, status }
@@ -163,12 +164,7 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
   const { keyring, clock, token, label = '' } = parts;
   const encrypt = (streams: Streams) => (keyring ? sealStreams({ streams, keyring, clock }) : streams);
   const ports = parts.ports.map(encrypt);
-  for (const port of ports) {
-    port.onAccept((stream) => {
-      const isLocal = [port.self, stream.peer].every((address) => isLoopback(parseAddress(address).host));
-      return serveRequest(stream, { ...parts, isLocal });
-    });
-  }
+  for (const port of ports) port.onAccept((stream) => serveRequest(stream, port.self, parts));
   const [dialPort] = ports;
   if (dialPort === undefined) return undefined;
 
@@ -251,7 +247,9 @@ function failureOf(end: StreamEnd): PeerResponse {
 }
 
 /** Serves an incoming stream: reads one request, and responds with a document or with this node's events. */
-function serveRequest(stream: ByteStream, parts: ServerParts): StreamHandlers {
+function serveRequest(stream: ByteStream, self: Address, given: ChannelParts): StreamHandlers {
+  const isLocal = [self, stream.peer].every((address) => isLoopback(parseAddress(address).host));
+  const parts: ServerParts = { ...given, isLocal };
   const { clock, hub, get } = parts;
   const cancelDeadline = clock.wakeAt(clock.now() + exchangeMs, () => stream.abort());
   let received = Buffer.alloc(0);
@@ -310,7 +308,7 @@ function serveRequest(stream: ByteStream, parts: ServerParts): StreamHandlers {
 
 /**
  * Returns the HTTP status with which to refuse a request, or undefined to allow it. A request that is meant for another
- * node or cluster gets 421 (Misdirected Request). Otherwise:
+ * node or cluster is `misdirected`. Otherwise:
  * - With a cluster key, everything is allowed, because the handshake has authenticated the sender.
  * - With a token but no key, the request must prove that its sender knows a token that may read.
  * - With neither, anyone who can reach the port could join the cluster anyway, so the status is open. Logs and
@@ -321,7 +319,7 @@ function refusalOf(
   { node, label, proof }: Readonly<Record<string, unknown>>,
   { keyring, name, label: own = '', token, readers, clock, isLocal, needsCertificate = false }: ServerParts,
 ): number | undefined {
-  if (node !== name() || label !== own) return 421;
+  if (node !== name() || label !== own) return misdirected;
   if (keyring !== undefined) return undefined;
   if (token() === undefined) return confidential.test(path) && (!isLocal || needsCertificate) ? 403 : undefined;
   const request = { method: 'GET', path, node: name() };

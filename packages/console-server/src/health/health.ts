@@ -79,7 +79,7 @@ export interface NodeSummary
    * The state that the console shows. It is the same from both sides of a partition: the nodes on the smaller side are
    * `cut`.
    */
-  readonly shownState?: ReturnType<typeof shownState>;
+  readonly shownState: ReturnType<typeof shownState>;
   /**
    * The node's process has certainly ended, because its host refuses connections. Otherwise, a node that is `down` may
    * only be cut off.
@@ -100,7 +100,7 @@ export interface ClusterSummary {
    * The findings as they are shown to people, with those that result from unreachable nodes merged into one. Older
    * releases do not report it.
    */
-  readonly headlines?: readonly Headline[];
+  readonly headlines: readonly Headline[];
   /** Nodes with problems come first. */
   readonly nodes: readonly NodeSummary[];
   readonly services: readonly Service[];

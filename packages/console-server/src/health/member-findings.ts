@@ -95,8 +95,7 @@ function awayFinding(rows: Rows, away: Rows, awayCount: number): Finding {
   const advice = networkAdvice(rows, names);
   if (heard.length > 0) {
     const direct = away.filter(({ reach }) => reach === 'ok');
-    const protocol = direct.some(({ http }) => http === undefined) ? 'TCP' : 'HTTP';
-    const way = direct.length < heard.length ? 'to some nodes' : `over ${protocol}`;
+    const way = direct.length < heard.length ? 'to some nodes' : 'over TCP';
     const why = `${side}, and ${listText(heard)} still ${heard.length === 1 ? 'responds' : 'respond'} ${way}`;
     return { ...common, what: `The network to ${listText(names)} is cut`, why, ...advice };
   }

@@ -72,7 +72,7 @@ const stretches = [10, 60, 720] as const;
 
 /** Lays out the cluster's panels. `Past` is the timeline, which shares its time range with the charts. */
 function Cluster({ state, store, theme }: LiveProps & { readonly state: ClusterOverview }): JSX.Element {
-  const { findings, headlines, services, nodes, jobs, timeline } = state;
+  const { headlines, services, nodes, jobs, timeline } = state;
   const { now, lanes } = timeline;
 
   // A "lane" is a row of the timeline, and its "spans" are the periods that are drawn in it, such as outages. Collect

@@ -113,7 +113,7 @@ function Content(): JSX.Element {
   if (session === undefined) return <p class="empty">One moment …</p>;
   if (value.part === 'invitation') return <Invited store={sessions} token={value.token} />;
   if (session === null) return <Login store={sessions} />;
-  const hasRoomFiles = session.roomFiles === true;
+  const hasRoomFiles = session.roomFiles;
   // `session.files` says whether the node offers the team files, which belong to no room. If the requested kind of
   // files is not offered, show the chat instead.
   if (value.part === 'files' && (value.room === undefined ? session.files : hasRoomFiles)) {

@@ -18,7 +18,9 @@ export async function fakeNode(
   const server: Server = createServer((request, response) => {
     const path = (request.url ?? '/').split('?', 1)[0] as string;
     if (path === '/v1/cluster/overview') {
-      const state = { ...summarize(responses.take({ nodes }, Date.now())), incidents: [], events: [], ...past };
+      const now = Date.now();
+      const summary = summarize(responses.take({ nodes }, now));
+      const state: ClusterOverview = { ...summary, timeline: { now, lanes: [] }, incidents: [], events: [], ...past };
       response.setHeader('content-type', 'application/json');
       response.end(JSON.stringify(state));
     } else if (path === '/v1/cluster/history') {

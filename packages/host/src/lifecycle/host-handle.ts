@@ -1,6 +1,6 @@
 // Builds the `Host` object that `createHost` returns. The object checks the application's arguments, adds timeouts and
 // abort signals to the calls that wait, and leaves the rest to `Lifecycle` and `OpenHost`.
-import { Events, type Clock, type GrpError, type WaitOptions } from '@grp/core';
+import { Events, type Clock, type WaitOptions } from '@grp/core';
 import {
   callbackError,
   checkOptions,
@@ -12,7 +12,7 @@ import {
   type Report,
 } from '@grp/core/edge';
 import { nodeError } from '../errors.ts';
-import type { Host, HostEvent, StopOptions } from '../host.ts';
+import type { Host, HostEvent } from '../host.ts';
 import type { Lifecycle } from './lifecycle.ts';
 
 const eventNames: readonly HostEvent['type'][] = ['ready', 'not-ready', 'stopping', 'published'];
@@ -26,7 +26,6 @@ interface HandleParts extends Pick<Host, 'name' | 'service' | 'status' | 'reload
   readonly lifecycle: Lifecycle;
   readonly events: Events<HostEvent>;
   readonly clock: Clock;
-  readonly report: Report;
   /** Rewords the reason why a role is not ready, so that it names options instead of command-line flags. */
   readonly reword: (role: string, reason: string) => string;
 }
@@ -37,7 +36,7 @@ const isRole = is.such(
 );
 const stopChecks = { leave: is.boolean, timeoutMs: is.timeout };
 
-export function hostHandle({ lifecycle, events, clock, report, reword, service, ...rest }: HandleParts): Host {
+export function hostHandle({ lifecycle, events, clock, reword, service, ...rest }: HandleParts): Host {
   const timedOut = (timeoutMs: number): Error => {
     const reasons = rest.status().notReady.map(({ role, reason }) => `${role}: ${reword(role, reason)}`);
     return nodeError('NODE_NOT_READY', { context: { timeoutMs, reasons: reasons.join('; ') || 'it is starting' } });
@@ -48,15 +47,6 @@ export function hostHandle({ lifecycle, events, clock, report, reword, service, 
         within(checkOptions(`host.${call}`, options, waitChecks), { clock, timedOut }, () => lifecycle[call]()),
       );
     return (options?: WaitOptions): Promise<void> => (options === undefined ? lifecycle[call]() : limited(options));
-  };
-  /** Invalid options are reported instead of thrown, because a node that is told to stop must stop regardless. */
-  const stopOptions = (given: StopOptions | undefined): StopOptions => {
-    try {
-      return checkOptions('host.stop', given, stopChecks);
-    } catch (cause) {
-      report(cause as GrpError);
-      return { leave: given?.leave !== false };
-    }
   };
   void lifecycle.closed.then(() => events.close());
   return {
@@ -72,7 +62,7 @@ export function hostHandle({ lifecycle, events, clock, report, reword, service, 
     events: (options) => events.iterate(options),
     close: () => lifecycle.stop(),
     closed: lifecycle.closed,
-    stop: (how) => lifecycle.stop(stopOptions(how)),
+    stop: async (how) => lifecycle.stop(checkOptions('host.stop', how, stopChecks)),
     [Symbol.asyncDispose]: () => lifecycle.stop(),
   };
 }

@@ -255,7 +255,6 @@ export class OpenHost {
       lifecycle: this.#lifecycle,
       events: this.#listeners,
       clock,
-      report: this.#report,
       reword,
     });
   }

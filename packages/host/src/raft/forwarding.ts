@@ -36,14 +36,3 @@ export function forward(
     throw cause instanceof GrpError && cause.code === 'RAFT_OVERLOADED' ? overloaded(cause) : cause;
   });
 }
-
-export class Forwarding {
-  readonly #parts: ForwardingParts;
-  constructor(parts: ForwardingParts & { streams?: unknown; random?: unknown }) {
-    this.#parts = parts;
-  }
-  propose(command: Uint8Array, options: Proposing): Promise<Uint8Array> | undefined {
-    return forward(this.#parts, command, options);
-  }
-  close(): void {}
-}

@@ -10,7 +10,7 @@ import { GrpError, type Clock } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { retryUntil } from '@grp/core/edge';
 import { summaryOf, withPosition } from '@grp/raft/internal';
-import { raftError, type GroupLevel } from '@grp/raft/protocol';
+import { raftError } from '@grp/raft/protocol';
 import type { Impaired, Unready } from '../health/codes.ts';
 import type { RoleStop } from '../network/ports.ts';
 import { differenceWarning } from './group-reports.ts';
@@ -61,8 +61,6 @@ export function replicatedLog<Leader extends string>(
      * `isCurrent` is always false, so that the service has to use `readBarrier`.
      */
     readonly reads?: 'lease' | 'majority' | undefined;
-    /** The group's format level, for a service with features that need a level above 1. */
-    readonly levels?: GroupLevel | undefined;
     /**
      * For a service that validates commands before it proposes them. It is called for a command that has waited for a
      * handover, because the state may have changed meanwhile.
@@ -73,7 +71,7 @@ export function replicatedLog<Leader extends string>(
     readonly recheck?: (command: Uint8Array) => Promise<GrpError | undefined> | undefined;
   },
 ) {
-  const { clock, leader, reads = 'lease', levels, recheck } = options;
+  const { clock, leader, reads = 'lease', recheck } = options;
   const proposeNow = (command: Uint8Array, how: Proposing): Promise<Uint8Array> => {
     const { signal: caller, position } = how;
     const timeoutMs = Math.max(0, how.timeoutMs ?? responseTimeoutMsMax);
@@ -100,7 +98,6 @@ export function replicatedLog<Leader extends string>(
     /** Whether this server's replica is known to include everything committed so far, as on a leader with a lease. */
     isCurrent: (): boolean => reads === 'lease' && group.isLeased,
     leader,
-    levels,
     /** The servers' addresses for clients of the service, the leader first. */
     servers: (): readonly string[] => group.clientAddresses(),
     /** The group's id and lineage, by which clients tell it from other groups with the same name. */

@@ -24,7 +24,7 @@ export const apiRoutes = rows<Needed>({
   read: `GET /v1/events, GET /v1/gms/tail, GET /v1/tracker/groups, GET /v1/tracker/members, GET /v1/chat/retention,
     GET /v1/cluster/overview, GET /v1/cluster/nodes, GET /v1/cluster/events, GET /v1/cluster/history,
     GET /v1/cluster/recordings, GET /v1/cluster/self, GET /v1/cluster/self/events, GET /v1/cluster/self/history,
-    GET /v1/cluster/self/recording, GET /v1/dfs/ls, GET /v1/dfs/list, GET /v1/dfs/versions, GET /v1/dfs/stat, GET /v1/dfs/store,
+    GET /v1/cluster/self/recording, GET /v1/dfs/ls, GET /v1/dfs/versions, GET /v1/dfs/stat, GET /v1/dfs/store,
     GET /v1/dfs/repair, GET /v1/dfs/buckets, GET /v1/dfs/files, GET /v1/dfs/files/*, GET /v1/jobs, GET /v1/jobs/:name,
     POST /v1/kv/range, POST /v1/kv/watch, POST /v1/kv/leases, POST /v1/kv/lease-time-to-live`,
   all: `POST /v1/node/stop, POST /v1/node/retire, POST /v1/node/forget, POST /v1/node/faults,
@@ -83,5 +83,5 @@ export const pageRoutes = rows({
     POST /api/messages/delete, GET /api/search, GET /api/users, GET /v1/dfs/files, GET /v1/dfs/versions,
     GET /v1/dfs/files/*, PUT /v1/dfs/files/*, DELETE /v1/dfs/files/*, POST /v1/dfs/restore-version`,
   absent: `GET /v1/dfs/ls, GET /v1/dfs/stat, GET /v1/dfs/store, GET /v1/dfs/repair, POST /v1/dfs/repair, GET /v1/dfs/inventory,
-    GET /v1/dfs/list, POST /v1/dfs/setrep`,
+    POST /v1/dfs/setrep`,
 });

@@ -36,7 +36,7 @@ import {
 import { acceptedBy, checkDial, clockCheck, guardedHandlers, streamReports } from '../edge.ts';
 import { networkError } from '../errors.ts';
 import { markOf, type Refusal } from './session.ts';
-import { SealedStream, type Accepting, type SealingPort } from './stream.ts';
+import { SealedStream, type Accepting, type Dialling, type SealingPort } from './stream.ts';
 import { acceptTls, dialTls, runtimeWithoutTls, tlsContext, tlsMark } from './tls.ts';
 
 /** The options of `sealStreams`. */
@@ -124,18 +124,7 @@ export function sealStreams(wanted: SealStreamsOptions): Streams {
     },
   };
 
-  // Each connection reads the keyring anew, so a change of keys applies to all later connections.
-  let context: SecureContext | undefined;
-  const sharedContext = (): SecureContext => (context ??= tlsContext());
-  const accepting: Accepting = {
-    timeoutMs: handshakeMs,
-    markBytes: tlsMark.length,
-    start(connection, events, mark) {
-      if (tlsMark.equals(mark)) return acceptTls(connection, events, sharedContext(), keyring.keys());
-      return oldMark.equals(mark) ? 'old-handshake' : 'no-key';
-    },
-  };
-
+  const { accepting, start } = handshakesOf(keyring);
   const onIncoming = (inner: ByteStream): StreamHandlers => {
     const stream = new SealedStream(port, inner.peer);
     const [oldest] = unproven;
@@ -153,7 +142,7 @@ export function sealStreams(wanted: SealStreamsOptions): Streams {
       stream.dial({
         connect: (innerHandlers) => streams.dial(to, innerHandlers, dialOptions),
         timeoutMs: dialOptions.timeoutMs ?? dialMsDefault,
-        start: (connection, events) => dialTls(connection, events, sharedContext(), keyring.keys()[0] as Uint8Array),
+        start,
       });
       return stream;
     },
@@ -173,6 +162,26 @@ export function sealStreams(wanted: SealStreamsOptions): Streams {
   // If `injectFaults` wraps these streams, it reports its errors to the same place.
   streamReports.set(sealed, report);
   return sealed;
+}
+
+/**
+ * Returns how outgoing and incoming connections start their sessions. Each connection reads the keyring anew, so a
+ * change of keys applies to all later connections.
+ */
+function handshakesOf(keyring: Keyring): Pick<Dialling, 'start'> & { readonly accepting: Accepting } {
+  let context: SecureContext | undefined;
+  const sharedContext = (): SecureContext => (context ??= tlsContext());
+  return {
+    start: (connection, events) => dialTls(connection, events, sharedContext(), keyring.keys()[0] as Uint8Array),
+    accepting: {
+      timeoutMs: handshakeMs,
+      markBytes: tlsMark.length,
+      start(connection, events, mark) {
+        if (tlsMark.equals(mark)) return acceptTls(connection, events, sharedContext(), keyring.keys());
+        return oldMark.equals(mark) ? 'old-handshake' : 'no-key';
+      },
+    },
+  };
 }
 
 /**
