@@ -101,5 +101,5 @@ test('each option of openGroup takes effect', async () => {
   await using far = await openGroup({ bind, advertise: '127.0.0.2:7' });
   expect(far.self.address).toBe('127.0.0.2:7');
   await expect(openGroup({ bind, signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
-  await expect(openGroup({ bind, key } as never)).rejects.toThrow('did you mean keys?');
+  await expect(openGroup({ bind, key } as never)).rejects.toMatchObject({ hint: 'Did you mean keys?' });
 });

@@ -7,18 +7,15 @@
 // A command's "position" is a log index that was committed before its first attempt. The leader recognizes a retry by
 // its request id, but remembers only recent ids. If it does not know the id, and has forgotten ids from after the
 // position, the command might be a duplicate, so the leader refuses it.
-import { GrpError, type Address, type Clock, type Millis, type Random, type StreamEnd, type Streams } from '@grp/core';
+import { GrpError, type Address, type Clock, type Millis, type StreamEnd, type Streams } from '@grp/core';
 import type { Membership } from '@grp/host';
-import { Forwarding, replicatedLog, type HostedGroup } from '@grp/host/raft';
+import { forward, replicatedLog, type HostedGroup } from '@grp/host/raft';
 import { kvError, type KvMember, type ReplicatedLog } from '@grp/kv';
 import { positionInRefusal, summaryOf } from '@grp/raft/internal';
 
 interface KvLogOptions {
   readonly group: HostedGroup;
-  /** The streams of the raft port, encrypted if the cluster has a key. */
-  readonly streams: Streams;
   readonly clock: Clock;
-  readonly random: Random;
   /** The node's member list. Undefined if it does not run SWIM. */
   readonly membership: Membership | undefined;
 }
@@ -39,7 +36,6 @@ export class KvLog implements ReplicatedLog {
    * would take longer than all the rest of a proposal.
    */
   #isLeader = false;
-  readonly #forwarding: Forwarding;
   /**
    * The most recently forwarded command, until the leader accepts it or refuses its position. It stays set after any
    * other failure, so that `reachesLeader` still requires recent bytes from the leader.
@@ -53,11 +49,12 @@ export class KvLog implements ReplicatedLog {
   constructor(options: KvLogOptions) {
     const { group, clock } = options;
     this.#options = options;
-    const streams = observeStreams(options.streams, {
-      onHeard: (from) => (this.#lastHeard = { from, at: clock.now() }),
-      onLost: (to) => (this.#lastBreak = { to, at: clock.now() }),
-    });
-    this.#forwarding = new Forwarding({ ...options, streams });
+    group.server.wrapClientStreams((streams) =>
+      observeStreams(streams, {
+        onHeard: (from) => (this.#lastHeard = { from, at: clock.now() }),
+        onLost: (to) => (this.#lastBreak = { to, at: clock.now() }),
+      }),
+    );
     this.#local = replicatedLog(group, { clock, leader: () => group.leaderClientAddress() });
     group.on((event) => {
       if (event.type === 'role') this.#isLeader = event.role === 'leader';
@@ -138,7 +135,7 @@ export class KvLog implements ReplicatedLog {
 
   async propose(command: Uint8Array, options: Parameters<ReplicatedLog['propose']>[1]): Promise<Uint8Array> {
     // `forwarded` is also undefined if this server does not know the address of any other server yet.
-    const forwarded = this.#isLeader ? undefined : this.#forwarding.propose(command, options);
+    const forwarded = this.#isLeader ? undefined : forward(this.#options, command, options);
     this.#unanswered = forwarded;
     const response = await (forwarded ?? this.#local.propose(command, options)).catch((cause: unknown) => {
       // If the leader cannot rule out that the command is a duplicate, it refuses it and reports its current position.
@@ -154,10 +151,6 @@ export class KvLog implements ReplicatedLog {
 
   readBarrier(options: { readonly signal?: AbortSignal }): Promise<void> {
     return this.#local.readBarrier(options);
-  }
-
-  close(): void {
-    this.#forwarding.close();
   }
 }
 

@@ -10,10 +10,10 @@
 import { sleep, type Millis } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { Registry, RoleContext, RoleStop, RunningRole } from '@grp/host';
-import { nodeError } from '@grp/host/api';
-import { encrypted, type OfflineState, type InternalRoleContext } from '@grp/host/internal';
+import { type OfflineState, type InternalRoleContext } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, type HostedGroup } from '@grp/host/raft';
 import { Kv, kvConfig, KvMachine, KvService, skipLostRevisions, type LeaseRoute } from '@grp/kv';
+import { raftError } from '@grp/raft/internal';
 import { etcdServer } from './etcd.ts';
 import { jobMetrics, jobRoutes } from './jobs.ts';
 import { KvLog } from './kv-log.ts';
@@ -75,7 +75,7 @@ class LimitedLog extends KvLog {
   override propose(...request: Parameters<KvLog['propose']>): Promise<Uint8Array> {
     const reason = this.#limits.notReady()?.reason;
     if (reason === undefined) return super.propose(...request);
-    return Promise.reject(nodeError('RAFT_STARTING', { context: { group: kvGroup, reason } }));
+    return Promise.reject(raftError('RAFT_STARTING', { context: { group: kvGroup, reason } }));
   }
 }
 
@@ -114,15 +114,6 @@ function createClient(
 }
 
 /**
- * Cleans up after a failure to open. The host stops only roles that have opened, so the timers of these parts would
- * otherwise keep the process alive.
- */
-function closeAndThrow(parts: readonly { close(): void }[], cause: unknown): never {
-  for (const part of parts) part.close();
-  throw cause;
-}
-
-/**
  * Assembles a server of the store and opens its etcd port. The Raft group starts later, when the host calls `start`.
  */
 export async function openKvRole(
@@ -143,17 +134,7 @@ export async function openKvRole(
   );
   const { group } = limits;
 
-  const streams = encrypted(context, context.network().streams);
-  const log = new LimitedLog(
-    {
-      group,
-      streams,
-      clock,
-      random: random.fork('kv-log'),
-      membership: context.membership,
-    },
-    limits,
-  );
+  const log = new LimitedLog({ group, clock, membership: context.membership }, limits);
   const service = new KvService({
     machine,
     log,
@@ -165,7 +146,11 @@ export async function openKvRole(
   });
 
   const etcd = etcdServer(context, { group, service });
-  const { port } = await etcd.start().catch((cause: unknown) => closeAndThrow([service, log], cause));
+  const { port } = await etcd.start().catch((cause: unknown) => {
+    // The host stops only roles that have opened, so the service's timers would otherwise keep the process alive.
+    service.close();
+    throw cause;
+  });
   const { kv, leave } = createClient(context, { service, group, log });
   return {
     ...lifecycleOf(group),
@@ -185,7 +170,6 @@ export async function openKvRole(
       if (how.leave) await leave(how);
       service.close();
       await etcd.close();
-      log.close();
       await limits.stop();
       await group.stop(how);
     },

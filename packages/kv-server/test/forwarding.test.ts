@@ -1,4 +1,5 @@
-import { systemRandom, type StreamHandlers } from '@grp/core';
+import { silentLogger, systemRandom, type StreamHandlers, type Streams } from '@grp/core';
+import { RaftClient } from '@grp/raft/portable';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, onTestFinished, test } from 'vitest';
 import { KvLog } from '../src/kv-log.ts';
@@ -13,23 +14,31 @@ async function forward() {
     { node: 'b', peer: '127.0.0.1:7958', leader: true },
   ];
   const raft = { status: () => ({ term: 1, leader: 'b' }) };
-  const group = {
-    nodeName: 'a',
-    wireName: 'kv',
-    serving: true,
-    consistency: { check: {} },
-    raft,
-    server: { current: raft, isEmpty: true },
-    servers: () => servers,
-    on() {},
-  };
   const line: { handlers: StreamHandlers; sentBytes: number } = { handlers: {}, sentBytes: 0 };
   const dial = (_: string, handlers: StreamHandlers) => {
     line.handlers = handlers;
     return { write: (bytes: Uint8Array) => (line.sentBytes += bytes.length) > 0, end() {}, abort() {} };
   };
-  const log = new KvLog({ group, clock, streams: { dial }, random: systemRandom() } as unknown as Options);
-  onTestFinished(() => log.close());
+  let client: RaftClient | undefined;
+  const server = {
+    current: raft,
+    client: () => client,
+    wrapClientStreams(wrap: (streams: Streams) => Streams) {
+      const ports = { streams: wrap({ dial } as unknown as Streams), clock, random: systemRandom() };
+      client = new RaftClient(ports, { servers: ['127.0.0.1:7958'], group: 'kv', logger: silentLogger });
+    },
+  };
+  const group = {
+    nodeName: 'a',
+    serving: true,
+    consistency: { check: {} },
+    raft,
+    server,
+    servers: () => servers,
+    on() {},
+  };
+  const log = new KvLog({ group, clock } as unknown as Options);
+  onTestFinished(() => client?.close());
   expect(log.reachesLeader(0)).toBe(true);
 
   log.propose(new Uint8Array(700_000), { timeoutMs: 60_000 }).catch(() => {});

@@ -82,7 +82,7 @@ test('an option with a wrong name is refused, because the job would run at anoth
   const jobs = openHost('a');
   const options = { cron: '0 2 * * *', timezone: 'Europe/Berlin' };
   expect(() => jobs.schedule('report', options, () => {})).toThrow(
-    /option timezone .* no such option; use cron, timeZone,/,
+    expect.objectContaining({ code: 'OPTION_UNKNOWN', hint: 'Did you mean timeZone?' }),
   );
   await jobs.close();
 });

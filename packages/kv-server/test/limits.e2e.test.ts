@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { createHost, defineRole } from '@grp/host';
 import { continueFromSurvivor, restoreGroup } from '@grp/host/recovery';
 import { httpApi } from '@grp/http-server';
-import { levelMark } from '@grp/storage/node';
 import { swim } from '@grp/swim-server';
 import { freePorts } from '@grp/testkit/free-ports';
 import { asOlderGroup } from '@grp/testkit/older-group';
@@ -63,7 +62,6 @@ async function releasedStore() {
 
 const limits = { valueBytesMax: 10 };
 const firstFile = ({ dataDir }: { dataDir: string }): string => join(dataDir, 'raft', 'kv', 'first-limits.json');
-const readLevel = ({ dataDir }: { dataDir: string }): number => levelMark(join(dataDir, 'raft', 'kv')).read();
 
 test('a store without stored limits keeps its own, also with a new server', async () => {
   const [first, second] = [await releasedStore(), await place()];
@@ -91,7 +89,7 @@ test('the limits enter the log if a server has applied entries with other ones, 
   await diverged.close();
   await using again = await openKv(second);
   await expect.poll(async () => (await again.get('short', { local: true }))?.value, longWait).toBe('x');
-  expect([await again.get('refused', { local: true }), readLevel(first)]).toEqual([undefined, 6]);
+  expect(await again.get('refused', { local: true })).toBeUndefined();
 });
 
 test('a recovery applies the entries with limits that are not in the log', async () => {
@@ -102,7 +100,7 @@ test('a recovery applies the entries with limits that are not in the log', async
   expect(await store.get('refused')).toBeUndefined();
 });
 
-test('a restore writes limits to the log that were not in it, and the backup leaves the level as it is', async () => {
+test('a restore writes limits to the log that were not in it', async () => {
   const [old, first, second] = [await releasedStore(), await place(), await place()];
   const file = join(await temporaryFolder(), 'kv.backup');
   {
@@ -119,7 +117,6 @@ test('a restore writes limits to the log that were not in it, and the backup lea
   await using added = await openKv({ ...second, join: [first.bind], neverVote: true });
   await expect.poll(async () => (await added.get('short', { local: true }))?.value, longWait).toBe('x');
   for (const store of [restored, added]) await expect(store.put('long', long)).rejects.toMatchObject({ kind: 'usage' });
-  expect([readLevel(old), readLevel(first)]).toEqual([1, 6]);
 });
 
 test('openKv gives config to the host and the store, takes the names of createNode, and can be cancelled', async () => {

@@ -18,7 +18,7 @@ function open(members?: readonly object[]) {
     },
     { id: 'c', node: 'c', peer: '127.0.0.1:7968', http: null, answeredAt: null },
   ];
-  const group = { nodeName: 'a', servers: () => servers, on: () => () => {} };
+  const group = { nodeName: 'a', server: { wrapClientStreams() {} }, servers: () => servers, on: () => () => {} };
   const log = new KvLog({ group, clock, membership: members && { members: () => members } } as unknown as Options);
   return { clock, log, alive: () => log.members().flatMap(({ name, alive }) => (alive ? name : [])) };
 }

@@ -129,7 +129,7 @@ test('allow keeps out other networks, and with sequencer nobody proposes numbers
 
 test('wrong options and codecs are refused with what to change', async () => {
   await expect(open({ order: 'Total' as never })).rejects.toMatchObject({ code: 'ARGUMENT_INVALID' });
-  await expect(open({ member: [] } as never)).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
+  await expect(open({ member: [] } as never)).rejects.toMatchObject({ code: 'OPTION_UNKNOWN' });
   const { member } = await open({ codec: { encode: (value) => value as never, decode: String } });
   expect(() => member.send('text')).toThrow('the result of codec.encode');
 });

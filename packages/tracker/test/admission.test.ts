@@ -413,8 +413,8 @@ test.each([
 
 test.each([true, false])('only an administrator is one again after a restart (with a disk: %s)', async (hasDisk) => {
   const { ann, bob, ask, world, cutPower } = await meet({ hasDisk });
-  await ask(ann, 'admin', { token: adminToken });
-  await ask(bob, 'admin', { token: 'a wrong token' });
+  await ask(ann, 'admin', { group: undefined, token: adminToken });
+  await ask(bob, 'admin', { group: undefined, token: 'a wrong token' });
   await cutPower();
   await world.run(10_000);
   expect(await ask(ann, 'metrics', { group: undefined })).toBe('done');

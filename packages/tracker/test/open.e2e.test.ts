@@ -144,5 +144,5 @@ test('a misspelt option for TLS is refused', async () => {
   const unknown = { code: 'OPTION_UNKNOWN' };
   await expect(connect({ ...client, ssl: {} } as never)).rejects.toMatchObject(unknown);
   await expect(connect({ ...client, tls: { fingerprint: 'AB' } as never })).rejects.toMatchObject(unknown);
-  await expect(serve({ ssl: {} } as never)).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
+  await expect(serve({ ssl: {} } as never)).rejects.toMatchObject(unknown);
 });

@@ -1,4 +1,5 @@
 // A role with which a test acts on the thread of a store.
+import { is } from '@grp/core/edge';
 import { defineRole } from '@grp/host';
 
 export type Deed = { readonly act: 'exit' | 'fail' | 'warn' } | { readonly act: 'log'; readonly done: Int32Array };
@@ -7,6 +8,7 @@ export const probe = defineRole<{ readonly channel: string }>({
   name: 'probe',
   summary: 'Does what a test asks for',
   module: import.meta.url,
+  options: { channel: is.string },
   open({ fail, logger }, { channel }) {
     new BroadcastChannel(channel).addEventListener('message', (event) => {
       const deed = (event as MessageEvent).data as Deed;

@@ -28,6 +28,7 @@ import { shareSignal } from '@grp/core/compat';
 import { detached } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
 import type { WatchedEvents, WatchedRange } from '../backend.ts';
+import { codeOf } from '../client/following.ts';
 import { wentBackError } from '../errors.ts';
 import { DeleteRangeRequest, Event } from '../messages.ts';
 import { jsonOf, parseMessage, signOfLifeMs, streamWatchesMax, type JsonObject, type WatchLine } from './documents.ts';
@@ -175,6 +176,8 @@ export class WatchStreams {
   #queuedBytes = 0;
   /** Until this time, streams are not merged (see `fullMs`). */
   #fullUntil: Millis = -Infinity;
+  /** The size limit for a request. It shrinks whenever a proxy refuses a list of watches as too large. */
+  #requestBytesMax = requestBytesMax;
   #cancelCheck: Cancel | undefined;
 
   constructor(options: WatchStreamsOptions) {
@@ -301,7 +304,8 @@ export class WatchStreams {
       if (signal.aborted) continue;
 
       this.#isRequestInFlight = true;
-      const watches = nextRequest(this.#waiting, clock.now() < this.#fullUntil ? [] : [...this.#streams]);
+      const replaceable = clock.now() < this.#fullUntil ? [] : [...this.#streams];
+      const watches = nextRequest(this.#waiting, replaceable, this.#requestBytesMax);
       if (watches.length > 0) await this.#open(watches, signal);
       this.#isRequestInFlight = false;
       this.#cancelAbort?.();
@@ -330,7 +334,9 @@ export class WatchStreams {
     } catch (cause) {
       opened?.close();
       if (signal.aborted) return;
-      if (cause instanceof GrpError) this.#handleRefusal(requested, cause);
+      if (watches.length > 1 && codeOf(cause) === 'NODE_BODY_TOO_LARGE') {
+        this.#requestBytesMax = watches.reduce((sum, { bytes }) => sum + bytes, 0) / 2;
+      } else if (cause instanceof GrpError) this.#handleRefusal(requested, cause);
       else this.#pauseMs = this.#backoff.next();
     }
   }
@@ -551,12 +557,12 @@ function isWasteful({ wastedBytes, bytes }: Stream): boolean {
  * Chooses the watches for the next request: as many waiting watches as fit, and then the watches of the streams that
  * the new stream should replace, smallest first. Returns an empty list if a request would gain nothing.
  */
-function nextRequest(waiting: ReadonlySet<Watch>, streams: readonly Stream[]): readonly Watch[] {
+function nextRequest(waiting: ReadonlySet<Watch>, streams: readonly Stream[], bytesMax: number): readonly Watch[] {
   const watches: Watch[] = [];
   let bytes = 0;
   // The first addition always fits, so that even an oversized watch gets its request.
   const fits = (count: number, moreBytes: number): boolean =>
-    watches.length === 0 || (watches.length + count <= streamWatchesMax && bytes + moreBytes <= requestBytesMax);
+    watches.length === 0 || (watches.length + count <= streamWatchesMax && bytes + moreBytes <= bytesMax);
   for (const watch of waiting) {
     if (!fits(1, watch.bytes)) return watches;
     watches.push(watch);
