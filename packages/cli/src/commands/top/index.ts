@@ -187,7 +187,7 @@ function sampleWithoutVerdict(nodes: ClusterNodes): TopSample {
       ? { level: 'trouble', loses: 'service', what: 'No node responds' }
       : { level: 'notice', what: 'It is not known whether the cluster works', why: 'no node reports on the others' };
   // No node has collected this sample, so there is no URL. The caller drops `through`.
-  return sampleOf(nodes, '', { findings: [finding], nodes: [] });
+  return sampleOf(nodes, '', { findings: [finding], headlines: [finding], nodes: [] });
 }
 
 /** The status document of a Raft group is named with this prefix and the group's name. */
@@ -386,7 +386,7 @@ function sampleOf(
   url: string,
   summary: Pick<ClusterSummary, 'findings' | 'headlines' | 'nodes'>,
 ): TopSample {
-  const { findings, headlines = findings } = summary;
+  const { findings, headlines } = summary;
   const cutOff = new Set(summary.nodes.filter(({ shownState }) => shownState === 'cut').map(({ name }) => name));
   const self = nodes.find(({ isSelf }) => isSelf);
   const members = new Map(self?.documents['swim.members']?.members.map(({ name, status }) => [name, status]));
