@@ -20,7 +20,7 @@ const { scripts } = JSON.parse(readFileSync(new URL('../package.json', import.me
 /** The static checks that `verify` runs: the scripts in package.json for formatting, linting and types. */
 const checks = Object.keys(scripts).filter((name) => /^(?:format|lint|types)\b/.test(name));
 /** The vitest projects of the two test steps of CI. scripts/test/steps.test.ts expects them on a single line. */
-const projects = { test: ['unit', 'smoke'], 'test:rest': ['slow-unit', 'surface', 'e2e'] };
+const projects = { test: ['unit', 'smoke'], 'test:rest': ['slow-unit', 'e2e'] };
 
 /** The commands of each task, in order. Extra arguments from the command line go to the last command. */
 const tasks = {
@@ -40,6 +40,7 @@ const tasks = {
     ['turbo', 'boundaries'],
     ['turbo', 'run', '--continue', ...checks],
     ['turbo', 'run', 'build'], // Runs after the checks, which would otherwise see its temporary files.
+    ['node', ...fromSources, 'scripts/surface/main.ts', '--check'],
     ['node', ...fromSources, 'scripts/release/package-shape.ts'],
   ],
   pack: [
@@ -47,19 +48,19 @@ const tasks = {
     ['node', ...fromSources, 'scripts/release/pack.ts'],
   ],
   reference: [['node', ...fromSources, 'scripts/reference/main.ts']],
-  surface: [['node', ...fromSources, 'scripts/surface/main.ts']],
+  surface: [
+    ['turbo', 'run', 'build'],
+    ['node', ...fromSources, 'scripts/surface/main.ts'],
+  ],
   proto: [['node', ...fromSources, 'scripts/build/proto.ts']],
   fix: [
     ['oxlint', '--fix'],
     ['oxfmt', '.'],
   ],
 };
-// Each generator reads what the earlier ones write. The chat's reflection schema is built from the output of `proto`,
-// and the reference of routes from the record that `surface` writes.
+// The chat's reflection schema is built from the output of `proto`.
 const chatSchema = ['vitest', 'run', 'packages/chat/test/schema.test.ts', '--update'];
 tasks.generate = [...tasks.proto, chatSchema, ...tasks.surface, ...tasks.reference];
-// Aliases, for people who still use the earlier names of these two tasks.
-Object.assign(tasks, { docs: tasks['build:manual'], site: tasks['build:lab'] });
 
 const [task, ...rest] = process.argv.slice(2);
 if (task === undefined || !Object.hasOwn(tasks, task)) {

@@ -4,7 +4,6 @@
 // loads those classes and the topics of `grp help` from the sources, so the page says the same as `--help`. Most
 // commands have the form `grp NOUN VERB`, and the page has a section for each noun. Hidden and deprecated commands,
 // arguments and flags are left out.
-import { argumentName } from '../../packages/cli/src/frame/values.ts';
 import { readManifest } from '../workspace/packages.ts';
 import { code, linkTo, plain, sentence, table } from './markdown.ts';
 import { constant, root } from './sources.ts';
@@ -100,7 +99,7 @@ function sectionOf(words: readonly string[], command: Command): readonly string[
   const usage = [
     name,
     ...args.map(([key, { required, multiple }]) => {
-      const word = argumentName(key) + (multiple === true ? '…' : '');
+      const word = key.toUpperCase() + (multiple === true ? '…' : '');
       return required === true ? word : `[${word}]`;
     }),
     ...(flags.length === 0 ? [] : ['[FLAGS]']),
@@ -121,7 +120,7 @@ function sectionOf(words: readonly string[], command: Command): readonly string[
       .map(paragraphOf),
     table(
       ['Argument', 'Meaning'],
-      args.map(([key, one]) => [code(argumentName(key)), meaningOf(one)]),
+      args.map(([key, one]) => [code(key.toUpperCase()), meaningOf(one)]),
     ),
     flagTable(flags),
     examples.length === 0 ? '' : `\`\`\`sh\n${fillTemplate(examples.join('\n'))}\n\`\`\``,

@@ -3,8 +3,7 @@
 //
 // An "entry" is a module that users can import, such as `@grp/swim` or `@grp/raft/protocol`. The `@module` comment at
 // its top, the "head comment", links to its most important exports. These "main names" are listed first, under "Start
-// here". Entries fall into three classes, which follow docs/compatibility.md: high-level (stable), low-level (also
-// stable), and internal (only for grp's own packages).
+// here". The low-level entries, which few programs need, come after the others.
 //
 // This file also fills in descriptions where typedoc would show none, and has two of the checks that `npm run
 // lint:docstrings` runs.
@@ -20,11 +19,10 @@ import {
   type ProjectReflection,
   type Reflection,
 } from 'typedoc';
-import { isCovered } from '../surface/surface.ts';
 import { tiers } from './tiers.ts';
 
-/** Matches the entries that `docs/compatibility.md` lists as low-level. */
-const lowLevel = /\/(?:protocol|wire|edge|compat|checkers|conformance|levels|runs|trace)$/;
+/** Matches the low-level entries. */
+const lowLevel = /\/(?:protocol|wire|checkers|conformance|runs|trace)$/;
 
 /** Default descriptions for options that mean the same in every package, so that these need no doc comment. */
 const commonOptions: ReadonlyMap<string, string> = new Map([
@@ -37,18 +35,18 @@ const commonOptions: ReadonlyMap<string, string> = new Map([
   ['timeoutMs', 'How long the call may wait, in milliseconds.'],
 ]);
 
-const isHighLevel = (entry: string): boolean => !lowLevel.test(entry) && isCovered(entry);
+const isHighLevel = (entry: string): boolean => !lowLevel.test(entry);
 const folderOf = (entry: string): string => entry.split('/')[1] ?? '';
 const text = (words: string): CommentDisplayPart[] => [{ kind: 'text', text: words }];
 
 /**
- * Sorts entries by class (high-level, low-level, internal), and then by the package order in tiers.ts. The order
+ * Sorts entries with the low-level entries last, and then by the package order in tiers.ts. The order
  * matters because typedoc documents a name under the first entry that exports it.
  */
 export function compareEntries(one: string, other: string): number {
   const folders = tiers.flatMap((tier) => tier.folders);
   const rank = (entry: string): number =>
-    (isHighLevel(entry) ? 0 : lowLevel.test(entry) ? 1 : 2) * folders.length + folders.indexOf(folderOf(entry));
+    (isHighLevel(entry) ? 0 : 1) * folders.length + folders.indexOf(folderOf(entry));
   return rank(one) - rank(other) || one.localeCompare(other);
 }
 
@@ -64,28 +62,22 @@ function mainNames({ comment, children = [] }: DeclarationReflection): readonly 
  */
 export function unexplainedEntries({ children = [] }: ProjectReflection): readonly string[] {
   return children
-    .filter((entry) =>
-      isHighLevel(entry.name) ? mainNames(entry).length === 0 : !entry.comment && isCovered(entry.name),
-    )
-    .map(({ name }) => `${name} needs a head comment with @module; a stable entry links to its main names there`);
+    .filter((entry) => (isHighLevel(entry.name) ? mainNames(entry).length === 0 : !entry.comment))
+    .map(({ name }) => `${name} needs a head comment with @module; a high-level entry links to its main names there`);
 }
 
 /**
  * Returns a message for each field of an `…Options` type that the reference would show without a description. Only
  * high-level entries are checked.
- * @param isLeftOut whether the entry's export of this name is deprecated, so that the reference omits it
  */
-export function undescribedOptions(
-  { children = [] }: ProjectReflection,
-  isLeftOut: (entry: string, name: string) => boolean,
-): readonly string[] {
+export function undescribedOptions({ children = [] }: ProjectReflection): readonly string[] {
   const hasComment = (option: DeclarationReflection): boolean =>
     option.hasComment() || (borrowedSummary(option) ?? optionSummary(option)) !== undefined;
   return children
     .filter(({ name }) => isHighLevel(name))
     .flatMap(({ name: entry, children: exported = [] }) =>
       exported
-        .filter((type) => type.name.endsWith('Options') && !type.isDeprecated() && !isLeftOut(entry, type.name))
+        .filter((type) => type.name.endsWith('Options'))
         .flatMap(({ name: type, children: options = [] }) =>
           options.filter((one) => !hasComment(one)).map(({ name }) => `${entry}: ${type}.${name} has no docstring`),
         ),
@@ -105,12 +97,10 @@ export function guideReaders(project: ProjectReflection): void {
       entryGroup(title, (name) => isHighLevel(name) && folders.includes(folderOf(name))),
     ),
     entryGroup('Low-level entries', (name) => lowLevel.test(name)),
-    entryGroup('Internal entries', (name) => !isCovered(name)),
   ];
   project.comment = new Comment(
     text(
-      'Each entry begins with the names that most programs need. The parts get installed with the packages above them. ' +
-        'A release can change internal entries. Deprecated names are left out: your editor names their successors.',
+      'Each entry begins with the names that most programs need. The parts get installed with the packages above them.',
     ),
   );
   for (const entry of entries) {
@@ -138,7 +128,7 @@ function putMainNamesFirst(entry: DeclarationReflection): void {
 }
 
 /**
- * Turns mentions of other entries in the head comment into links, and adds a note to internal and low-level entries.
+ * Turns mentions of other entries in the head comment into links, and adds a note to low-level entries.
  */
 function describeEntry(entry: DeclarationReflection, entries: readonly DeclarationReflection[]): void {
   entry.comment ??= new Comment();
@@ -147,7 +137,6 @@ function describeEntry(entry: DeclarationReflection, entries: readonly Declarati
     const target = entries.find(({ name }) => part.text === `\`${name}\``);
     return target === undefined ? part : { kind: 'inline-tag', tag: '@linkcode', text: target.name, target };
   });
-  if (!isCovered(entry.name)) comment.summary.push(...text("Only grp's own packages may use this entry."));
   if (lowLevel.test(entry.name)) {
     comment.summary.push(...text('\n\nThis entry is low-level: most programs do not need it.'));
   }

@@ -2,34 +2,25 @@
 // import, such as `@grp/raft/protocol`.
 //
 // main.ts calls one of two functions. `checkApi` fails if an export has no doc comment, or if a doc comment has a
-// defect such as a broken link. `writeApi` renders the reference as HTML, without deprecated names, and in the
+// defect such as a broken link. `writeApi` renders the reference as HTML, in the
 // arrangement that api-guide.ts gives it.
-import { readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
 import {
   Application,
-  Converter,
   JSX,
   Renderer,
   ReflectionType,
   TSConfigReader,
-  TypeScript as ts,
   type DeclarationReflection,
   type ProjectReflection,
   OptionDefaults,
 } from 'typedoc';
-import { entryFiles, publicPackages } from '../workspace/packages.ts';
+import { publicEntries } from '../workspace/entries.ts';
 import { compareEntries, guideReaders, undescribedOptions, unexplainedEntries } from './api-guide.ts';
 import type { ApiName } from './browser/searched.ts';
 
 /** Maps the source file of each entry point to the name that users import, in the order of the reference. */
 function entryPoints(): ReadonlyMap<string, string> {
-  const entries = publicPackages('.').flatMap(({ folder, manifest }) =>
-    Array.from(
-      entryFiles(manifest),
-      ([path, files]) => [join(folder, files['@grp/source']), manifest.name + path.slice(1)] as const,
-    ),
-  );
+  const entries = publicEntries('.').map(({ source, name }) => [source, name] as const);
   return new Map(entries.toSorted(([, one], [, other]) => compareEntries(one, other)));
 }
 
@@ -98,65 +89,16 @@ export async function checkApi(): Promise<void> {
   const app = await createTypedoc();
   const project = await convert(app);
   app.validate(project);
-  for (const problem of [
-    ...undocumented(project),
-    ...unexplainedEntries(project),
-    ...undescribedOptions(project, isDeprecatedIn),
-  ]) {
+  for (const problem of [...undocumented(project), ...unexplainedEntries(project), ...undescribedOptions(project)]) {
     app.logger.error(problem);
   }
   if (app.logger.hasErrors() || app.logger.hasWarnings()) throw new Error('The docstrings have the problems above.');
 }
 
-/**
- * Matches a doc comment with a deprecation tag, together with the export that follows it. That is either one name
- * inside `export { … }`, or a whole `export { … }` statement.
- */
-const deprecatedExport =
-  /\/\*\*(?:(?!\*\/)[^])*@deprecated(?:(?!\*\/)[^])*\*\/\s*(?:(?:type )?\w+(?: as \w+)?,|export (?:type )?\{[^}]*\}(?: from '[^']+')?;)/g;
-
-/** Whether an entry exports `name` as deprecated, in its source file or in the `deprecated.ts` that it re-exports. */
-function isDeprecatedIn(entry: string, name: string): boolean {
-  const [source = ''] = [...entryPoints()].find(([, one]) => one === entry) ?? [];
-  // A `nodejs/main.ts` re-exports all of the package's `index.ts`, so the deprecated exports are in that file.
-  const file = source.replace(join('nodejs', 'main.ts'), 'index.ts');
-  const text = readFileSync(file, 'utf8');
-  const deprecatedText = text.includes("from './deprecated.ts'")
-    ? readFileSync(join(dirname(file), 'deprecated.ts'), 'utf8')
-    : '';
-  const lists = `${text}${deprecatedText}`.match(deprecatedExport) ?? [];
-  return lists.some((list) => list.slice(list.indexOf('*/')).split(/\W+/).includes(name));
-}
-
-/**
- * Like `convert`, but leaves out everything that is deprecated.
- *
- * A deprecated declaration is removed from typedoc's model. A deprecated re-export has to be removed from the source
- * text before typedoc reads it. typedoc documents a name under the first entry that exports it, so a name that has
- * moved could otherwise be documented under its old entry.
- */
-async function convertCurrent(app: Application): Promise<ProjectReflection> {
-  app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
-    for (const one of Object.values(project.reflections).filter((each) => each.isDeprecated())) {
-      project.removeReflection(one);
-    }
-  });
-  const read = ts.sys.readFile.bind(ts.sys);
-  ts.sys.readFile = (path) =>
-    /\/src\/(?:.*\/)?(?:index|protocol|deprecated)\.ts$/.test(path)
-      ? read(path)?.replaceAll(deprecatedExport, '')
-      : read(path);
-  try {
-    return await convert(app);
-  } finally {
-    ts.sys.readFile = read;
-  }
-}
-
 /** Writes the API reference to `folder`. Returns the documented names with their URLs, for the site's search. */
 export async function writeApi(folder: string): Promise<readonly ApiName[]> {
   const app = await createTypedoc();
-  const project = await convertCurrent(app);
+  const project = await convert(app);
   guideReaders(project);
   app.renderer.hooks.on('sidebar.begin', (context) =>
     JSX.createElement(

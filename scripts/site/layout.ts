@@ -1,7 +1,6 @@
 // The HTML around each page of the manual: the header, the sidebar, the outline of the page, the links to the previous
 // and next page, and the search dialog. manual.ts uses `layout` as Eleventy's page template. browser/site.ts makes the
 // controls work, and finds them by the ids that they get here.
-import { forwarding } from './moved.ts';
 import { escaped, isInSidebar, relativeUrl, startSource, urlOf, type Page } from './pages.ts';
 
 /** The page that `layout` wraps. */
@@ -42,7 +41,6 @@ export function layout({ source, title, content }: Frame, pages: readonly Page[]
 <link rel="stylesheet" href="${to('assets/site.css')}">
 ${source === startSource ? '<link rel="stylesheet" href="assets/start.css">' : ''}
 <script src="${to('assets/site.js')}"></script>
-${forwarding(source)}
 </head>
 <body>
 <a class="skip" href="#content">Skip to the content</a>

@@ -14,7 +14,6 @@ import { constant } from '../reference/sources.ts';
 import type { ApiName, Searched } from './browser/searched.ts';
 import { layout, type Frame } from './layout.ts';
 import { amendMarkdown } from './markdown.ts';
-import { forwarding, movedPages } from './moved.ts';
 import { isFolder, isImage, readPages, root, resolveTarget, urlOf, type Page } from './pages.ts';
 import { searchedPages } from './sections.ts';
 import { startPage } from './start.ts';
@@ -55,10 +54,6 @@ export async function writeManual(folder: string, names: readonly ApiName[] = []
   const [input, output] = [relative('.', join(import.meta.dirname, 'browser')), relative('.', folder)];
   await new Eleventy(input, output, { quietMode: true, configPath: false, config }).write();
 
-  for (const page of movedPages) {
-    mkdirSync(dirname(join(folder, urlOf(page))), { recursive: true });
-    writeFileSync(join(folder, urlOf(page)), `<!doctype html>\n<title>Moved</title>\n${forwarding(page)}\n`);
-  }
   for (const image of linked.filter(isImage)) cpSync(join(root, image), join(folder, urlOf(image)));
   const searched = searchedPages(pages, ({ source }) => contents.get(source) ?? '');
   await writeAssets(join(folder, 'assets'), { pages: searched, names });

@@ -1,40 +1,93 @@
-// Adds the public surface of a checkout (see surface.ts) to record.txt. A test fails if anything in the record
-// disappears. This script never removes a line, so run it only when new names are final.
+// Writes an API report for each public entry to `reports`, with API Extractor, from the built declarations. A report has
+// the signatures of all names of its entry, so a change of the public interface shows in the diff of a commit.
 //
-//   npm run surface [-- --release] [CHECKOUT]
+//   npm run surface [-- --check]
 //
-// With --release, it also saves the type declarations of the checkout in released/COMMIT.br, so that later versions can
-// be compared with them (see types.ts).
-import { execFileSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+// With --check, it changes nothing, and fails if a report is out of date. `npm run verify` runs it in this way.
+import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { replacementsIn } from './deprecations.ts';
-import { isPromised, surfaceOf } from './surface.ts';
-import { packTypes, readTypes } from './types.ts';
+import { CompilerState, Extractor, ExtractorConfig, ExtractorLogLevel } from '@microsoft/api-extractor';
+import { publicEntries, type PublicEntry } from '../workspace/entries.ts';
 
-const { values, positionals } = parseArgs({ allowPositionals: true, options: { release: { type: 'boolean' } } });
-const checkout = resolve(positionals[0] ?? '.');
-const record = resolve(import.meta.dirname, 'record.txt');
-const known = readFileSync(record, 'utf8').trimEnd().split('\n');
-const offered = await surfaceOf(checkout);
-const replacements = new Set(replacementsIn(checkout).map(({ entry, name }) => `${entry} ${name}`));
-const lines = [
-  ...new Set([...known, ...offered.filter((entry) => isPromised(entry) || isReplacement(entry))]),
-].toSorted();
-writeFileSync(record, `${lines.join('\n')}\n`);
-process.stdout.write(`${lines.length} entries, ${lines.length - known.length} of them new\n`);
+const root = resolve(import.meta.dirname, '../..');
+const reports = join(import.meta.dirname, 'reports');
+const { values } = parseArgs({ options: { check: { type: 'boolean' } } });
 
-if (values.release === true) {
-  const commit = execFileSync('git', ['rev-parse', '--short=7', 'HEAD'], { cwd: checkout, encoding: 'utf8' }).trim();
-  writeFileSync(join(import.meta.dirname, 'released', `${commit}.br`), packTypes(await readTypes(checkout)));
+/** Returns the file name of an entry's report, such as `raft.protocol.api.md`. */
+function reportName({ name }: PublicEntry): string {
+  return `${name.replace('@grp/', '').replaceAll('/', '.')}.api.md`;
 }
 
-/**
- * Whether a line is an export that a deprecation note recommends. Such an export is recorded even if its entry is
- * internal, so that a program that follows the note keeps its compatibility guarantee.
- */
-function isReplacement(line: string): boolean {
-  const [kind, entry, , name] = line.split(' ');
-  return kind === 'export' && replacements.has(`${entry} ${name}`);
+function configFor(entry: PublicEntry, folder: string): ExtractorConfig {
+  const silent = { default: { logLevel: ExtractorLogLevel.None, addToApiReportFile: false } };
+  const compilerOptions = { module: 'nodenext', target: 'esnext', strict: true, skipLibCheck: true, types: ['node'] };
+  return ExtractorConfig.prepare({
+    packageJsonFullPath: join(entry.folder, 'package.json'),
+    configObjectFullPath: undefined,
+    configObject: {
+      projectFolder: root,
+      mainEntryPointFilePath: entry.types,
+      newlineKind: 'lf',
+      compiler: { overrideTsconfig: { compilerOptions, files: [entry.types] } },
+      // A signature can use a type that no entry exports. A change of that type still concerns users.
+      apiReport: {
+        enabled: true,
+        includeForgottenExports: true,
+        reportFileName: reportName(entry),
+        reportFolder: folder,
+        reportTempFolder: folder,
+      },
+      // tsc and `lint:docstrings` already report mistakes in the declarations and their comments.
+      messages: { compilerMessageReporting: silent, extractorMessageReporting: silent, tsdocMessageReporting: silent },
+    },
+  });
+}
+
+/** Returns today's reports by their file names. */
+function extractReports(): ReadonlyMap<string, string> {
+  const folder = mkdtempSync(join(tmpdir(), 'grp-api-'));
+  try {
+    const entries = publicEntries(root);
+    const configs = entries.map((entry) => configFor(entry, folder));
+    // All entries share one compiler, because starting it takes longer than writing a report.
+    const compilerState = CompilerState.create(configs[0] as ExtractorConfig, {
+      additionalEntryPoints: entries.map(({ types }) => types),
+    });
+    for (const config of configs) {
+      Extractor.invoke(config, {
+        compilerState,
+        localBuild: true,
+        messageCallback: (one) => void (one.handled = true),
+      });
+    }
+    return readReports(folder);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+/** Reads the reports in a directory, without the comment lines that say whether a name is documented or exported. */
+function readReports(folder: string): ReadonlyMap<string, string> {
+  const read = (name: string): string => readFileSync(join(folder, name), 'utf8').replaceAll(/^ *\/\/.*\n/gm, '');
+  return new Map(globSync('*.api.md', { cwd: folder }).map((name) => [name, read(name)]));
+}
+
+const committed = readReports(reports);
+const current = extractReports();
+const stale = [...new Set([...committed.keys(), ...current.keys()])].filter(
+  (name) => committed.get(name) !== current.get(name),
+);
+if (values.check !== true) {
+  for (const name of stale) {
+    const report = current.get(name);
+    if (report === undefined) rmSync(join(reports, name));
+    else writeFileSync(join(reports, name), report);
+  }
+} else if (stale.length > 0) {
+  process.stderr.write(
+    `These API reports are out of date: ${stale.join(', ')}\nRun \`npm run surface\`, and read the diff.\n`,
+  );
+  process.exitCode = 1;
 }

@@ -5,8 +5,8 @@ import { join, resolve } from 'node:path';
 import { TypeScript as ts } from 'typedoc';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
-import { exportedNames } from '../surface/surface.ts';
-import { entryFiles, readManifest } from '../workspace/packages.ts';
+import { readNames } from '../workspace/entries.ts';
+import { entryFiles, publicPackages } from '../workspace/packages.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 
@@ -62,14 +62,24 @@ const examples = globSync('packages/*/src/**/*.ts', { cwd: root }).flatMap((file
   }));
 });
 
+/** The source of each entry, including the internal ones. */
+const sources = new Map(
+  publicPackages(root).flatMap(({ folder, manifest }) =>
+    Array.from(
+      entryFiles(manifest),
+      ([path, files]) => [manifest.name + path.slice(1), join(folder, files['@grp/source'])] as const,
+    ),
+  ),
+);
+
 /** An example as a module. A name comes from its own package if that has it. */
-function moduleOf({ file, code }: Example, exported: readonly (readonly string[])[]): string {
+function moduleOf({ file, code }: Example, exported: readonly { entry: string; name: string | undefined }[]): string {
   const own = `@grp/${file.split('/')[1]}`;
   // In a list of roles, `kv` is the function of its package, and not a store.
   const isRole = (name: string): boolean => new RegExp(`roles: \\[[^\\]]*\\b${name}\\(`).test(code);
   const declare = (name: string): string => {
     if (Object.hasOwn(given, name) && !isRole(name)) return `declare let ${name}: ${given[name]};`;
-    const entries = exported.filter((one) => one[3] === name).map(([, entry = '']) => entry);
+    const entries = exported.filter((one) => one.name === name).map(({ entry }) => entry);
     const entry = entries.find((one) => `${one}/`.startsWith(`${own}/`)) ?? entries[0];
     return entry === undefined ? '' : `import { ${name} } from '${entry}';`;
   };
@@ -78,18 +88,10 @@ function moduleOf({ file, code }: Example, exported: readonly (readonly string[]
 
 function compilerOptions(): ts.CompilerOptions {
   const settings = ts.readConfigFile(join(root, 'tsconfig.base.json'), (file) => readFileSync(file, 'utf8'));
-  const paths = globSync('packages/*/package.json', { cwd: root }).flatMap((file) => {
-    const folder = join(root, file, '..');
-    const manifest = readManifest(folder);
-    return Array.from(
-      entryFiles(manifest),
-      ([path, files]) => [manifest.name + path.slice(1), [join(folder, files['@grp/source'])]] as const,
-    );
-  });
   return {
     ...ts.convertCompilerOptionsFromJson((settings.config as { compilerOptions: object }).compilerOptions, root)
       .options,
-    paths: Object.fromEntries(paths.map(([entry, [source]]) => [entry, [source]])),
+    paths: Object.fromEntries(Array.from(sources, ([entry, source]) => [entry, [source]])),
     typeRoots: [join(root, 'node_modules/@types')],
     noUnusedLocals: false,
     verbatimModuleSyntax: false,
@@ -104,7 +106,9 @@ test('an example begins below its tag, so that it is not wrapped like prose', ()
 test.runIf(isLong)(
   'every example compiles',
   () => {
-    const exported = exportedNames(root).map((line) => line.split(' '));
+    const exported = [...sources].flatMap(([entry, source]) =>
+      readNames(source).map((one) => ({ entry, name: one.split(' ')[1] })),
+    );
     const modules = new Map(examples.map((one, index) => [join(root, `${one.file}.example-${index}.ts`), one]));
     const options = compilerOptions();
     const host = ts.createCompilerHost(options);

@@ -82,11 +82,6 @@ describe('a function of the program has the async context of its registration, o
       changed();
       break;
     }
-    await kv.once(
-      fresh(),
-      { every: 60 },
-      spy('the function of once', async () => {}),
-    );
     // `close`, which another request calls, ends these.
     (await kv.lock(fresh())).signal.addEventListener('abort', spy('a listener of a lock'));
     (await kv.lease({ ttlMs: 60_000 })).signal.addEventListener('abort', spy('a listener of a lease'));

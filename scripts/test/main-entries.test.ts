@@ -4,30 +4,24 @@ import { basename, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { readPrograms } from '../release/readme-programs.ts';
 import { seven } from '../site/tiers.ts';
-import { readNames } from '../surface/surface.ts';
-import { entryFiles, publicPackages, readManifest } from '../workspace/packages.ts';
+import { publicEntries } from '../workspace/entries.ts';
+import { publicPackages, readManifest } from '../workspace/packages.ts';
 
 const root = join(import.meta.dirname, '../..');
-const withPortable = publicPackages(root)
-  .filter(({ manifest }) => entryFiles(manifest).has('./portable'))
+const withOpener = publicPackages(root)
+  .filter(({ manifest }) => 'node' in (manifest.exports?.['.'] as object))
   .map(({ folder }) => basename(folder));
 
-test('each of the seven packages that runs in a browser has a portable entry', () => {
-  expect(withPortable).toEqual(seven.folders.filter((name) => name !== 'transport-udp').toSorted());
+test('each of the seven packages that runs in a browser has a main entry without its opener', () => {
+  expect(withOpener).toEqual(expect.arrayContaining(seven.folders.filter((name) => name !== 'transport-udp')));
 });
 
-test.each(withPortable)('a browser lacks only those names of %s that /node has', (name) => {
-  const folder = join(root, 'packages', name);
-  const namesOf = (path: string): readonly string[] =>
-    readNames(join(folder, entryFiles(readManifest(folder)).get(path)?.['@grp/source'] ?? ''));
-  const portable = namesOf('./portable');
-  const added = namesOf('.').filter((one) => !portable.includes(one));
-
-  expect(added).not.toEqual([]);
-  expect(namesOf('./node')).toEqual(expect.arrayContaining(added));
+test('a public entry lists its names, so that none becomes public by accident', () => {
+  const takesAll = /^export \* from (?!'..\/index.ts')/m;
+  expect(publicEntries(root).filter(({ source }) => takesAll.test(readFileSync(source, 'utf8')))).toEqual([]);
 });
 
-test.each(withPortable)('an install from a git URL gives grp/%s its opener only in Node.js', (name) => {
+test.each(withOpener)('an install from a git URL gives grp/%s its opener only in Node.js', (name) => {
   expect(Object.entries(readManifest(root).exports?.[`./${name}`] ?? {})).toEqual([
     ['types', `./dist/${name}.d.ts`],
     ['node', `./dist/${name}.js`],

@@ -3,8 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { publicPackages, readManifest } from '../workspace/packages.ts';
-import { movedTo } from '../site/moved.ts';
-import { fragmentsIn, readPages } from '../site/pages.ts';
+import { readPages } from '../site/pages.ts';
 import { seven, tiers, withPlaceInGrp } from '../site/tiers.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -70,18 +69,6 @@ test('only the pages for upgrades and formats speak of earlier releases', () => 
     'docs/details/upgrading.md',
     'docs/formats.md',
   ]);
-});
-
-test('each link of a released README leads to a section of the site', () => {
-  const dead = read('scripts/test/support/released-links.txt')
-    .trim()
-    .split('\n')
-    .filter((link) => {
-      const [page = '', fragment] = movedTo(link).split('#');
-      const fragments = fragmentsIn(read(page));
-      return fragment !== undefined && !fragments.includes(fragment);
-    });
-  expect(dead).toEqual([]);
 });
 
 test('each published package is one of the seven, built on them, or a part', () => {

@@ -7,6 +7,7 @@ export const counter = defineRole({
   name: 'counter',
   summary: 'A replicated counter',
   replicated: true,
+  options: { limit: { wanted: 'a number', holds: (value) => typeof value === 'number' } },
   open(context, { limit = 100 }: { readonly limit?: number }) {
     const state = context.replicate({
       initial: { count: 0 },

@@ -9,7 +9,7 @@ import { levelMark } from '@grp/storage/node';
  */
 export function asOlderGroup(dataDir: string, group: string): void {
   const folder = join(dataDir, 'raft', group);
-  levelMark(folder).remove();
+  levelMark(folder).write(1);
 
   // The file has a line of JSON and a line with its checksum. Remove `firstLevel`, which those releases did not write.
   const file = join(folder, 'group.json');

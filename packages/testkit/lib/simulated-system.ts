@@ -92,7 +92,6 @@ export function simulatedSystem({ disk, random }: { disk: Disk; random: Random }
       return {
         read: () => marks.get(log) ?? 1,
         write: (level) => void marks.set(log, level),
-        remove: () => void marks.delete(log),
       };
     },
     exists: async (path) => (await namesAt(path)).length > 0,

@@ -15,7 +15,6 @@ import {
   type OpenedNetwork,
   type openUdp,
 } from '../../../packages/transport-udp/src/index.ts';
-import { helloOf } from '../../../packages/transport-udp/src/internal.ts';
 import {
   drained,
   groupSubject,
@@ -85,12 +84,11 @@ export function sealedBy<Handle>(addressOf: (handle: Handle) => string): Effect<
   };
 }
 
-/** The hello of a release without TLS gets a response only by default. */
-export function oldHandshake<Handle>(addressOf: (handle: Handle) => string, more = {}): Effect<Handle> {
+/** The option has one value, which is also the default. */
+export function oldHandshake<Handle>(more = {}): Effect<Handle> {
   return async ({ open }) => {
-    const hello = helloOf(keys[0] as Uint8Array, 'dialer', new Uint8Array(16));
-    expect(await poke(addressOf(await open({ ...more, keys, oldHandshake: 'refuse' })), hello)).toBe(false);
-    expect(await poke(addressOf(await open({ ...more, keys })), hello)).toBe(true);
+    await open({ ...more, keys, oldHandshake: 'refuse' });
+    await expect(open({ ...more, keys, oldHandshake: 'accept' })).rejects.toThrow('oldHandshake must be "refuse"');
   };
 }
 

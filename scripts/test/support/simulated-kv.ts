@@ -11,7 +11,8 @@ import {
   type KvConfig,
   type KvTransport,
 } from '../../../packages/kv/src/index.ts';
-import { createRaft, type Raft } from '../../../packages/raft/src/index.ts';
+import type { Raft } from '../../../packages/raft/src/index.ts';
+import { createManagedRaft } from '../../../packages/raft/src/server/node.ts';
 import { RaftNetwork } from '../../../packages/raft/src/network/network.ts';
 import { Budget } from '../../../packages/raft/src/protocol.ts';
 import { createWorld, type Host, type World } from '../../../packages/sim/src/index.ts';
@@ -31,8 +32,8 @@ interface Server {
 interface StoreOptions {
   readonly seed: number;
   readonly limits: Partial<KvConfig>;
-  /** Clients send no positions, as those of 0.7.0. */
-  readonly hasReleasedClients?: boolean;
+  /** Clients send no positions, as a custom `transport` may. */
+  readonly sendsNoPositions?: boolean;
   /** Called when a server has started, with the store as a program in its process uses it. */
   readonly onStart?: (kv: Kv, host: Host) => void;
 }
@@ -66,7 +67,7 @@ export class SimulatedKv {
       post: (server, path, body, { signal, position }) =>
         this.#exchange(host, { server, path, signal }, (service) => {
           const request = { name: path.slice('/v1/kv/'.length), body: { ...body } };
-          const named = this.#options.hasReleasedClients === true ? undefined : position;
+          const named = this.#options.sendsNoPositions === true ? undefined : position;
           return answerKvRequest(service, request, { position: named, timeoutMs: 8_000 });
         }),
       get: (server, path, { signal }) =>
@@ -122,11 +123,12 @@ export class SimulatedKv {
 
     const addresses = Object.fromEntries(names.map((name) => [name, this.world.address(name, port)]));
     const network = new RaftNetwork({ streams: host.streams(port), clock, logger: silentLogger });
-    const ownBytes = (): number => 2 ** 30;
+    const ownBytes = () => ({ heapBytes: 2 ** 30, memoryBytes: 2 ** 30 });
     const budget = new Budget({ group: 'raft', name: id, clock, logger: silentLogger, ownBytes }, machine.sized);
-    const raft = createRaft(
+    const raft = createManagedRaft(
       { log: await openLog({ disk, clock, config: smallLog, exclusive: false }), network, clock, random },
-      { id, stateMachine: machine, budget, config: raftConfig, clients: true, bootstrap: { voters: names, addresses } },
+      { id, stateMachine: machine, config: raftConfig, clients: true, bootstrap: { voters: names, addresses } },
+      { budget },
     );
     const group = {
       nodeName: id,
@@ -189,11 +191,11 @@ export function violationsOf({ effects }: SimulatedKv, { acknowledged, failed }:
 }
 
 /** Clients and programs on the servers write under random faults. Two of three seeds remember only a few request ids. */
-export async function chaosRun(seed: number, hasReleasedClients = false) {
+export async function chaosRun(seed: number, sendsNoPositions = false) {
   const limits = [{}, { requestsMax: 16 }, { requestBytesMax: 1_024, requestsMax: 64 }][seed % 3] ?? {};
   const writers = new Writers();
   const onStart = (kv: Kv, host: Host): void => void writers.run(kv, host, 80);
-  const store = new SimulatedKv({ seed, limits, hasReleasedClients, onStart });
+  const store = new SimulatedKv({ seed, limits, sendsNoPositions, onStart });
   const { world } = store;
   for (const [name, pauseMs] of Object.entries({ busy: 10, other: 30, rare: 1_200 })) {
     const { kv, host } = store.connect(name);

@@ -20,7 +20,7 @@ import {
   type Running,
   type Watch,
 } from './calls.ts';
-import { hasParts, nothing, Scene, wait, type Args, type Subject } from './subject.ts';
+import { hasParts, nothing, Scene, type Args, type Subject } from './subject.ts';
 
 /** One call of a function or method, ready to be made. */
 interface Trial {
@@ -134,8 +134,7 @@ function methodSite(subject: Subject, method: string, shared: { running: Running
       let result: unknown;
       let hasEnded = false;
       const args = await methodArgs(subject, method, running);
-      // An older form of a call may take a signal after the place of the options.
-      if ((handle[method]?.length ?? 0) > args.length + Number(args.at(-1) === wait)) {
+      if ((handle[method]?.length ?? 0) > args.length) {
         throw new Error('The table leaves out an argument.');
       }
       return {
@@ -249,21 +248,20 @@ class Sweeper {
   }
 
   /**
-   * @param isWrong no place may take this value in silence; other values may be accepted if everything still works
+   * @param isWrong no place may take this value; other values may be accepted if everything still works
    * @returns the text of the refusal
    */
   async #value(site: Site, path: Path, label: string, value: unknown, isWrong: boolean): Promise<string> {
     const place = placeOf(site, path);
     if (this.#subject.skipped?.[`${place} ${label}`] !== undefined) return '';
     const trial = await site.prepare();
-    const warningCount = this.#watch.warnings.length;
     let outcome = await outcomeOf(() => trial.call(replaced(trial.args, path, value)));
     if ('value' in outcome) {
       const after = await outcomeOf(() => trial.works());
       // A program starts some handles with a second call, which may be the one that refuses.
       if ('error' in after && site.method === '' && after.error instanceof GrpError) outcome = after;
       else if ('error' in after) this.#note(place, `${label} breaks it: ${textOf(after.error)}`);
-      else if (isWrong && this.#watch.warnings.length === warningCount) this.#lax(place, `takes ${label}`);
+      else if (isWrong) this.#lax(place, `takes ${label}`);
     }
     // The system has the last word on the length of a path.
     if (

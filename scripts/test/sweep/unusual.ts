@@ -1,20 +1,15 @@
 // Derives unusual but correct calls from a valid one.
 import { createContext, runInContext } from 'node:vm';
 import { outcomeOf, textOf } from './calls.ts';
-import { hasParts, wait, type Args, type Subject } from './subject.ts';
+import { hasParts, type Args, type Subject } from './subject.ts';
 import { visitSites, type Site } from './sweep.ts';
 
 const isOptions = (value: unknown): value is Record<string, unknown> => hasParts(value) && !Array.isArray(value);
 
-/** The one object of settings of a program: an instance with getters, and with fields for other purposes. */
+/** The options as an instance of a class with getters. */
 function asSettings(options: Record<string, unknown>): object {
-  class Settings {
-    readonly apiKey = 'for the mail service';
-    readonly mailHost = 'mail.example';
-    get database(): never {
-      throw new Error('DATABASE_URL is not set');
-    }
-  }
+  // oxlint-disable-next-line typescript/no-extraneous-class -- its getters are added below
+  class Settings {}
   for (const [name, value] of Object.entries(options)) {
     Object.defineProperty(Settings.prototype, name, { get: () => value });
   }
@@ -32,54 +27,32 @@ function asForeign(value: unknown): unknown {
 }
 
 /** Each returns the arguments of a valid call in another form. */
-const forms: Readonly<Record<string, (args: Args, site: Site) => Args>> = {
+const forms: Readonly<Record<string, (args: Args) => Args>> = {
   settings: (args) => args.map((one) => (isOptions(one) ? asSettings(one) : one)),
-  spread: (args) => args.map((one) => (isOptions(one) ? { ...one, apiKey: 'for the mail service' } : one)),
   foreign: (args) => args.map(asForeign),
-  // As in `.catch(swim.leave)`.
-  error(args, { method }) {
-    const last = args.at(-1);
-    const hasNoOptions = method !== '' && (last === wait || (isOptions(last) && Object.keys(last).length === 0));
-    return hasNoOptions ? [...args.slice(0, -1), new Error('Another call has failed.')] : args;
-  },
 };
 
-/** A table may wait for an event that a release does not have. */
-const releaseLimitsMs = { call: 2_000, subject: 8_000 };
-
-/** A call, such as `put settings`, with its error. Undefined: it works. */
-export type Results = ReadonlyMap<string, string | undefined>;
-
-/**
- * Makes each call of the subject in each form.
- * @param isRelease the tables may not fit the code. So only the call itself counts, and only if the valid one works.
- */
-export async function callUnusually(subject: Subject, isRelease: boolean): Promise<Results> {
-  const results = new Map<string, string | undefined>();
-  const attempt = async (site: Site, change: (args: Args) => Args): Promise<string | undefined> => {
-    const outcome = await outcomeOf(
-      async () => {
-        const trial = await site.prepare();
-        try {
-          await trial.call(change(trial.args));
-          if (!isRelease) await trial.works();
-        } finally {
-          await trial.end();
-        }
-      },
-      isRelease ? releaseLimitsMs.call : undefined,
-    );
-    return 'error' in outcome ? textOf(outcome.error) : undefined;
-  };
-  const visiting = visitSites(subject, async (site) => {
-    let valid: Args = [];
-    if ((await attempt(site, (args) => (valid = args))) !== undefined && isRelease) return;
-    for (const [name, form] of Object.entries(forms)) {
-      if (form(valid, site).some((one, at) => one !== valid[at])) {
-        results.set(`${site.method} ${name}`.trim(), await attempt(site, (args) => form(args, site)));
+/** Makes each call of the subject in each form. Returns a line for each call that fails, such as `put settings: …`. */
+export async function callUnusually(subject: Subject): Promise<readonly string[]> {
+  const failures: string[] = [];
+  const attempt = async (site: Site, form: string, change: (args: Args) => Args): Promise<void> => {
+    const outcome = await outcomeOf(async () => {
+      const trial = await site.prepare();
+      try {
+        await trial.call(change(trial.args));
+        await trial.works();
+      } finally {
+        await trial.end();
       }
+    });
+    if ('error' in outcome) failures.push(`${site.method} ${form}: ${textOf(outcome.error)}`);
+  };
+  await visitSites(subject, async (site) => {
+    let valid: Args = [];
+    await attempt(site, 'valid', (args) => (valid = args));
+    for (const [name, form] of Object.entries(forms)) {
+      if (form(valid).some((one, at) => one !== valid[at])) await attempt(site, name, form);
     }
   });
-  await (isRelease ? outcomeOf(() => visiting, releaseLimitsMs.subject) : visiting);
-  return results;
+  return failures;
 }

@@ -1,4 +1,4 @@
-import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, fsyncSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { systemErrorCode } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
@@ -9,7 +9,7 @@ import { whenReleasedSync } from './file-names.ts';
  * A marker file that records the format level of a log, which says which features the log's entries use. A release that
  * cannot read that level refuses to open the log, with STORAGE_NEWER.
  *
- * All methods are synchronous, and `write` and `remove` block until the change is durable. File system errors are
+ * All methods are synchronous, and `write` blocks until the change is durable. File system errors are
  * thrown unchanged.
  */
 export interface LevelMark {
@@ -19,7 +19,6 @@ export interface LevelMark {
    */
   read(): number;
   write(level: number): void;
-  remove(): void;
 }
 
 /** Returns the `LevelMark` of the log that `openLog` has created on `nodeDisk(folder)`. */
@@ -48,10 +47,6 @@ export function levelMark(folder: string): LevelMark {
       checkValue('levelMark.write', 'level', level, is.whole({ min: 1, max: 255 }));
       writeFileSync(`${file}.tmp`, encodeLevelMark(level), { mode: 0o600, flush: true });
       whenReleasedSync(() => renameSync(`${file}.tmp`, file));
-      syncFolder();
-    },
-    remove() {
-      whenReleasedSync(() => rmSync(file, { force: true }));
       syncFolder();
     },
   };
