@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { systemClock } from '@grp/core';
 import { until } from '@grp/testkit/until';
-import { dialStreams } from '@grp/transport-udp';
+import { dialStreams } from '@grp/transport-udp/internal';
 import { encodeMapCommand, RaftClient } from '../src/index.ts';
 import { Http2Client, putRequest } from '@grp/testkit/bench/http2-client';
 import {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { peakBytes } from '@grp/testkit/peak-memory';
 import type { DatabaseStateMachine } from '../src/index.ts';
-import { openRaft } from '../src/nodejs/index.ts';
+import { openRaft } from '../src/nodejs/open-raft.ts';
 
 const options = JSON.parse(process.argv[2] as string) as {
   id: string;

@@ -13,7 +13,7 @@ import { until } from '@grp/testkit/until';
 import { build } from 'esbuild';
 import { atMost, pause, percentile, report } from '@grp/testkit/bench/measuring';
 import { freePorts } from '@grp/testkit/free-ports';
-import { connectRaft } from '../src/nodejs/index.ts';
+import { connectRaft } from '../src/nodejs/connect-raft.ts';
 import type { Calls, Facts } from './sqlite-server.ts';
 
 const { values } = parseArgs({

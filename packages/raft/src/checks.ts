@@ -1,6 +1,6 @@
 // The size limits, option types and argument checks that Raft servers and clients share.
-import type { Millis } from '@grp/core';
-import { is, required, waitChecks, type Check } from '@grp/core/edge';
+import type { Millis, Check } from '@grp/core';
+import { is, required, waitChecks } from '@grp/core/internal';
 import { raftError } from './errors.ts';
 import { frameBytesMax } from './network/frames.ts';
 

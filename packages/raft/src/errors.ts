@@ -3,8 +3,8 @@
 // `mayRetry` in @grp/core/edge).
 //
 // The functions below the table build the errors whose text depends on the situation.
-import { causeText, defineErrors, GrpError, isRecord, type LogFields } from '@grp/core';
-import { sharedTraits } from '@grp/core/edge';
+import { defineErrors, GrpError, type LogFields } from '@grp/core';
+import { causeText, isRecord, sharedTraits } from '@grp/core/internal';
 import { pinnedMax } from './managed/group/facts.ts';
 
 /** Creates the `GrpError` for one of the codes below. */

@@ -37,5 +37,3 @@ export { typedStateMachine } from './state/value-machine.ts';
 export type { Configuration, LogIndex, RoleName, ServerId, Term } from './protocol/types.ts';
 export type { StateMemory } from './managed/budget.ts';
 export type { NotReady } from './managed/readiness.ts';
-
-export * from './deprecated.ts';

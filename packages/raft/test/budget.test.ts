@@ -1,9 +1,9 @@
-import { jsonCodec, type Logger } from '@grp/core';
-import type { Allowance, SizedState } from '@grp/core/edge';
+import { jsonCodec, type Logger, type Allowance, type SizedState } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test, vi } from 'vitest';
 import { encodeMapCommand, MapStateMachine, type Raft } from '../src/index.ts';
-import { Budget, budgetOf, sizedMap } from '../src/protocol.ts';
+import { Budget, budgetOf } from '../src/managed/budget.ts';
+import { sizedMap } from '../src/state/map-state-machine.ts';
 import { Deployment, names, type Code } from './support/deployment.ts';
 
 const mebibyte = 1_048_576;

@@ -87,7 +87,7 @@ test('many commands at a time, and each once though the leader dies', async () =
   for (let count = 0; count < 20; count++) await step();
 
   await client.close();
-  await expect(client.propose(put('a', 'b'))).rejects.toMatchObject({ code: 'RAFT_OUTCOME_UNKNOWN' });
+  await expect(client.propose(put('a', 'b'))).rejects.toMatchObject({ code: 'RAFT_CLIENT_CLOSED' });
   await own.close();
 });
 

@@ -4,7 +4,7 @@ import type { Disk, GrpError } from '@grp/core';
 import { openLog } from '@grp/storage';
 import { describe, expect, test } from 'vitest';
 import { encodeMapCommand, MapStateMachine } from '../src/index.ts';
-import { goOnAlone, type Survival } from '../src/protocol.ts';
+import { goOnAlone, type Survival } from '../src/server/offline.ts';
 import { fileCheckIntervalMs, scrubIntervalMs } from '../src/server/scrubber.ts';
 import { Cluster, keys, port, small, type Files, type Server } from './support/disk-cluster.ts';
 

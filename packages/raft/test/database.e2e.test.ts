@@ -6,7 +6,8 @@ import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, expectTypeOf, onTestFinished, test } from 'vitest';
 import type { DatabaseStateMachine } from '../src/index.ts';
-import { openRaft, recoverRaft, restoreRaft } from '../src/nodejs/index.ts';
+import { openRaft } from '../src/nodejs/open-raft.ts';
+import { recoverRaft, restoreRaft } from '../src/nodejs/program-recovery.ts';
 
 type Notes = DatabaseStateMachine<unknown[], { readonly text: string }[]> & Disposable;
 const example = new URL('../../../examples/sqlite/database.js', import.meta.url);

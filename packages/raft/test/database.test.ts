@@ -1,14 +1,14 @@
 // A state machine whose state is in a database: `appliedIndex`, `isFatal` and `digest`.
-import { jsonCodec, sleep, type GrpError } from '@grp/core';
-import { joined } from '@grp/core/wire';
+import { jsonCodec, type GrpError } from '@grp/core';
+import { sleep, joined } from '@grp/core/internal';
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { typedStateMachine, type DatabaseStateMachine, type Raft } from '../src/index.ts';
 import { versionEntry } from '../src/managed/level/rules.ts';
-import { SessionedStateMachine, valueMachine, type Entry } from '../src/protocol.ts';
+import { SessionedStateMachine, type Entry } from '../src/protocol.ts';
 import type { Restored } from '../src/protocol/state.ts';
 import { sessionLimits, sessionRules, SessionTable } from '../src/state/sessions.ts';
-import { decodeValue } from '../src/state/value-machine.ts';
+import { valueMachine, decodeValue } from '../src/state/value-machine.ts';
 import { Database, machineOn, powerFailures, withDatabases } from './support/databases.ts';
 import { Deployment, names } from './support/deployment.ts';
 
@@ -397,16 +397,17 @@ describe('the members for a database', () => {
 
   test.each([{ appliedIndex: 5 }, { appliedIndex: () => 5, isDatabase: false }])('are not used in %j', (members) => {
     const machine = { ...refusing, ...members };
-    for (const name of ['digest', 'isFatal'])
+    for (const name of ['digest', 'isFatal']) {
       Object.defineProperty(machine, name, { get: () => expect.unreachable(name) });
-    const { values, messages, propose } = valuesOf(machine as never);
+    }
+    const { values, messages, propose } = valuesOf(machine);
     expect([values.onDisk, values.checked.hasOwnDigest]).toEqual([undefined, undefined]);
     expect(propose).toThrow('refused');
     expect(messages).toEqual([]);
   });
 
   test.each([{ appliedIndex: () => 5 }, { isDatabase: 'yes' }])('need a clear isDatabase: %j', (members) => {
-    expect(() => valuesOf({ ...refusing, ...members } as never)).toThrow('isDatabase');
+    expect(() => valuesOf({ ...refusing, ...members })).toThrow('isDatabase');
   });
 
   test('cannot keep a state on disk without openRaft', () => {

@@ -1,17 +1,12 @@
 // Nodes without a list of first voters found one group: on the simulator's disks and network, through crashes, power cuts and
 // partitions in the middle of it, under a checker that is shown to notice three mistakes.
-import { FrameReader } from '@grp/core/wire';
+import { FrameReader } from '@grp/core/internal';
 import { frameBytesMax } from '../src/network/frames.ts';
 import type { ByteStream } from '@grp/core';
 import { chaos, createWorld, runSeeds, type Checker, type Host, type Violation, type World } from '@grp/sim';
 import { expect, test } from 'vitest';
-import {
-  Founding,
-  PeerRequests,
-  type FoundingMemory,
-  type FoundingRound,
-  type FoundingRules,
-} from '../src/protocol.ts';
+import { Founding, type FoundingMemory, type FoundingRound, type FoundingRules } from '../src/managed/founding.ts';
+import { PeerRequests } from '../src/protocol.ts';
 
 const port = 7_950;
 const file = 'founding.json';

@@ -112,7 +112,7 @@ describe('a server', () => {
     { said: 'the leader says that it is a voter', verdict: { isVoter: true }, startsOver: true },
     { said: 'only a follower says that it is no voter', verdict: { isVoter: false }, view: { leader: 'c' } },
   ])('that is empty and has its name as id, if $said', (row) => {
-    const { verdict = {}, view, isAdmitted = false, startsOver = false } = row;
+    const { verdict, view, isAdmitted = false, startsOver = false } = row;
     const peers = { b: { phase: 'member', leader: 'b', ...view } } as const;
     const state = stateOf({ voters: [], lastIndex: 0, peers, verdict });
     expect(admits(state, 'b', '=x')).toBe(isAdmitted);

@@ -1,6 +1,6 @@
 // Groups with many learners, on simulated hosts: what they send, and that they still notice failures.
 import { expect, test } from 'vitest';
-import { judgeGroup } from '@grp/core/judgement';
+import { judgeGroup } from '@grp/core/internal';
 import { Operator } from './support/operator.ts';
 
 async function grow(operator: Operator, count: number): Promise<void> {

@@ -1,5 +1,5 @@
 // Learners that an operator has chosen, names instead of ids, and data of previews, on simulated hosts.
-import { judgeGroup } from '@grp/core/judgement';
+import { judgeGroup } from '@grp/core/internal';
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { Message, Raft, RaftNetwork } from '../src/index.ts';
+import type { Raft, RaftNetwork } from '../src/index.ts';
+import type { Message } from '../src/protocol/messages.ts';
 import { GroupLevel } from '../src/managed/level/group-level.ts';
 import { heldMax } from '../src/managed/level/gate.ts';
 import { levelEntry, levelInEntry, refusalToRise } from '../src/managed/level/rules.ts';

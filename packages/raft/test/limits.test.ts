@@ -2,7 +2,7 @@
 import { GrpError, systemClock } from '@grp/core';
 import { expect, test } from 'vitest';
 import type { Log } from '@grp/storage';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import type { RaftConfig } from '../src/index.ts';
 import type { Input } from '../src/protocol/effects.ts';
 import { LogStorage, openRaftStorage } from '../src/server/log-storage.ts';

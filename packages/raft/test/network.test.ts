@@ -1,5 +1,5 @@
 // The streams between servers, without servers: who is dialled, where, how often, and when a stream is given up.
-import { FrameReader, frameOf } from '@grp/core/wire';
+import { FrameReader, frameOf } from '@grp/core/internal';
 import type { Address, ByteStream } from '@grp/core';
 import type { Host } from '@grp/sim';
 import { expect, test } from 'vitest';

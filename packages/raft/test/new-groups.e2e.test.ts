@@ -1,12 +1,13 @@
 // The format level at which a group of `openRaft` begins, and the guide's steps from five servers to three.
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { levelMark } from '@grp/storage/node';
+import { levelMark } from '@grp/storage/internal/node';
 import { freePorts } from '@grp/testkit/free-ports';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
-import { openRaft, restoreRaft } from '../src/nodejs/index.ts';
+import { openRaft } from '../src/nodejs/open-raft.ts';
+import { restoreRaft } from '../src/nodejs/program-recovery.ts';
 
 const longWait = { timeout: 30_000 };
 

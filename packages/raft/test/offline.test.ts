@@ -3,8 +3,8 @@ import { createWorld, type World } from '@grp/sim';
 import { openLog, type Log } from '@grp/storage';
 import { describe, expect, test } from 'vitest';
 import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../src/index.ts';
-import { beginFromSnapshot, goOnAlone, SessionedStateMachine, type Survival } from '../src/protocol.ts';
-import { indexAfterLoss } from '../src/server/offline.ts';
+import { SessionedStateMachine } from '../src/protocol.ts';
+import { beginFromSnapshot, goOnAlone, type Survival, indexAfterLoss } from '../src/server/offline.ts';
 
 interface App {
   readonly raft: Raft;

@@ -1,6 +1,5 @@
 // The rules that keep a cluster one cluster, each with its opposite.
-import { sleep } from '@grp/core';
-import { judgeGroup } from '@grp/core/judgement';
+import { sleep, judgeGroup } from '@grp/core/internal';
 import { describe, expect, test } from 'vitest';
 import { absenceLimits } from '../src/managed/group/votes.ts';
 import { Platform } from './support/group-hosts.ts';

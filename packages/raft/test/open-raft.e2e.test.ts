@@ -3,14 +3,16 @@ import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
+import { withResolvers } from '@grp/core/internal';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
 import { openNetwork } from '@grp/transport-udp';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
 import { createRaft, MapStateMachine, RaftClient, RaftNetwork, type TypedStateMachine } from '../src/index.ts';
-import { connectRaft, openRaft, type OpenRaftOptions, type RaftServer } from '../src/nodejs/index.ts';
+import { connectRaft } from '../src/nodejs/connect-raft.ts';
+import { openRaft, type RaftServer } from '../src/nodejs/open-raft.ts';
+import type { OpenRaftOptions } from '../src/nodejs/program-options.ts';
 
 interface Add {
   readonly name: string;

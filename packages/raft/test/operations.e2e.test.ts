@@ -5,7 +5,9 @@ import type { LogFields } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, expectTypeOf, onTestFinished, test } from 'vitest';
-import { connectRaft, openRaft, recoverRaft, restoreRaft } from '../src/nodejs/index.ts';
+import { connectRaft } from '../src/nodejs/connect-raft.ts';
+import { openRaft } from '../src/nodejs/open-raft.ts';
+import { recoverRaft, restoreRaft } from '../src/nodejs/program-recovery.ts';
 
 const longWait = { timeout: 30_000, interval: 10 };
 const wait = { timeoutMs: longWait.timeout };

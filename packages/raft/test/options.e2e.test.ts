@@ -3,12 +3,14 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { deserialize, serialize } from 'node:v8';
 import type { GrpError } from '@grp/core';
-import { levelMark } from '@grp/storage/node';
+import { levelMark } from '@grp/storage/internal/node';
 import { freePorts } from '@grp/testkit/free-ports';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
-import { connectRaft, openRaft, type ConnectRaftOptions, type OpenRaftOptions } from '../src/nodejs/index.ts';
+import { connectRaft, type ConnectRaftOptions } from '../src/nodejs/connect-raft.ts';
+import { openRaft } from '../src/nodejs/open-raft.ts';
+import type { OpenRaftOptions } from '../src/nodejs/program-options.ts';
 
 type Options = OpenRaftOptions<unknown, unknown, unknown>;
 const longWait = { timeout: 60_000 };

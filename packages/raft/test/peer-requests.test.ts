@@ -1,11 +1,11 @@
 // Requests between nodes, on the simulator's network.
-import { FrameReader } from '@grp/core/wire';
+import { FrameReader } from '@grp/core/internal';
 import { frameBytesMax } from '../src/network/frames.ts';
 import type { ByteStream } from '@grp/core';
 import { createWorld, type World } from '@grp/sim';
 import { expect, test } from 'vitest';
-import { PeerRequests, wasConnected } from '../src/protocol.ts';
-import { requestBytesMax } from '../src/network/peer-requests.ts';
+import { PeerRequests } from '../src/protocol.ts';
+import { wasConnected, requestBytesMax } from '../src/network/peer-requests.ts';
 
 const port = 7_950;
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);

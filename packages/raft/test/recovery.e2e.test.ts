@@ -4,7 +4,8 @@ import { silentLogger, type Logger } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { openRaft, recoverRaft, restoreRaft } from '../src/nodejs/index.ts';
+import { openRaft } from '../src/nodejs/open-raft.ts';
+import { recoverRaft, restoreRaft } from '../src/nodejs/program-recovery.ts';
 
 const ids = ['a', 'b', 'c'];
 

@@ -1,4 +1,4 @@
-import { decodeState, digestOf, encodeState } from '@grp/core/wire';
+import { decodeState, digestOf, encodeState } from '@grp/core/internal';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { Outcomes, outcomesMax } from '../src/managed/check/outcomes.ts';

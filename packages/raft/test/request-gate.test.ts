@@ -1,6 +1,7 @@
 // The leader's rule for requests with ids, and the position on its way to the leader.
 import { systemRandom, type StreamHandlers } from '@grp/core';
-import { ByteWriter, frameOf, FrameReader } from '@grp/core/wire';
+import { frameOf, FrameReader } from '@grp/core/internal';
+import { ByteWriter } from '@grp/core/wire';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { RaftClient } from '../src/index.ts';

@@ -1,9 +1,9 @@
 // Nobody reads a state that is half restored.
-import { jsonCodec, sleep } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
+import { jsonCodec } from '@grp/core';
+import { sleep, withResolvers } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import { RaftClient } from '../src/index.ts';
-import { valueMachine } from '../src/protocol.ts';
+import { valueMachine } from '../src/state/value-machine.ts';
 import { Deployment, type Code } from './support/deployment.ts';
 
 test.each(['parts', 'one value'])('a stale read of a client gets a whole state while %s is restored', async (kind) => {

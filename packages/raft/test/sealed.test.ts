@@ -1,5 +1,5 @@
 // Streams between servers of a cluster with a key.
-import { frameOf } from '@grp/core/wire';
+import { frameOf } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import { encodeHello } from '../src/network/frames.ts';
 import { group, hosts, message, port, server } from './support/servers.ts';

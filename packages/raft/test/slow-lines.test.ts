@@ -1,6 +1,6 @@
 // On a slow line, content arrives about once, and causes no election. `c` leads.
-import { below, pick } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import { below, pick } from '@grp/core/internal';
+import { seededRandom } from '@grp/sim/internal';
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { Script, type Flying } from './support/script.ts';

@@ -7,7 +7,7 @@ import { freePorts } from '@grp/testkit/free-ports';
 import { slowProxy } from '@grp/testkit/slow-proxy';
 import { until } from '@grp/testkit/until';
 import { expect, onTestFinished, test } from 'vitest';
-import { openRaft } from '../src/nodejs/index.ts';
+import { openRaft } from '../src/nodejs/open-raft.ts';
 
 test('the reads of a leader and of its followers finish behind a writer on slow lines', async () => {
   const root = mkdtempSync(join(tmpdir(), 'grp-slow-reads-'));

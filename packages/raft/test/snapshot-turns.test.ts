@@ -1,6 +1,6 @@
 // Work in the background and requests: servers take turns with their snapshots, and leave most of their time to entries.
 import { systemClock, type Clock } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import type { Log } from '@grp/storage';
 import { expect, test } from 'vitest';
 import { StateDigest } from '../src/managed/check/state-digest.ts';

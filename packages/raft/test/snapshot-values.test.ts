@@ -3,7 +3,7 @@
 import { deepStrictEqual } from 'node:assert';
 import { runInNewContext } from 'node:vm';
 import { jsonCodec } from '@grp/core';
-import { digestOf } from '@grp/core/wire';
+import { digestOf } from '@grp/core/internal';
 import * as fc from 'fast-check';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { versionEntry } from '../src/managed/level/rules.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
-import { openRaft } from '../src/nodejs/index.ts';
+import { openRaft } from '../src/nodejs/open-raft.ts';
 
 test('a server refuses to start while the disk of its log is not mounted', async (context) => {
   const dataDir = await temporaryFolder();

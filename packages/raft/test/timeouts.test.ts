@@ -1,5 +1,5 @@
 // Who is late itself doubts nobody: connections that stand, wake-ups that come late, leaders that stood still.
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { expect, test } from 'vitest';
 import { Script } from './support/script.ts';
 

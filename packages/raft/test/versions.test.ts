@@ -1,6 +1,6 @@
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
-import { openRaft } from '../src/nodejs/index.ts';
+import { openRaft } from '../src/nodejs/open-raft.ts';
 import { checkStateMachine } from '../src/nodejs/testing/index.ts';
 import { counters, Deployment, names, rollOut, type Code } from './support/deployment.ts';
 

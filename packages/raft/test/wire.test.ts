@@ -1,6 +1,7 @@
 import { assert, nat, property, uint8Array } from 'fast-check';
 import { expect, test } from 'vitest';
-import { ByteWriter, FrameReader, joined } from '@grp/core/wire';
+import { FrameReader, joined } from '@grp/core/internal';
+import { ByteWriter } from '@grp/core/wire';
 import type { Entry, Message } from '../src/protocol.ts';
 import {
   type ClientResponse,

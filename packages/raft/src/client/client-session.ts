@@ -8,8 +8,7 @@
 // The servers accept only a limited window of numbers above `acknowledged`. When the window is full, new commands wait
 // in the client.
 import { GrpError, type Clock, type Millis } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
-import { within } from '@grp/core/edge';
+import { withResolvers, within } from '@grp/core/internal';
 import { raftError } from '../errors.ts';
 import { sessionLimits } from '../state/sessions.ts';
 import type { Command, LogIndex } from '../protocol/types.ts';

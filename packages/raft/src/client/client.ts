@@ -18,11 +18,7 @@
 // "generation", a counter by which it recognizes sessions that were opened in the old store. See
 // docs/adr/0037-a-client-knows-its-store.md.
 import {
-  Events,
-  FailoverBackoff,
-  FailoverServers,
   GrpError,
-  parseAddress,
   systemRandom,
   type Address,
   type Cancel,
@@ -39,8 +35,12 @@ import {
   type Random,
   type Streams,
 } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
 import {
+  Events,
+  FailoverBackoff,
+  FailoverServers,
+  parseAddress,
+  withResolvers,
   callbackError,
   checkOptions,
   detached,
@@ -55,8 +55,6 @@ import {
   waitChecks,
   type OptionChecks,
   type Stall,
-} from '@grp/core/edge';
-import {
   ClientStore,
   FailoverLog,
   isExpectedStore,

@@ -18,9 +18,8 @@
 // A large message that is still being transferred is treated as progress (docs/adr/0038-progress-is-not-silence.md).
 //
 // Time is measured in calls of `tick`, not by the clock, so that a pause of this process is not blamed on the server.
-import { failoverDefaults, type Address, type ByteStream, type Millis } from '@grp/core';
-import { Arrival } from '@grp/core/internal';
-import { FrameReader } from '@grp/core/wire';
+import type { Address, ByteStream, Millis } from '@grp/core';
+import { failoverDefaults, Arrival, FrameReader } from '@grp/core/internal';
 import type { Dial } from '../network/dial.ts';
 import * as frames from '../network/frames.ts';
 import type { ClientRequest, ClientResponse } from '../network/frames.ts';

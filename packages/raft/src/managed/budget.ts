@@ -11,23 +11,28 @@
 //
 // The leader decides before it proposes, so the log needs no new kind of entry. The limit is not exact: a new leader,
 // for example, can exceed it briefly. See docs/adr/0028-the-leader-keeps-the-budget.md.
-import { defineErrors, type Clock, type Logger, type Millis } from '@grp/core';
-import { firstNodeOf } from '@grp/core/judgement';
 import {
+  defineErrors,
+  type Clock,
+  type Logger,
+  type Millis,
+  type Allowance,
+  type BudgetStatus,
+  type Check,
+  type Report,
+  type Shortfall,
+  type SizedState,
+} from '@grp/core';
+import {
+  firstNodeOf,
   callbackError,
   callNow,
   checkValue,
   is,
   required,
   warnThrough,
-  type Allowance,
-  type BudgetStatus,
-  type Check,
   type MemorySize,
-  type Report,
-  type Shortfall,
-  type SizedState,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import type { ClientPayload } from '../protocol/effects.ts';
 import { levelInEntry, versionInEntry } from './level/rules.ts';
 import { RequestGate, type Proposed } from './request-gate.ts';

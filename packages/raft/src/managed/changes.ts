@@ -6,8 +6,8 @@
 //
 // An operator may name a server by its id or by the name of its node. The two can differ. For example, a founding
 // voter has its node's name as its id, but if the node loses its disk, it comes back with a new server id.
-import { defined, GrpError, sleep, type Clock, type Millis } from '@grp/core';
-import { mayRetry, retryUntil } from '@grp/core/edge';
+import { GrpError, type Clock, type Millis } from '@grp/core';
+import { defined, sleep, mayRetry, retryUntil } from '@grp/core/internal';
 import { raftError } from '../errors.ts';
 import { wasConnected } from '../network/peer-requests.ts';
 import type { MembershipStep } from '../protocol/effects.ts';

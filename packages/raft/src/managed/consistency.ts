@@ -9,7 +9,7 @@
 // `ManagedServer` creates one instance for its server. All three mechanisms talk to peers through the `server` request
 // of rpc.ts. See docs/adr/0020-format-levels.md and docs/adr/0026-replicas-check-each-other.md.
 import type { GrpError, Millis } from '@grp/core';
-import { reporterOf } from '@grp/core/edge';
+import { reporterOf } from '@grp/core/internal';
 import { ReplicaCheck } from './check/replica-check.ts';
 import {
   differenceText,

@@ -19,20 +19,17 @@
 // nodejs/founder.ts. See also "Creating a group" in PROTOCOL.md.
 import {
   Deadlines,
-  decideFounding,
   drive,
-  fraction,
   invariant,
   type Cancel,
   type Clock,
   type Driver,
-  type FoundingCandidate,
   type Machine,
   type Millis,
   type Random,
   type Wake,
 } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
+import { decideFounding, fraction, type FoundingCandidate, withResolvers } from '@grp/core/internal';
 
 /** How the search for a group ended. */
 export type FoundingResult =

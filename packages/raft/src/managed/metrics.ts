@@ -1,6 +1,5 @@
 // The Prometheus metrics of the Raft servers in one process, labelled by group.
-import { judgeGroup } from '@grp/core/judgement';
-import type { Histogram, Registry, Sample } from '@grp/core/metrics';
+import { judgeGroup, type Histogram, type Registry, type Sample } from '@grp/core/internal';
 import type { RaftNetwork } from '../network/network.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { Raft } from '../server/api.ts';

@@ -3,7 +3,7 @@
 // adds the command that helps, and `openRaft` adds the function to call.
 //
 // The file also has the filter that keeps repeated elections from flooding the log output.
-import { currentNodeOf, type ServerOnNode } from '@grp/core/judgement';
+import { currentNodeOf, type ServerOnNode } from '@grp/core/internal';
 import { allServers } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { RoleName, ServerId, Term } from '../protocol/types.ts';

@@ -1,6 +1,7 @@
 // The management requests that the servers of a group send to each other, with their types and validation. They are
 // separate from Raft's own messages and are encoded as JSON, but use the same port (see network/peer-requests.ts).
-import { GrpError, isRecord } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { isRecord } from '@grp/core/internal';
 import type { MembershipStep } from '../protocol/effects.ts';
 import { isPeerFacts, isPeerQuestion, type PeerAnswer, type PeerQuestion } from './group/facts.ts';
 import { hasValidLevels, type LevelFacts, type LevelQuestion } from './level/rules.ts';

@@ -1,14 +1,7 @@
 // Adds host names to `Streams.dial`, which accepts only IP addresses. Callers need a stream synchronously, so for a
 // host name they get a proxy that queues their calls until the lookup has finished and the real stream exists.
-import {
-  tryParseAddress,
-  type Address,
-  type ByteStream,
-  type Clock,
-  type StreamEnd,
-  type StreamHandlers,
-  type Streams,
-} from '@grp/core';
+import type { Address, ByteStream, Clock, StreamEnd, StreamHandlers, Streams } from '@grp/core';
+import { tryParseAddress } from '@grp/core/internal';
 
 /**
  * Resolves the host name in `host:port` to IP addresses. An empty result or a rejection means that the name is unknown

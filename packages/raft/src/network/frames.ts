@@ -16,8 +16,9 @@
 // - `done`: the server understands the `position` of a request.
 //
 // This file also has `FrameSender`, which batches outgoing frames.
-import { freeMemory, type ByteStream } from '@grp/core';
-import { ByteReader, ByteWriter, frameOf } from '@grp/core/wire';
+import type { ByteStream } from '@grp/core';
+import { freeMemory, frameOf } from '@grp/core/internal';
+import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Command, LogIndex } from '../protocol/types.ts';
 import type { PayloadCodec } from '../protocol/payload.ts';
 

@@ -14,7 +14,8 @@
 // none. If it has already sent keep-alives on the current stream, the peer closes that stream as silent, but the
 // replacement stays open. The next message wakes the link, so a stream that has since died is replaced within 1.5 s.
 import type { ByteStream, Cancel, Clock, Logger } from '@grp/core';
-import { type ByteWriter, frameOf } from '@grp/core/wire';
+import { frameOf } from '@grp/core/internal';
+import type { ByteWriter } from '@grp/core/wire';
 import type { Dial } from './dial.ts';
 import { FrameSender, handOver, keepalive } from './frames.ts';
 

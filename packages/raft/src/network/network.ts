@@ -24,18 +24,20 @@
 // - The "store name" identifies the group to its clients, for which the group is the store of their data. This check
 //   runs the other way: the server sends the name, and the client compares it with the one that it expects.
 // The last three come from the option `groupId` (`GroupGreeting`).
+import type { ByteStream, Cancel, Clock, Logger, StreamHandlers, Streams } from '@grp/core';
 import {
   tryParseAddress,
-  type ByteStream,
-  type Cancel,
-  type Clock,
-  type Logger,
-  type StreamHandlers,
-  type Streams,
-} from '@grp/core';
-import { checkOptions, checkValue, guardedLogger, is, openChecks, required, type OptionChecks } from '@grp/core/edge';
-import { Arrival } from '@grp/core/internal';
-import { FrameReader, frameOf } from '@grp/core/wire';
+  checkOptions,
+  checkValue,
+  guardedLogger,
+  is,
+  openChecks,
+  required,
+  type OptionChecks,
+  Arrival,
+  FrameReader,
+  frameOf,
+} from '@grp/core/internal';
 import { clockCheck } from '../checks.ts';
 import { decodeMessage, EntriesCodec, type Message, writeMessage } from '../protocol/messages.ts';
 import { PeerRequests } from './peer-requests.ts';

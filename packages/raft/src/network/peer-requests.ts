@@ -19,8 +19,8 @@
 //
 // A server made with `createRaft` closes the stream without responding. It is called "mute": see `isFromMuteServer`.
 import { GrpError, type ByteStream, type Cancel, type Clock, type Millis } from '@grp/core';
-import { withResolvers, type Resolvers } from '@grp/core/compat';
-import { ByteReader, ByteWriter, frameOf, FrameReader } from '@grp/core/wire';
+import { withResolvers, type Resolvers, frameOf, FrameReader } from '@grp/core/internal';
+import { ByteReader, ByteWriter } from '@grp/core/wire';
 import { raftError } from '../errors.ts';
 import type { Dial } from './dial.ts';
 import { frameBytesMax } from './frames.ts';

@@ -1,8 +1,9 @@
 // Outgoing connections to Raft servers over the sockets of Node.js: `connectRaft` for clients, and `dialRequests` for
 // recovery commands that have to query running servers.
 import { jsonCodec, systemClock, type Address, type OpenOptions } from '@grp/core';
-import { checkOptions, is, type OptionChecks } from '@grp/core/edge';
-import { dialStreams, resolveSeeds } from '@grp/transport-udp';
+import { checkOptions, is, type OptionChecks } from '@grp/core/internal';
+import { resolveSeeds } from '@grp/transport-udp';
+import { dialStreams } from '@grp/transport-udp/internal';
 import { clientChecks, RaftClient, type RaftClientOptions } from '../client/client.ts';
 import { dialer } from '../network/dial.ts';
 import { PeerRequests } from '../network/peer-requests.ts';

@@ -1,6 +1,6 @@
 // The encryption options that Raft servers and clients share, and the code that applies them to connections.
 import { Keyring, systemRandom, type Streams } from '@grp/core';
-import { checkValue, is, keyBytes, keyCheck, secret, type OptionChecks } from '@grp/core/edge';
+import { checkValue, is, keyBytes, keyCheck, secret, type OptionChecks } from '@grp/core/internal';
 import { nodeAead, sealStreams } from '@grp/transport-udp';
 import { raftError } from '../errors.ts';
 

@@ -15,8 +15,9 @@
 // If the log's directory is a "volume", meaning a link or a mount point, it cannot be renamed. Its files then move one
 // by one. In that case, step 2 writes a journal of these moves (`decideMoves`), and step 3 carries them out.
 import { dirname, join, relative } from 'node:path';
-import { causeText, defineErrors, systemErrorCode, unlessMissing } from '@grp/core';
-import { decideMoves, movesOf, volumeDraftName } from '@grp/storage/internal';
+import { defineErrors } from '@grp/core';
+import { causeText, systemErrorCode, unlessMissing } from '@grp/core/internal';
+import { decideMoves, movesOf, volumeDraftName } from '@grp/storage/internal/node';
 import { groupFiles, identityFiles, type Identity, type ServerFolder } from './server-folder.ts';
 
 /** The new log and identity of a server. */

@@ -8,6 +8,10 @@
  * @module
  */
 export * from '../index.ts';
-export { connectRaft, openRaft, recoverRaft, restoreRaft } from './index.ts';
-export type { ConnectRaftOptions, OpenRaftOptions, RaftServer } from './index.ts';
-export type { RaftBackup, RaftRemains, RecoverRaftOptions, RestoreRaftOptions } from './index.ts';
+export { connectRaft } from './connect-raft.ts';
+export { openRaft } from './open-raft.ts';
+export { recoverRaft, restoreRaft } from './program-recovery.ts';
+export type { ConnectRaftOptions } from './connect-raft.ts';
+export type { OpenRaftOptions } from './program-options.ts';
+export type { RaftServer } from './open-raft.ts';
+export type { RaftBackup, RaftRemains, RecoverRaftOptions, RestoreRaftOptions } from './program-recovery.ts';

@@ -17,21 +17,28 @@
 // 4. Fenced or stopped. A conflict is "final" if it cannot go away, as when the group has been replaced. That "fences"
 //    the server, which stops its `Raft` for good. `stop` closes everything.
 import {
-  causeText,
-  defined,
   silentLogger,
-  sleep,
   type Clock,
   type GrpError,
   type Logger,
   type Millis,
   type Random,
+  type Streams,
+  type SizedState,
 } from '@grp/core';
-import { nextTurn, within, type MemorySize, type SizedState } from '@grp/core/edge';
-import type { OwnStore } from '@grp/core/internal';
-import { firstNodeOf } from '@grp/core/judgement';
-import { Histogram } from '@grp/core/metrics';
-import { newestLevel, openLog, type Log, type LogConfig, type SnapshotReader } from '@grp/storage';
+import {
+  causeText,
+  defined,
+  sleep,
+  nextTurn,
+  within,
+  type MemorySize,
+  type OwnStore,
+  firstNodeOf,
+  Histogram,
+} from '@grp/core/internal';
+import { openLog, type Log, type LogConfig, type SnapshotReader } from '@grp/storage';
+import { newestLevel } from '@grp/storage/internal';
 import manifest from '../../package.json' with { type: 'json' };
 import { RaftClient, withoutTracing, type RaftClientOptions } from '../client/client.ts';
 import { raftError, stopped } from '../errors.ts';
@@ -165,6 +172,7 @@ export class ManagedServer {
   #open: OpenServer | undefined;
   /** The result of `client`, with the name under which it asks for the group. */
   #client: { readonly client: RaftClient; readonly group: string } | undefined;
+  #wrapClientStreams = (streams: Streams): Streams => streams;
   /** The latest attempt to open or reopen the log, which may still be in progress. */
   #opening: Promise<void> = Promise.resolve();
   /** True if `resume` found an "orphaned" log: one that has data, but no identity files. */
@@ -239,6 +247,11 @@ export class ManagedServer {
       this.#client = { client: withoutTracing(this.#newClient(group)), group };
     }
     return this.#client.client;
+  }
+
+  /** Lets a role observe the traffic of `client`. Call this before the first request. */
+  wrapClientStreams(wrap: (streams: Streams) => Streams): void {
+    this.#wrapClientStreams = wrap;
   }
 
   /** Why this server must not serve although its log is open, as of the last poll. */
@@ -504,7 +517,7 @@ export class ManagedServer {
     const servers = new Set([localAddress, ...listed, ...this.manager.servers().flatMap((id) => addressOf(id) ?? [])]);
     return new RaftClient(
       {
-        streams,
+        streams: this.#wrapClientStreams(streams),
         clock,
         random: random.fork(`client-${this.group}`),
         ...defined({ resolve }),

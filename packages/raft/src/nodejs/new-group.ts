@@ -11,7 +11,8 @@
 // stored beside the log together with its id. The work on the log itself is in server/offline.ts.
 import { join } from 'node:path';
 import type { Millis } from '@grp/core';
-import { inspectLog, newestLevel, type Log, type LogInspection } from '@grp/storage';
+import { inspectLog, type Log, type LogInspection } from '@grp/storage';
+import { newestLevel } from '@grp/storage/internal';
 import { raftError } from '../errors.ts';
 import { levelInEntry, levelMin } from '../managed/level/rules.ts';
 import { groupKey } from '../managed/group/identity.ts';

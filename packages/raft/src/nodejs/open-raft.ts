@@ -14,12 +14,8 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import {
-  causeText,
-  defined,
-  Events,
   GrpError,
   jsonCodec,
-  sleep,
   systemClock,
   systemRandom,
   type Clock,
@@ -27,9 +23,15 @@ import {
   type Listenable,
   type Logger,
   type Millis,
+  type BudgetStatus,
+  type Report,
 } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
 import {
+  causeText,
+  defined,
+  Events,
+  sleep,
+  withResolvers,
   callbackError,
   checkOptions,
   checkValue,
@@ -45,12 +47,9 @@ import {
   waitChecks,
   warnThrough,
   within,
-  type BudgetStatus,
-  type Report,
-} from '@grp/core/edge';
-import { Registry } from '@grp/core/metrics';
-import { raftBackup, replaceFile } from '@grp/storage/internal';
-import { memoryLimits } from '@grp/storage/node';
+  Registry,
+} from '@grp/core/internal';
+import { raftBackup, replaceFile, memoryLimits } from '@grp/storage/internal/node';
 import { openNetwork } from '@grp/transport-udp';
 import { responseTimeoutMs, stepsCheck, type WaitOptions } from '../checks.ts';
 import type { ClientReadOptions, RaftClient } from '../client/client.ts';

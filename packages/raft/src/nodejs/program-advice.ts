@@ -3,9 +3,8 @@
 //
 // - `advisedNotReady` appends the remedy to the reason why a server is not ready.
 // - `adviceWatch` emits a warning when a problem persists, so that it is noticed even if the program never asks.
-import { listText, type Clock, type GrpError, type Logger, type Millis, type OpenOptions } from '@grp/core';
-import { firstNodeOf } from '@grp/core/judgement';
-import { warnThrough } from '@grp/core/edge';
+import type { Clock, GrpError, Logger, Millis, OpenOptions } from '@grp/core';
+import { listText, firstNodeOf, warnThrough } from '@grp/core/internal';
 import { raftError } from '../errors.ts';
 import { hasQuorum } from '../managed/group/identity.ts';
 import { absenceLimits, votersMin } from '../managed/group/votes.ts';

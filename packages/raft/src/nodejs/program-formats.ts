@@ -2,9 +2,8 @@
 // requests to each other. Both are JSON. Nodes (`@grp/host`) have their own encodings for the same data.
 //
 // This file also checks that a directory belongs to the server that opens it, which is called its "owner".
-import { GrpError, isRecord, parseRecord, problemOf, systemErrorCode } from '@grp/core';
-import { firstNodeOf } from '@grp/core/judgement';
-import { crc32 } from '@grp/core/wire';
+import { GrpError } from '@grp/core';
+import { isRecord, parseRecord, problemOf, systemErrorCode, firstNodeOf, crc32 } from '@grp/core/internal';
 import { raftError } from '../errors.ts';
 import {
   encodeJson,

@@ -1,6 +1,6 @@
 // The options of `openRaft` and their validation. `restoreRaft` and `recoverRaft` take the same options.
 import type { Codec, GrpError, Millis, OpenOptions } from '@grp/core';
-import { checkOptions, checkValue, is, openChecks, required, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, checkValue, is, openChecks, required, type OptionChecks } from '@grp/core/internal';
 import { codecCheck, nameCheck, serverChecks } from '../checks.ts';
 import { raftConfig, raftPresets, type RaftConfig, type RaftPreset } from '../config.ts';
 import { raftError } from '../errors.ts';

@@ -17,7 +17,7 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GrpError, jsonCodec, systemClock } from '@grp/core';
-import { checkOptions, guardedLogger, is, reporterOf, required, warnThrough } from '@grp/core/edge';
+import { checkOptions, guardedLogger, is, reporterOf, required, warnThrough } from '@grp/core/internal';
 import {
   backupParts,
   checkMounts,
@@ -27,7 +27,7 @@ import {
   firstPart,
   raftFactsIn,
   type RaftBackupFacts,
-} from '@grp/storage/internal';
+} from '@grp/storage/internal/node';
 import { nodeDisk } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import { indexAfterLoss, offlineError } from '../server/offline.ts';

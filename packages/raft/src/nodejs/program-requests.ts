@@ -5,17 +5,8 @@
 //   the read is forwarded to another server through that client.
 // - A stale `read` runs on the local state without any messages. It is forwarded only if the server is still "empty",
 //   which means that it has no log entries and belongs to no group yet.
-import {
-  causeText,
-  defined,
-  jsonCodec,
-  type Clock,
-  type Events,
-  type GrpError,
-  type Logger,
-  type Millis,
-} from '@grp/core';
-import { checkOptions, mayRetry, retryUntil, within } from '@grp/core/edge';
+import { jsonCodec, type Clock, type GrpError, type Logger, type Millis } from '@grp/core';
+import { causeText, defined, type Events, checkOptions, mayRetry, retryUntil, within } from '@grp/core/internal';
 import {
   responseTimeoutMs,
   checkLength,
@@ -116,6 +107,18 @@ function requireOpen(refusal: () => Error | undefined): void {
   if (error !== undefined) throw error;
 }
 
+/** Reads at another server. If this server closes in the meantime, the error says that instead of naming its client. */
+function forwardRead<Command, Answer, Query, Result>(
+  { client, refusal }: RequestParts<Command, Answer, Query, Result>,
+  query: Query,
+  how: ClientReadOptions,
+): Promise<Result> {
+  return client.read(query, how).catch((cause: unknown) => {
+    requireOpen(refusal);
+    throw cause;
+  });
+}
+
 /** Creates the `propose` and `read` methods of a server. */
 export function createRequests<Command, Answer, Query, Result>(
   options: CheckedOptions<Command, Answer, Query, Result>,
@@ -124,14 +127,6 @@ export function createRequests<Command, Answer, Query, Result>(
   const { server, client, values, clock, refusal } = parts;
   const { id, group, stateMachine, codec = jsonCodec, timeoutMs = responseTimeoutMs } = options;
   const { versions, check: replicaCheck } = server.consistency;
-
-  /** Reads at another server. If this server closes in the meantime, the error says that instead of naming its client. */
-  function forwardRead(query: Query, how: ClientReadOptions): Promise<Result> {
-    return client.read(query, how).catch((cause: unknown) => {
-      requireOpen(refusal);
-      throw cause;
-    });
-  }
 
   /** Performs a linearizable read. Each attempt decides anew whether to read locally or to forward the read. */
   async function readLatest(query: Query, { signal, timeoutMs: waitMs = timeoutMs }: WaitOptions): Promise<Result> {
@@ -155,7 +150,7 @@ export function createRequests<Command, Answer, Query, Result>(
       const leftMs = Math.max(0, waitMs - waitedMs);
       const status = server.status();
       isForwarded = isLagging(status, waitedMs) || lacksState(server, waitedMs);
-      if (isForwarded) return forwardRead(codec.decode(bytes) as Query, defined({ timeoutMs: leftMs, signal }));
+      if (isForwarded) return forwardRead(parts, codec.decode(bytes) as Query, defined({ timeoutMs: leftMs, signal }));
 
       // A follower waits only briefly, so that the next attempt can forward the read. A leader uses all the remaining
       // time: it is waiting for a round of heartbeats, and the round for a second attempt would only queue up behind
@@ -171,7 +166,7 @@ export function createRequests<Command, Answer, Query, Result>(
     how.signal?.throwIfAborted();
     // A server is "aside", or quarantined, if its state differs from that of the majority.
     if (replicaCheck.isAside) throw server.consistency.problem;
-    if (server.isEmpty) return forwardRead(query, how);
+    if (server.isEmpty) return forwardRead(parts, query, how);
 
     const wait = { ...how, timeoutMs: how.timeoutMs ?? timeoutMs };
     const queryNow = (): Result | Promise<Result> => {

@@ -21,7 +21,7 @@ import {
   type Millis,
 } from '@grp/core';
 import { inspectLog, openLog, type Log, type LogConfig } from '@grp/storage';
-import { isDiskFull, translated } from '@grp/storage/internal';
+import { isDiskFull, translated } from '@grp/storage/internal/node';
 import { isAlarm, type Alarm } from '../managed/check/rules.ts';
 import { isGroupMemory, type GroupMemory } from '../managed/group/facts.ts';
 import type { RaftOptions } from '../server/api.ts';

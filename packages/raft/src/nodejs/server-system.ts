@@ -4,7 +4,8 @@ import { randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { unlessMissing, type Disk, type Random } from '@grp/core';
+import type { Disk, Random } from '@grp/core';
+import { unlessMissing } from '@grp/core/internal';
 import {
   exists,
   finishMoves,
@@ -14,8 +15,13 @@ import {
   logFiles,
   readOnlyDisk,
   replaceFile,
-} from '@grp/storage/internal';
-import { levelMark, makeFolder, nodeDisk, renameFile, syncFolder, type LevelMark } from '@grp/storage/node';
+  levelMark,
+  makeFolder,
+  renameFile,
+  syncFolder,
+  type LevelMark,
+} from '@grp/storage/internal/node';
+import { nodeDisk } from '@grp/storage/node';
 
 /** A `Disk` that keeps files open until `close` is called. */
 export interface OpenDisk extends Disk {

@@ -5,7 +5,7 @@
 // A change of more than one voter passes through a "joint" configuration (Raft paper, §6), in which `voters` are the
 // new voters and `outgoing` are the old ones. A quorum then needs a majority of both sets.
 import { invariant } from '@grp/core';
-import { firstNodeOf } from '@grp/core/judgement';
+import { firstNodeOf } from '@grp/core/internal';
 import type { MembershipStep, Refusal } from './effects.ts';
 import type { Configuration, Entry, LogIndex, ServerId } from './types.ts';
 

@@ -18,7 +18,8 @@
 //
 // `state.rules` holds Raft's safety rules, so that tests can break them on purpose. In production, `votesWaitForDisk`
 // is always true. `disk.hold` sends a message once all changes so far are on disk.
-import { below, type Millis } from '@grp/core';
+import type { Millis } from '@grp/core';
+import { below } from '@grp/core/internal';
 import type { VoteRequest, VoteResponse } from './messages.ts';
 import type { ServerId, Term } from './types.ts';
 import { allVoters, comparePriorities, majority } from './configurations.ts';

@@ -11,7 +11,7 @@
 //
 // Logs a and b share term 3, so b's entries 2 and 3 are the ones that a has lost. Log c shares only term 1 with a, so
 // nothing shows that its entries 2 and 3 belong in a's log.
-import { groupBy } from '@grp/core/compat';
+import { groupBy } from '@grp/core/internal';
 import type { LogIndex, LogPosition, Term } from './types.ts';
 
 /** The entries from `from` to `to`, inclusive, have this term. Neighbouring entries may have it too. */

@@ -22,7 +22,8 @@
 // - `history`: the terms of the stored entries, including those after a corrupt one.
 //
 // While there is no leader, repair.ts fetches the missing entries from the other servers.
-import { below, invariant } from '@grp/core';
+import { invariant } from '@grp/core';
+import { below } from '@grp/core/internal';
 import { allServers, allVoters } from './configurations.ts';
 import type { AppendRequest, RecoveryResponse } from './messages.ts';
 import { unnoticedLife } from './progress.ts';

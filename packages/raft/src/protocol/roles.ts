@@ -4,7 +4,8 @@
 // A follower starts an election when its timer expires, and each message from the leader restarts the timer. With
 // `priorityElections`, the timeouts are staggered by "rank", which is the number of voters that should start an
 // election before this one. The preferred voter thus times out first, and usually wins without a split vote.
-import { below, invariant, type Millis } from '@grp/core';
+import { invariant, type Millis } from '@grp/core';
+import { below } from '@grp/core/internal';
 import type { ServerId, Term } from './types.ts';
 import { allVoters, comparePriorities, smallGroupMax } from './configurations.ts';
 import { emit, refuse, send, setTerm, type RaftState } from './state.ts';

@@ -1,5 +1,5 @@
 // The basic data types of Raft. A bare section number refers to the Raft paper. "Ongaro 2014" is the dissertation.
-import type { ServerId } from '@grp/core/judgement';
+import type { ServerId } from '@grp/core/internal';
 
 export type { ServerId };
 /** The number of an election term. It never decreases, and is 0 before the first election. */

@@ -1,7 +1,7 @@
 // Encodes the hard state: Raft's term and vote. `@grp/storage` keeps these bytes in several places, so we also use them
 // for two things that must survive a corrupt log: a note about the corruption, and the newest configuration.
 import { ByteReader, ByteWriter } from '@grp/core/wire';
-import { hardStateBytesMax } from '@grp/storage';
+import { hardStateBytesMax } from '@grp/storage/internal';
 import { allVoters, type ConfigurationEntry } from '../protocol/configurations.ts';
 import { readConfiguration, writeConfiguration } from '../protocol/payload.ts';
 import type { Damage } from '../protocol/state.ts';

@@ -13,18 +13,18 @@
 //   place when good copies arrive. If the newest snapshot is lost, a "gap" can separate the stored entries from what
 //   is left before them, and the machine is shown none of them.
 // - Pacing. Snapshots are written with pauses, so that they don't delay requests (ADR 29).
-import {
-  isUnreadable,
-  type Entry as StoredEntry,
-  type IndexRange,
-  type Log,
-  type LogInspection,
-  type SnapshotInfo as StoredSnapshot,
-  type SnapshotReader,
-  type SnapshotWriter,
+import type {
+  Entry as StoredEntry,
+  IndexRange,
+  Log,
+  LogInspection,
+  SnapshotInfo as StoredSnapshot,
+  SnapshotReader,
+  SnapshotWriter,
 } from '@grp/storage';
+import { isUnreadable } from '@grp/storage/internal';
 import { GrpError, type Clock, type Random } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
+import { withResolvers } from '@grp/core/internal';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type {
   Done,

@@ -6,7 +6,7 @@ import type {
   SnapshotPosition,
   SnapshotRange,
 } from '../protocol/effects.ts';
-import { joined } from '@grp/core/wire';
+import { joined } from '@grp/core/internal';
 import type { SnapshotPieces } from '../state/state-machine.ts';
 import type { Entry, LogIndex, SnapshotInfo } from '../protocol/types.ts';
 

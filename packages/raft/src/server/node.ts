@@ -19,17 +19,18 @@
 // - `onDisk` is set if the state machine keeps its state on disk. At startup, it decides whether to keep that state.
 // - `groupId` tells this group from others of the same name.
 import {
-  causeText,
-  Events,
   systemClock,
   systemRandom,
   type Cancel,
   type GrpError,
   type IterateOptions,
   type Millis,
+  type Report,
 } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
 import {
+  causeText,
+  Events,
+  withResolvers,
   callbackError,
   checkOptions,
   checkValue,
@@ -43,9 +44,8 @@ import {
   waitChecks,
   within,
   type OptionChecks,
-  type Report,
   namingCaller,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import type { Proposed } from '../managed/budget.ts';
 import { checkedMachine, checkMachine, copyOfBytes, failureOf, lostResult, resultWithin } from '../state/callbacks.ts';
 import {

@@ -20,7 +20,8 @@
 // - A "loss" means that entries are missing or unusable, beyond a torn last write. `loss.to` is the last entry that is
 //   known to have existed.
 import { defineErrors, invariant, systemRandom, type GrpError, type Random } from '@grp/core';
-import { isUnreadable, type Log, type LogInspection } from '@grp/storage';
+import type { Log, LogInspection } from '@grp/storage';
+import { isUnreadable } from '@grp/storage/internal';
 import type { PersistWrite } from '../protocol/effects.ts';
 import type { Restored } from '../protocol/state.ts';
 import { openRaftStorage, readStored, type LogStorage } from './log-storage.ts';

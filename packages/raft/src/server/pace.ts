@@ -1,7 +1,8 @@
 // Throttles background work on the whole state, such as writing a snapshot or computing a digest, so that it does not
 // starve requests of the event loop (ADR 29). The work runs in a duty cycle, called its `Rhythm`: a short slice of
 // work, and then a pause in proportion to it.
-import { sleep, type Clock, type Millis } from '@grp/core';
+import type { Clock, Millis } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 
 /** After `workMs` of work, the server pauses for `pauseFactor` times as long as it has worked. */
 export interface Rhythm {

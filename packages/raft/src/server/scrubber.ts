@@ -8,8 +8,10 @@
 //
 // node.ts also calls `repair` when an ordinary read runs into corruption. Findings are logged, and the latest one
 // appears in the server's status for a day.
-import { GrpError, sleep, type Clock, type Logger, type Millis } from '@grp/core';
-import { isUnreadable, type Log } from '@grp/storage';
+import { GrpError, type Clock, type Logger, type Millis } from '@grp/core';
+import { sleep } from '@grp/core/internal';
+import type { Log } from '@grp/storage';
+import { isUnreadable } from '@grp/storage/internal';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { Replica } from './replica.ts';
 import type { LogIndex } from '../protocol/types.ts';

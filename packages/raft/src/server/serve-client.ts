@@ -8,7 +8,8 @@
 // - `unknown`: it may or may not take effect.
 //
 // Clients check the size of a command too, but a client may run any release, so the server checks it again.
-import { causeText, type Logger } from '@grp/core';
+import type { Logger } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import type { Proposed } from '../managed/budget.ts';
 import { lostResult, textOfThrown } from '../state/callbacks.ts';
 import { messageBytesMax } from '../checks.ts';

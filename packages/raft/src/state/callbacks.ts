@@ -6,8 +6,11 @@
 //   response. `errorOfThrown` and `errorOfText` rebuild it for the caller.
 // - Validation. `checkMachine` checks a state machine's functions, and `checkedMachine` checks what they return.
 // - Copies. `copyOfResult` and `copyOfBytes` prevent a caller from changing the replicated state through a result.
-import { causeText, GrpError, isRecord, parseRecord, type Clock, type Codec } from '@grp/core';
+import { GrpError, type Clock, type Codec, type Report } from '@grp/core';
 import {
+  causeText,
+  isRecord,
+  parseRecord,
   callbackError,
   callNow,
   checkValue,
@@ -16,8 +19,7 @@ import {
   isThenable,
   tagOf,
   within,
-  type Report,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import type { WaitOptions } from '../checks.ts';
 import { raftError } from '../errors.ts';
 import type { StateMachine } from './state-machine.ts';

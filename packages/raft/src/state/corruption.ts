@@ -3,8 +3,8 @@
 //
 // After the first such error, none of these functions is called again, and a snapshot that is in progress fails at its
 // next part. Otherwise, a snapshot could carry the corrupt data to other servers under a valid checksum.
-import { causeText, type GrpError } from '@grp/core';
-import { isThenable } from '@grp/core/edge';
+import type { GrpError } from '@grp/core';
+import { causeText, isThenable } from '@grp/core/internal';
 import { raftError } from '../errors.ts';
 import { partsOf } from './state-parts.ts';
 

@@ -1,7 +1,7 @@
 // Extracts and validates the optional members of a state machine whose state is in a database: `appliedIndex`,
 // `isFatal`, `isCorruption` and `digest`. `DatabaseMembers` in state-machine.ts documents them. See also ADR 33.
-import { causeText } from '@grp/core';
-import { callbackError, callNow, checkValue, is, required, type Report } from '@grp/core/edge';
+import { causeText, callbackError, callNow, checkValue, is, required } from '@grp/core/internal';
+import type { Report } from '@grp/core';
 import type { DatabaseMembers } from './state-machine.ts';
 
 const names = ['appliedIndex', 'isFatal', 'isCorruption', 'digest'] as const;

@@ -19,8 +19,7 @@
 // The invariant is that a trusted state equals the result of applying the log up to its applied index. It holds because
 // such a machine gets only entries that are both committed and on this server's disk, and because the state is marked
 // as untrusted for the duration of each restore.
-import { withResolvers, type Resolvers } from '@grp/core/compat';
-import { callNow, checkValue, is } from '@grp/core/edge';
+import { withResolvers, type Resolvers, callNow, checkValue, is } from '@grp/core/internal';
 import { raftError } from '../errors.ts';
 import { versionInEntry } from '../managed/level/rules.ts';
 import { allVoters } from '../protocol/configurations.ts';

@@ -8,9 +8,9 @@
 //
 // A snapshot is the number of pairs, followed by each key and value. It is written and restored in "pieces", chunks of
 // bytes that can end in the middle of a pair when they are restored.
-import { invariant } from '@grp/core';
-import { checkValue, is, type SizedState } from '@grp/core/edge';
-import { ByteReader, ByteWriter, digestOf } from '@grp/core/wire';
+import { invariant, type SizedState } from '@grp/core';
+import { checkValue, is, digestOf } from '@grp/core/internal';
+import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { PiecePlace, StateMachine } from './state-machine.ts';
 import { RecordReader } from './sessions.ts';
 

@@ -14,7 +14,8 @@
 // A snapshot is streamed in "pieces" (chunks of bytes) while later commands are being applied. `capture` therefore
 // takes a shallow copy of the table, and a captured session is copied before its next change (copy-on-write).
 import { invariant } from '@grp/core';
-import { ByteReader, ByteWriter, joined } from '@grp/core/wire';
+import { joined } from '@grp/core/internal';
+import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Command, LogIndex } from '../protocol/types.ts';
 
 /** The version of the snapshot format. A snapshot consists of this number, the sessions, and then the state. */

@@ -1,7 +1,6 @@
 // Adapts the functional style of state machine that a role passes to `replicate`, where each function gets the state as
 // an argument, to a `VersionedStateMachine`, which holds its own state.
-import { tagOf } from '@grp/core/edge';
-import { decodeState, encodeOlderState } from '@grp/core/wire';
+import { tagOf, decodeState, encodeOlderState } from '@grp/core/internal';
 import type { VersionedStateMachine } from './state-machine.ts';
 
 /** A state machine whose functions get the state as an argument. A role passes one to `replicate`. */

@@ -12,8 +12,8 @@
 // sessions.ts). The wrapper's snapshot is the session table followed by the application's snapshot. Snapshots are
 // streamed as "pieces", byte arrays whose boundaries have no meaning.
 import { invariant } from '@grp/core';
-import { isThenable } from '@grp/core/edge';
-import { ByteWriter, joined } from '@grp/core/wire';
+import { isThenable, joined } from '@grp/core/internal';
+import { ByteWriter } from '@grp/core/wire';
 import type { DiskState } from './disk-state.ts';
 import type { Command, Entry, LogIndex, SnapshotPieces } from '../protocol/types.ts';
 import {

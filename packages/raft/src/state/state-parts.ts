@@ -16,8 +16,8 @@
 //
 // Each frame consists of its length (4 bytes), its kind (1 byte) and its content. `writeParts` produces the stream,
 // `PartsReader` parses it, and `PartsFeed` hands the parts to an `async` restore function as they arrive.
-import { withResolvers, type Resolvers } from '@grp/core/compat';
-import { ByteReader, ByteWriter, extendedLevel, FrameReader, joined, stateLevelAt } from '@grp/core/wire';
+import { withResolvers, type Resolvers, extendedLevel, FrameReader, joined, stateLevelAt } from '@grp/core/internal';
+import { ByteReader, ByteWriter } from '@grp/core/wire';
 
 /** The magic bytes at the start of the header. No JSON text begins with them. */
 const magic = Uint8Array.from('\u00ffgrp-parts', (letter) => letter.charCodeAt(0));

@@ -15,9 +15,19 @@
 //   the commands that it already has. If it turns out to be corrupt, all further calls fail (corruption.ts).
 //
 // The client's side of the encoding, `encodeValue` and `decodeValue`, is at the end of the file.
-import { causeText, InvariantError, jsonCodec, type Codec, type GrpError } from '@grp/core';
-import { callbackError, callNow, checkValue, is, isThenable, required, warn, type Report } from '@grp/core/edge';
-import { digestOf } from '@grp/core/wire';
+import { jsonCodec, type Codec, type GrpError, type Report } from '@grp/core';
+import {
+  causeText,
+  InvariantError,
+  callbackError,
+  callNow,
+  checkValue,
+  is,
+  isThenable,
+  required,
+  warn,
+  digestOf,
+} from '@grp/core/internal';
 import {
   decoded,
   encoded,
@@ -411,8 +421,9 @@ function ownDigests(digest: () => unknown, report: Report): () => AsyncGenerator
  */
 export function checkVersioned(call: string, machine: object): void {
   const members = machine as Readonly<Record<string, unknown>>;
-  if (members['version'] !== undefined)
+  if (members['version'] !== undefined) {
     checkValue(call, 'version of the state machine', members['version'], versionCheck);
+  }
   for (const name of ['versionOf', 'migrate']) {
     if (members[name] === undefined || members[name] === null) continue;
     checkValue(call, `${name} of the state machine`, members[name], is.function);

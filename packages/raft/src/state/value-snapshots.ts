@@ -14,9 +14,18 @@
 // therefore begin with an "applied index", the index of their last command. If `onDisk.keepsState` accepts that index,
 // only the level and the version are taken from the snapshot, and the application's `restore` is not called.
 import { jsonCodec, type Codec } from '@grp/core';
-import { withResolvers, type Resolvers } from '@grp/core/compat';
-import { isThenable, tagOf } from '@grp/core/edge';
-import { checkPlainState, decodeState, encodeState, extendedLevel, levelOfState, stateLevelAt } from '@grp/core/wire';
+import {
+  withResolvers,
+  type Resolvers,
+  isThenable,
+  tagOf,
+  checkPlainState,
+  decodeState,
+  encodeState,
+  extendedLevel,
+  levelOfState,
+  stateLevelAt,
+} from '@grp/core/internal';
 import { decoded, encoded, failureOf } from './callbacks.ts';
 import { raftError } from '../errors.ts';
 import type { DiskState } from './disk-state.ts';

@@ -1,4 +1,4 @@
-import { decodeState, encodeState } from '@grp/core/wire';
+import { decodeState, encodeState } from '@grp/core/internal';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 

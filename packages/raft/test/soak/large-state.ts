@@ -9,7 +9,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '@grp/testkit/free-ports';
 import { peakBytes } from '@grp/testkit/peak-memory';
 import { until } from '@grp/testkit/until';
-import { connectRaft, openRaft } from '../../src/nodejs/index.ts';
+import { connectRaft } from '../../src/nodejs/connect-raft.ts';
+import { openRaft } from '../../src/nodejs/open-raft.ts';
 
 interface Report {
   readonly term: number;

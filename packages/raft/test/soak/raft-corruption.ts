@@ -1,7 +1,7 @@
 // Corrupts entries and snapshots on any number of simulated servers, and counts the groups that heal or rightly stop.
 // `npm run soak -- raft-corruption [--from SEED] [--seeds N]`. Exit code 0, or 8 if a seed fails.
 import { parseArgs } from 'node:util';
-import { causeText } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import { corruptionRun } from '../support/corruption-run.ts';
 
 const { values } = parseArgs({

@@ -1,9 +1,11 @@
 // Random corruption of entries and snapshots on any number of servers, also while they recover.
-import { below, chance, pick, sample, type Random } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import type { Random } from '@grp/core';
+import { below, chance, pick, sample } from '@grp/core/internal';
+import { seededRandom } from '@grp/sim/internal';
 import { openLog } from '@grp/storage';
 import { encodeMapCommand, MapStateMachine, type Raft } from '../../src/index.ts';
-import { beginFromSnapshot, SessionedStateMachine } from '../../src/protocol.ts';
+import { SessionedStateMachine } from '../../src/protocol.ts';
+import { beginFromSnapshot } from '../../src/server/offline.ts';
 import { Cluster, port, small } from './disk-cluster.ts';
 import { lostEntries, readCopies, stopReason, type Copies, type Past, type StopReason } from './good-copies.ts';
 

@@ -1,6 +1,8 @@
 // Simulated servers whose state is in a database, which survives a crash, and loses its newest transactions with the power.
-import { jsonCodec, sleep, type GrpError } from '@grp/core';
-import { checkLinearizability, OperationHistory, type Host, type SequentialModel } from '@grp/sim';
+import { jsonCodec, type GrpError } from '@grp/core';
+import { sleep } from '@grp/core/internal';
+import { OperationHistory, type Host } from '@grp/sim';
+import { checkLinearizability, type SequentialModel } from '@grp/sim/checkers';
 import { RaftClient } from '../../src/index.ts';
 import { Deployment, names, type Code } from './deployment.ts';
 

@@ -11,13 +11,9 @@ import {
   type VersionedStateMachine,
 } from '../../src/index.ts';
 import type { ServerFolder } from '../../src/nodejs/server-folder.ts';
-import {
-  budgetOf,
-  sizedValues,
-  valueMachine,
-  type ConsistentState,
-  type ReplicaConsistency,
-} from '../../src/protocol.ts';
+import { budgetOf, sizedValues } from '../../src/managed/budget.ts';
+import type { ConsistentState, ReplicaConsistency } from '../../src/managed/consistency.ts';
+import { valueMachine } from '../../src/state/value-machine.ts';
 
 const port = 7_950;
 const small = { segmentBytes: 65_536, firstSegmentBytes: 65_536, entryBytesMax: 4_096, batchBytesMax: 16_384 };

@@ -3,7 +3,7 @@ import type { GrpError } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
 import { openLog, type Log } from '@grp/storage';
 import { createRaft, encodeMapCommand, MapStateMachine, RaftNetwork, type Raft } from '../../src/index.ts';
-import { refuseLoss } from '../../src/protocol.ts';
+import { refuseLoss } from '../../src/server/lone-server.ts';
 
 export interface Server {
   readonly raft: Raft;

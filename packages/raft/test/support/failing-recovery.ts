@@ -15,7 +15,8 @@ import {
 import { join } from 'node:path';
 import { jsonCodec, systemClock, systemRandom, type GrpError } from '@grp/core';
 import { openLog } from '@grp/storage';
-import { levelMark, nodeDisk } from '@grp/storage/node';
+import { levelMark } from '@grp/storage/internal/node';
+import { nodeDisk } from '@grp/storage/node';
 import { levelEntry } from '../../src/managed/level/rules.ts';
 import { finishSwap } from '../../src/nodejs/log-swap.ts';
 import { continueAlone } from '../../src/nodejs/new-group.ts';

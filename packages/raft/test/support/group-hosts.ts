@@ -1,7 +1,6 @@
 // Simulated hosts that run one group with the server, the directory and the founder of a node. Previews are stubs.
 import { createHash } from 'node:crypto';
-import { defined, sleep } from '@grp/core';
-import type { NodeAdvice, ServerReport } from '@grp/core/judgement';
+import { defined, sleep, type NodeAdvice, type ServerReport } from '@grp/core/internal';
 import { createWorld, type Host, type World } from '@grp/sim';
 import { openLog } from '@grp/storage';
 import { simulatedFolder, simulatedServer, type SimulatedServer } from '@grp/testkit/simulated-raft';
@@ -13,7 +12,10 @@ import { firstIdentity, type FounderOptions } from '../../src/nodejs/founder.ts'
 import type { ManagedServer } from '../../src/nodejs/managed-server.ts';
 import { continueAlone, restoreInto } from '../../src/nodejs/new-group.ts';
 import type { Identity, ServerFolder } from '../../src/nodejs/server-folder.ts';
-import { forkedMemory, SessionedStateMachine, votersMax, votersMin, type GroupManager } from '../../src/protocol.ts';
+import { forkedMemory } from '../../src/managed/group/identity.ts';
+import type { GroupManager } from '../../src/managed/group/manager.ts';
+import { votersMax, votersMin } from '../../src/managed/group/votes.ts';
+import { SessionedStateMachine } from '../../src/protocol.ts';
 
 const port = 7_950;
 const group = 'g';

@@ -1,6 +1,5 @@
 // An operator and a platform that do ordinary things to a cluster while a client writes, and the checks of the result.
-import { below, nodeOfServer } from '@grp/core';
-import { judgeGroup, stopVerdict, type GroupJudgement, type NodeAdvice } from '@grp/core/judgement';
+import { below, nodeOfServer, judgeGroup, stopVerdict, type GroupJudgement, type NodeAdvice } from '@grp/core/internal';
 import type { MembershipStep } from '../../src/index.ts';
 import { Platform, type Flags, type Image, type Mistakes } from './group-hosts.ts';
 

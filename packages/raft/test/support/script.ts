@@ -1,6 +1,7 @@
 // Servers on a table: the test decides which message arrives, when a disk is done, who dies, and what time it is.
 import type { Random, Wake } from '@grp/core';
-import { checkEvents, type Violation } from '@grp/sim';
+import type { Violation } from '@grp/sim';
+import { checkEvents } from '@grp/sim/internal';
 import {
   electionSafety,
   leaderAppendOnly,

@@ -2,7 +2,8 @@
 //
 // The operator does what the manual allows, and makes three mistakes: removing a running voter before a dead one, giving an
 // address of one deployment to the other, and exchanging two disks.
-import { below, pick, type GrpError } from '@grp/core';
+import type { GrpError } from '@grp/core';
+import { below, pick } from '@grp/core/internal';
 import type { MembershipStep } from '../../src/index.ts';
 import { Platform, type Flags, type GroupHost } from './group-hosts.ts';
 

@@ -1,6 +1,6 @@
 // Remembers what the most recent commands did on this server, so that replica-check.ts can compare that with other
 // servers. A command's "outcome" is a 32-bit digest of its result, by default of the response's bytes.
-import { mix } from '@grp/core/wire';
+import { mix } from '@grp/core/internal';
 import type { LogIndex } from '../../protocol/types.ts';
 
 /** A range of log entries. It excludes `after` and includes `through`. */

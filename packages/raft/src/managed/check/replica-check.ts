@@ -16,9 +16,8 @@
 // states also ends when a later comparison finds them equal.
 //
 // A `Span` is a range of log entries that excludes `after` and includes `through`.
-import { causeText, defined, sleep, type Cancel, type Clock, type Millis } from '@grp/core';
-import { checkOptions, waitChecks } from '@grp/core/edge';
-import { digestOfBytes } from '@grp/core/wire';
+import type { Cancel, Clock, Millis } from '@grp/core';
+import { causeText, defined, sleep, checkOptions, waitChecks, digestOfBytes } from '@grp/core/internal';
 import { type WaitOptions } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
 import { levelEntry, levelInEntry } from '../level/rules.ts';

@@ -4,7 +4,7 @@
 // Servers compare two kinds of digest: that of each command's result (its "outcome"), and that of the whole state.
 // Servers with the same digest form a "side". If one side holds a majority of the voters, all servers outside it are
 // "odd". An odd server may be quarantined, which means that it neither serves reads nor leads.
-import { isRecord } from '@grp/core';
+import { isRecord } from '@grp/core/internal';
 import { allServers } from '../../protocol/configurations.ts';
 import type { Configuration, LogIndex, ServerId, Term } from '../../protocol/types.ts';
 import { isOptional, isWhole } from '../shapes.ts';

@@ -1,5 +1,5 @@
 import { type Clock, type Millis } from '@grp/core';
-import { isThenable } from '@grp/core/edge';
+import { isThenable } from '@grp/core/internal';
 import { busyRhythm, idleRhythm, Pace } from '../../server/pace.ts';
 import type { LogIndex } from '../../protocol/types.ts';
 import type { CheckedState } from './rules.ts';

@@ -7,8 +7,7 @@
 // If `options.voters` is undefined, the server belongs to a program that uses `openRaft` without autopilot. Nothing
 // keeps the addresses in such a group's log up to date, so the server cannot tell that it has moved, and asks at every
 // start.
-import { foundingPatienceMs } from '@grp/core';
-import { firstNodeOf } from '@grp/core/judgement';
+import { foundingPatienceMs, firstNodeOf } from '@grp/core/internal';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import type { GroupFacts, PeerFacts } from './facts.ts';

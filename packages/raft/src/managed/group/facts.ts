@@ -12,8 +12,7 @@
 // - A group can be "restored" from a backup, "recovered" from one surviving server, or "forked" from a copy of its
 //   directories. Each of these gives it a new "lineage", a tag that tells its log from the original one.
 // - A "founder" is one of a group's first voters.
-import { isRecord } from '@grp/core';
-import type { NodeName } from '@grp/core/judgement';
+import { isRecord, type NodeName } from '@grp/core/internal';
 import type { LogIndex, ServerId } from '../../protocol/types.ts';
 import { isListOf, isOptional, isText, isWhole } from '../shapes.ts';
 

@@ -28,9 +28,8 @@
 //   waits with an empty log to be added, and then `member`.
 // - `surroundings.contacts` are the addresses that the seeds, the membership or a list of servers assign to this
 //   cluster.
-import { foundingPatienceMs, type Millis, type Random } from '@grp/core';
-import { successorMark } from '@grp/core/internal';
-import { currentNodeOf, firstNodeOf, type NodeName } from '@grp/core/judgement';
+import type { Millis, Random } from '@grp/core';
+import { foundingPatienceMs, successorMark, currentNodeOf, firstNodeOf, type NodeName } from '@grp/core/internal';
 import { allVoters, majority } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { isLineage } from '../lineage.ts';

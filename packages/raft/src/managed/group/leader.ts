@@ -9,7 +9,7 @@
 // group's id is "final" once all voters have stored it, and its "lineage" is a tag that changes when the group is
 // restored, recovered or forked.
 import type { Millis } from '@grp/core';
-import { mayGetVote } from '@grp/core/judgement';
+import { mayGetVote } from '@grp/core/internal';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';

@@ -26,7 +26,7 @@
 // A server is "isolated" from Raft in two cases. Its group has been replaced by a restored or recovered one
 // (`gaveWay`). Or its directory is, or may be, a copy: a "twin" with the same id runs elsewhere, and is the `original`.
 import type { Machine, Millis, Random, Wake } from '@grp/core';
-import { firstNodeOf } from '@grp/core/judgement';
+import { firstNodeOf } from '@grp/core/internal';
 import { allServers, allVoters, majority } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';

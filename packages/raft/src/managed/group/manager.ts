@@ -27,8 +27,7 @@ import {
   type Millis,
   type Random,
 } from '@grp/core';
-import { storeName, type StoreName } from '@grp/core/internal';
-import type { NodeName, GroupReports } from '@grp/core/judgement';
+import { storeName, type StoreName, type NodeName, type GroupReports } from '@grp/core/internal';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { changeRefused, majorityLost } from '../../errors.ts';
 import type { WaitOptions } from '../../server/node.ts';

@@ -1,6 +1,6 @@
 // The leader's checks and bookkeeping for a configuration change that an operator requests.
 // `GroupManager.changeByOperator` calls them before it proposes the change.
-import { firstNodeOf } from '@grp/core/judgement';
+import { firstNodeOf } from '@grp/core/internal';
 import type { Millis } from '@grp/core';
 import { changeRefused } from '../../errors.ts';
 import { allServers, majority, targetOf } from '../../protocol/configurations.ts';

@@ -9,7 +9,7 @@
 //
 // The list is not in the Raft log. The leader stores it in `memory.pinned`, and the other servers copy it from the
 // facts that they exchange (facts.ts).
-import { firstNodeOf } from '@grp/core/judgement';
+import { firstNodeOf } from '@grp/core/internal';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';

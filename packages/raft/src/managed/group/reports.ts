@@ -5,7 +5,7 @@
 // The reports are built from this server's Raft status and from the "facts" that its peers last sent about themselves
 // (facts.ts). Nothing here sends a request. A caller that needs fresh data first runs a "survey", which polls all peers
 // (`GroupManager.survey`). A report with an `ageMs` of `Infinity` describes a server that no longer responds.
-import type { ServerReport } from '@grp/core/judgement';
+import type { ServerReport } from '@grp/core/internal';
 import { allServers } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { conflictOf } from './conflict.ts';

@@ -5,7 +5,7 @@
 // group should have, and takes that many from the top of the ranking. `voteSteps` turns the result into a single
 // joint-consensus change. All functions here are pure.
 import type { Millis } from '@grp/core';
-import { mayGetVote, replaceMs } from '@grp/core/judgement';
+import { mayGetVote, replaceMs } from '@grp/core/internal';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { majority } from '../../protocol/configurations.ts';
 import type { Configuration, ServerId } from '../../protocol/types.ts';

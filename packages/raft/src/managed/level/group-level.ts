@@ -17,7 +17,8 @@
 //
 // `ReplicaConsistency` owns this object, and inserts it in front of the state machine (`watch`) and the network
 // (`join`).
-import { causeText, defined, problemOf, sleep, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
+import type { Cancel, Clock, Logger, Millis } from '@grp/core';
+import { causeText, defined, problemOf, sleep } from '@grp/core/internal';
 import type { RaftNetwork } from '../../network/network.ts';
 import type { Raft } from '../../server/api.ts';
 import { isFromMuteServer } from '../../network/peer-requests.ts';

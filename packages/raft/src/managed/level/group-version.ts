@@ -9,8 +9,8 @@
 //
 // Unlike a format level, a version needs no marker file in the data directory to prevent a downgrade. Older code stops
 // by itself when it reaches the entry, or a snapshot that was taken after it.
-import { causeText, sleep, type Clock, type GrpError, type Millis } from '@grp/core';
-import { checkOptions, checkValue, is, waitChecks, within } from '@grp/core/edge';
+import type { Clock, GrpError, Millis } from '@grp/core';
+import { causeText, sleep, checkOptions, checkValue, is, waitChecks, within } from '@grp/core/internal';
 import { responseTimeoutMs, type WaitOptions } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
 import type { Raft } from '../../server/api.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { systemClock, systemRandom } from '@grp/core';
 import { BackupDecoder, openLog } from '@grp/storage';
-import { isReservedName } from '@grp/storage/internal';
+import { isReservedName } from '@grp/storage/internal/node';
 import { nodeDisk } from '@grp/storage/node';
 import { openRaftStorage } from '../../server/log-storage.ts';
 import { PayloadCodec } from '../../protocol/payload.ts';

@@ -9,7 +9,7 @@
 // its step needs. A probe that looks at the effect of the command alone does that beforehand, with `server.prepare`.
 //
 // `probe` runs all probes on one sequence, and `shortest` shrinks a sequence that has revealed a mistake.
-import { causeText } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import { raise, show, type ClockName, type Seen, type Server } from './server.ts';
 
 /** The kinds of mistakes that the probes find. */

@@ -7,8 +7,8 @@
 // A "digest" is a 32-bit hash. The "version" is the number that an application gives to its machine's behaviour. A log
 // entry raises it for the whole group, which runs the machine's migration. A test is a list of "steps", each of which
 // is a command or `raise`.
-import { causeText, type Codec, GrpError } from '@grp/core';
-import { crc32, digestOf, joined, mix, stateDigest } from '@grp/core/wire';
+import { type Codec, GrpError } from '@grp/core';
+import { causeText, crc32, digestOf, joined, mix, stateDigest } from '@grp/core/internal';
 import { inspect } from 'node:util';
 import { versionEntry } from '../../managed/level/rules.ts';
 import { isDatabase } from '../../state/database-members.ts';
