@@ -17,7 +17,8 @@ interface Manifest {
 }
 
 const { exports = {}, grp = {} } = JSON.parse(readFileSync('package.json', 'utf8')) as Manifest;
-const exported = Array.from(entryFiles({ exports }).values(), (files) => files['@grp/source']);
+const entries = [...entryFiles({ exports }, 'node').values(), ...entryFiles({ exports }, 'browser').values()];
+const exported = [...new Set(entries.map((files) => files['@grp/source']))];
 const bundles = [...new Set(Object.values(grp.bundles ?? {}))];
 const shared: Options = { target, platform: 'node', silent: true };
 
@@ -83,7 +84,7 @@ function importBundles(build: Build): void {
   });
 }
 
-/** The main entry for Node.js imports the files of two other entries. Shared chunks would add a module to each of them. */
+/** The main entry for Node.js imports other entries. Shared chunks would add a module to each of them. */
 function importEntries(build: Build): void {
   build.onResolve({ filter: /^\.\.?\/index\.ts$/ }, ({ path, importer }) =>
     importer === join(process.cwd(), 'src/nodejs/main.ts')

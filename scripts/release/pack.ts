@@ -36,6 +36,7 @@ import { build, transformSync, type Plugin } from 'esbuild';
 import { bundlePackage, compact, target as nodeTarget } from '../build/bundles.ts';
 import {
   entryFiles,
+  type EntryFiles,
   installedFolder,
   type Placed,
   placeDependencies,
@@ -183,11 +184,15 @@ interface ExportedPath {
 function exportedPaths(root: string): readonly ExportedPath[] {
   return publicPackages(root).flatMap(({ folder, manifest }) => {
     const short = manifest.name.replace('@grp/', '');
-    return Array.from(entryFiles(manifest), ([path, files]) => ({
-      name: join(short, path),
+    const pathOf = (name: string, files: EntryFiles): ExportedPath => ({
+      name: join(short, name),
       script: join(short, files.default),
       types: join(folder, files.types),
-    }));
+    });
+    const paths = Array.from(entryFiles(manifest), ([path, files]) => pathOf(path, files));
+    // The root's package.json gives a browser `NAME/portable` in place of a main entry that has an opener.
+    const forBrowser = entryFiles(manifest, 'browser').get('.') as EntryFiles;
+    return forBrowser === entryFiles(manifest).get('.') ? paths : [...paths, pathOf('portable', forBrowser)];
   });
 }
 

@@ -14,7 +14,7 @@ import type { DfsClient } from '../../packages/dfs/src/nodejs/index.ts';
 import { listJobs, listRuns, openJobs, type Jobs } from '../../packages/jobs/src/index.ts';
 import { connectKv, type Kv } from '../../packages/kv/src/index.ts';
 import { createNode } from '../../packages/node/src/index.ts';
-import { openRaft } from '../../packages/raft/src/nodejs/index.ts';
+import { openRaft } from '../../packages/raft/src/nodejs/open-raft.ts';
 import { methodArgs, open, outcomeOf, run, type Methods } from './sweep/calls.ts';
 import { groupSubject, linksSubject, orderingSubject, swimSubject, udpSubject } from './sweep/groups.ts';
 import * as hosts from './sweep/hosts.ts';

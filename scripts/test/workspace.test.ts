@@ -23,8 +23,6 @@ test.each([
   ['packages/kv/test/a.ts', "await import('@grp/cli');", /cli/],
   ['packages/kv/src/a.ts', from('@grp/testkit/free-ports'), /not published/],
   ['packages/kv/test/a.ts', '// @boundaries-ignore only for tests', /exception/],
-  ['packages/host/src/a.ts', "import {\n  RaftClient,\n} from '@grp/raft';", /raft\/portable/],
-  ['packages/cli/src/a.ts', "await import('@grp/dfs');", /dfs\/portable/],
 ])('%s may not have %s', (file, text, problem) => {
   expect(importProblems(file, `// A file.\n${text}`)).toEqual([expect.stringMatching(problem)]);
   expect(importProblems(file, `// A file.\n${text}`)[0]).toContain(`${file}:2: `);
@@ -33,8 +31,6 @@ test.each([
 test.each([
   ['packages/cli/test/a.ts', from('../src/commands.ts')],
   ['packages/kv/src/a.ts', from('./client/kv.ts')],
-  ['packages/host/src/a.ts', from('@grp/raft')],
-  ['packages/host/test/a.ts', "import { openRaft } from '@grp/raft';"],
   ['packages/kv/test/a.ts', from('@grp/testkit/free-ports')],
 ])('%s may have %s', (file, text) => expect(importProblems(file, text)).toEqual([]));
 

@@ -8,7 +8,7 @@ import { openDfs } from '../../packages/dfs-server/src/index.ts';
 import { DfsClient } from '../../packages/dfs/src/nodejs/index.ts';
 import { connectKv } from '../../packages/kv/src/index.ts';
 import { createNode } from '../../packages/node/src/index.ts';
-import { connectRaft } from '../../packages/raft/src/nodejs/index.ts';
+import { connectRaft } from '../../packages/raft/src/nodejs/connect-raft.ts';
 
 async function freeBase(): Promise<number> {
   return (await freePorts(1, 10))[0] as number;

@@ -32,24 +32,10 @@ export function importCircles(texts: ReadonlyMap<string, string>): readonly stri
   return circles;
 }
 
-/**
- * Matches a run-time import of the main entry of a protocol package. In Node.js, that entry also exports the package's
- * "opener", such as `openSwim`, so it loads all the Node.js code that the opener needs, even if it isn't used.
- */
-const openerImport =
-  /(?:^(?:import|export) (?!type )[^;']*from |\bimport\()'(@grp\/(?:dfs|gms|ordering|raft|swim|tracker))'/gm;
-
-function openerImports(file: string, text: string): readonly string[] {
-  return Array.from(text.matchAll(openerImport), ({ 1: name, index }) => {
-    const line = text.slice(0, index).split('\n').length;
-    return `${file}:${line}: Import from ${name}/portable or ${name}/node: the main entry loads both.`;
-  });
-}
-
 /** Returns a message for each forbidden import in a file, whose path has the form `packages/kv/src/index.ts`. */
 export function importProblems(file: string, text: string): readonly string[] {
   const [, owner, folder] = file.split('/');
-  const problems = text.split('\n').flatMap((line, index) => {
+  return text.split('\n').flatMap((line, index) => {
     const problem = (words: string): string => `${file}:${index + 1}: ${words}`;
     if (line.includes('@boundaries-ignore')) {
       return problem(
@@ -62,7 +48,6 @@ export function importProblems(file: string, text: string): readonly string[] {
     if (imported === 'testkit' && folder === 'src') return problem('@grp/testkit is for tests, and is not published.');
     return [];
   });
-  return folder === 'src' ? [...problems, ...openerImports(file, text)] : problems;
 }
 
 if (import.meta.main) {

@@ -92,13 +92,19 @@ export interface EntryFiles {
 }
 
 /**
- * Returns the files of a package's entries by subpath, such as `.` and `./node`. An entry's `node` condition takes
- * precedence. Exports that are plain strings are skipped.
+ * Returns the files of a package's entries by subpath, such as `.` and `./node`. Exports that are plain strings are
+ * skipped.
+ * @param platform - decides which files an entry with the condition `node` has
  */
-export function entryFiles({ exports = {} }: Pick<Manifest, 'exports'>): ReadonlyMap<string, EntryFiles> {
+export function entryFiles(
+  { exports = {} }: Pick<Manifest, 'exports'>,
+  platform: 'node' | 'browser' = 'node',
+): ReadonlyMap<string, EntryFiles> {
   const entries = Object.entries(exports).flatMap(([path, target]) => {
     const conditions = target as string | (EntryFiles & { readonly node?: EntryFiles });
-    return typeof conditions === 'string' ? [] : [[path, conditions.node ?? conditions] as const];
+    return typeof conditions === 'string'
+      ? []
+      : [[path, (platform === 'node' && conditions.node) || conditions] as const];
   });
   return new Map(entries);
 }

@@ -1,9 +1,16 @@
 // Exports a chat from a backup as lines of JSON, and imports such lines into the data directory of a new server. The
 // format of the lines is defined in @grp/chat.
 import type { ArchiveOptions, ArchiveReader } from '@grp/chat';
-import { TextLines } from '@grp/core';
-import { checkOptions, checkValue, is, required } from '@grp/core/edge';
-import { beginGroup, readChunks, readContent, firstPart, raftFactsOf, type RestoreOptions } from '@grp/host/recovery';
+import { TextLines } from '@grp/core/internal/text';
+import { checkOptions, checkValue, is, required } from '@grp/core/internal';
+import {
+  beginGroup,
+  readChunks,
+  readContent,
+  firstPart,
+  raftFactsOf,
+  type RestoreOptions,
+} from '@grp/host/internal/recovery';
 import type { BackupPart } from '@grp/storage';
 
 const chatGroup = 'chat';
@@ -21,8 +28,8 @@ export async function* chatLines(
   checkValue('chatLines', 'parts', parts, is.objectWith('next'));
   const { file, ...options } = checkOptions('chatLines', given, { file: is.string, passwords: is.anything });
   const { archiveLines, ChatMachine, stateConfig } = await import('@grp/chat');
-  const { LimitedState } = await import('@grp/host/raft');
-  const { SessionedStateMachine } = await import('@grp/raft/portable');
+  const { LimitedState } = await import('@grp/host/internal/raft');
+  const { SessionedStateMachine } = await import('@grp/raft/protocol');
   // This call only validates the first part. It throws if the file is not the backup of a Raft group.
   raftFactsOf(file, await firstPart(parts));
   const machine = new ChatMachine();
@@ -43,7 +50,7 @@ export async function importChat(options: Omit<RestoreOptions, 'onProgress'>): P
   const checks = { file: required(is.name), dataDir: required(is.name), name: required(is.string) };
   const { file, dataDir, name } = checkOptions('importChat', options, checks);
   const { ArchiveReader } = await import('@grp/chat');
-  const { SessionedStateMachine } = await import('@grp/raft/portable');
+  const { SessionedStateMachine } = await import('@grp/raft/protocol');
   const reader = new ArchiveReader();
   const lines = new TextLines({ source: file, lineBytesMax });
   for await (const chunk of readChunks(file)) for (const { text } of lines.push(chunk)) reader.push(text);

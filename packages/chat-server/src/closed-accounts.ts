@@ -1,7 +1,8 @@
 // Other roles of a node can issue credentials ("keys") to chat accounts, such as keys for S3. This file revokes them
 // when the account is closed. Any server may have closed it, so each node polls its own replica of the chat.
 import type { ChatView } from '@grp/chat';
-import { causeText, type Cancel } from '@grp/core';
+import type { Cancel } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import type { InternalRoleContext } from '@grp/host/internal';
 
 const checkIntervalMs = 1_000;

@@ -5,7 +5,7 @@ import type { ChatServer, ForwardingLog, ReplicatedLog } from '@grp/chat';
 import { GrpError, type ErrorKind, type Millis } from '@grp/core';
 import type { RoleContext } from '@grp/host';
 import { isLoopback } from '@grp/host/internal';
-import { forward, type HostedGroup } from '@grp/host/raft';
+import { forward, type HostedGroup } from '@grp/host/internal/raft';
 
 /** If a leader does not accept forwarded commands (see `takesForwarded`), it is not asked again for this long. */
 const refusedMs: Millis = 60_000;

@@ -6,7 +6,7 @@
 import type { ReplicatedLog } from '@grp/chat';
 import { GrpError, type Clock, type Millis } from '@grp/core';
 import type { RoleContext } from '@grp/host';
-import { LeaderPort, type HostedGroup } from '@grp/host/raft';
+import { LeaderPort, type HostedGroup } from '@grp/host/internal/raft';
 
 /**
  * A warning needs this many redirects, spread over at least `spanMinMs`. Fewer could come from one person whose client

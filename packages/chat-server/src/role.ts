@@ -6,8 +6,10 @@
 // - forwarding-log.ts lets the web page and operators make changes through a follower.
 // - redirects.ts warns if clients cannot reach the leader.
 // - closed-accounts.ts revokes the S3 keys of closed accounts.
-import { chatError, ChatMachine, createChatServer, stateConfig, type ChatServer, type LocalChat } from '@grp/chat';
-import { defined, formatAddress } from '@grp/core';
+import { ChatMachine, createChatServer, stateConfig, type ChatServer, type LocalChat } from '@grp/chat';
+import { chatError } from '@grp/chat/internal';
+import { formatAddress } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { Registry, RoleStop, Router, RunningRole } from '@grp/host';
 import {
   headerOf,
@@ -16,7 +18,7 @@ import {
   type InternalRoleContext,
   type OfflineState,
 } from '@grp/host/internal';
-import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
+import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/internal/raft';
 import { ClosedAccounts } from './closed-accounts.ts';
 import { admitForwarded, forwardingLog, takesForwarded } from './forwarding-log.ts';
 import type { ChatRoleOptions } from './options.ts';

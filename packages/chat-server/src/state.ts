@@ -1,10 +1,10 @@
 // What the node derives from the chat's state: digests for comparing replicas, how full the chat is, and its
 // invitations.
 import type { ChatInvitation, ChatMachine, ChatView } from '@grp/chat';
-import { digestsOfFrames } from '@grp/core/wire';
+import { digestsOfFrames } from '@grp/core/internal';
 import type { Capacity } from '@grp/host';
-import { fullest, memoryCapacity, type HostedGroup } from '@grp/host/raft';
-import type { CheckedState } from '@grp/raft/protocol';
+import { fullest, memoryCapacity, type HostedGroup } from '@grp/host/internal/raft';
+import type { CheckedState } from '@grp/raft/internal';
 
 /** The protobuf field numbers of the snapshot records that replicas compare: account, room, message and membership. */
 const compared: ReadonlySet<number> = new Set([2, 4, 5, 6]);

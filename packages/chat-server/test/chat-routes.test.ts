@@ -1,4 +1,5 @@
-import { chatError, type Caller, type ChatReads } from '@grp/chat';
+import type { Caller, ChatReads } from '@grp/chat';
+import { chatError } from '@grp/chat/internal';
 import { hostConfig } from '@grp/host';
 import { createServer } from '@grp/http-server/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';

@@ -1,7 +1,7 @@
 // Sends messages as fast as its share of the clients can, each on a stream of its own and one after the other; forked by
 // `chat.ts`. It speaks HTTP/2 itself, with little work per message, so that the servers are what is measured.
 import { randomFillSync } from 'node:crypto';
-import { encodeShape } from '@grp/core/wire';
+import { encodeShape } from '@grp/core/internal';
 import { connectAll } from '@grp/testkit/bench/http2-client';
 import { runLoad, type LoadShare } from '@grp/testkit/bench/measuring';
 import { ConverseRequest } from '../src/messages.ts';

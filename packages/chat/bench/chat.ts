@@ -4,7 +4,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { decodeShape, encodeShape } from '@grp/core/wire';
+import { decodeShape, encodeShape } from '@grp/core/internal';
 import { Http2Client } from '@grp/testkit/bench/http2-client';
 import {
   atLeast,

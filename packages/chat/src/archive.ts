@@ -25,7 +25,7 @@ import { allRooms } from './retention.ts';
 import { ChatState, newestVersion, versions } from './state.ts';
 import type { ChatView } from './view.ts';
 import { defineErrors } from '@grp/core';
-import { checkOptions, checkValue, is } from '@grp/core/edge';
+import { checkOptions, checkValue, is } from '@grp/core/internal';
 
 /** The first line of an export names the format, followed by a slash and the version of the chat's state. */
 const schemaName = 'grp.chat.export';

@@ -3,8 +3,8 @@
 //
 // It also tells listeners about new messages, which is how a server feeds its clients' streams. Listeners are
 // registered here rather than on the state, because restoring a snapshot replaces the state object.
-import type { Cancel } from '@grp/core';
-import { checkValue, guarded, is, warn, type SizedState } from '@grp/core/edge';
+import type { Cancel, SizedState } from '@grp/core';
+import { checkValue, guarded, is, warn } from '@grp/core/internal';
 import { stateConfig, type StateConfig } from './config.ts';
 import { sizedChat } from './fullness.ts';
 import type { Outcome, Room } from './model.ts';

@@ -1,5 +1,6 @@
 // The settings of the chat, in three tables: for the replicated state, for a client and for a server.
-import { type ConfigOf, defineConfig, failoverDefaults, setting } from '@grp/core';
+import { type ConfigOf, defineConfig, setting } from '@grp/core';
+import { failoverDefaults } from '@grp/core/internal';
 
 /**
  * Limits of the replicated state. All servers of a cluster must use the same values, because the outcome of a command

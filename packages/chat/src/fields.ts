@@ -9,7 +9,7 @@
 // - A `ByteRange` refers to a part of a buffer without copying it.
 // - A "key" is a string with one character for each byte (see `keyOf`). Request ids and hashes are held as keys,
 //   because a `Map` compares strings by value, but byte arrays by identity.
-import { textIn, utf8 as encodeUtf8 } from '@grp/core/wire';
+import { textIn, utf8 as encodeUtf8 } from '@grp/core/internal';
 
 /** Up to this many bytes, copying in a loop is faster than `Uint8Array.set`. */
 const loopMax = 40;

@@ -1,6 +1,6 @@
 // Estimates the chat's memory use, so that the log's leader can refuse commands that some server has no memory for.
 // Also works out which limit was reached when the state itself refuses a command as `full`.
-import type { SizedState } from '@grp/core/edge';
+import type { SizedState } from '@grp/core';
 import { decodeCommand, type Change } from './log-messages.ts';
 import { parseRoom } from './names.ts';
 import { overheadBytes } from './state.ts';

@@ -25,8 +25,8 @@ import {
   text,
   uint,
   uint64,
-  type ValueOf,
-} from '@grp/core/wire';
+} from '@grp/core/internal';
+import type { ValueOf } from '@grp/core/wire';
 import { invariant } from '@grp/core';
 import { ByteRange, keyOf, utf8 } from './fields.ts';
 import { decodeSend, decodeSent, type LoggedSend } from './hot-codec.ts';

@@ -1,19 +1,7 @@
 // The Protocol Buffers codecs for the messages between clients and servers. They are written by hand, and must match
 // `proto/grp/chat/v1/chat.proto`, which explains the fields. test/messages.test.ts checks that they do.
-import {
-  blob,
-  bool,
-  list,
-  message,
-  nested,
-  oneof,
-  optional,
-  text,
-  texts,
-  uint,
-  uint64,
-  type ValueOf,
-} from '@grp/core/wire';
+import { blob, bool, list, message, nested, oneof, optional, text, texts, uint, uint64 } from '@grp/core/internal';
+import type { ValueOf } from '@grp/core/wire';
 
 const requestId = blob(1);
 const room = text(2);

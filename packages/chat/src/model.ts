@@ -15,7 +15,8 @@
 // - A "closed" account was deleted. It stays in the state, so that nobody can register its name again.
 //
 // All times are Unix times in milliseconds that come from log entries, so they are the same on all servers.
-import { invariant, type Grants } from '@grp/core';
+import { invariant } from '@grp/core';
+import type { Grants } from '@grp/core/internal';
 import type { outcomeCodes } from './errors.ts';
 import {
   ByteRange,

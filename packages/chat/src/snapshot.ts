@@ -14,7 +14,7 @@
 // invitations and the bytes of stored messages, which are replaced rather than modified. Passwords and the members of
 // rooms do change in place, so `OldValues` copies them just before their first change.
 import { defineErrors } from '@grp/core';
-import { chunksOf, decodeShape, encodeShape, FrameReader, frameOf } from '@grp/core/wire';
+import { chunksOf, decodeShape, encodeShape, FrameReader, frameOf } from '@grp/core/internal';
 import { ByteRange, bytesOfKey, isText, keyOf, decodeText, utf8 } from './fields.ts';
 import { SnapshotRecord, outcomeOf, outcomeRecord } from './log-messages.ts';
 import { readMessageRecord, type MessageRecord, type Account, type Room } from './model.ts';

@@ -39,7 +39,8 @@ import {
   type Room,
   type Session,
 } from './model.ts';
-import { isGranted, type Cancel, type Right } from '@grp/core';
+import type { Cancel, Right } from '@grp/core';
+import { isGranted } from '@grp/core/internal';
 import { decodeCommand, type AccountChange, type Change, type ChangeOf } from './log-messages.ts';
 import { MessageIds } from './message-ids.ts';
 import { allRooms, clockErrorMaxMs, Retention } from './retention.ts';

@@ -1,6 +1,6 @@
 // What remains of an account when it is deleted: by a server of today, and by one of the first release.
 import { afterEach, expect, test } from 'vitest';
-import { decodeShape } from '@grp/core/wire';
+import { decodeShape } from '@grp/core/internal';
 import { ChatMachine } from '../src/chat-machine.ts';
 import { ChatClient } from '../src/client/client.ts';
 import { Command } from '../src/log-messages.ts';

@@ -1,7 +1,8 @@
 // Mistakes of a program that uses the chat. No server runs: each mistake is found at the call.
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { withDefaultPorts } from '../src/client/directory.ts';
-import { archiveLines, ChatClient, ChatMachine, createChatServer, createPasswordHasher } from '../src/index.ts';
+import { archiveLines, ChatClient, ChatMachine, createChatServer } from '../src/index.ts';
+import { createPasswordHasher } from '../src/server/passwords.ts';
 import { ChatState } from '../src/state.ts';
 import { Script } from './support.ts';
 

@@ -1,6 +1,6 @@
 // What is encoded by hand is byte for byte what the tables and the generated code give, and is read by them; and the other way round.
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
-import { decodeShape, encodeShape } from '@grp/core/wire';
+import { decodeShape, encodeShape } from '@grp/core/internal';
 import { describe, expect, test } from 'vitest';
 import { ConverseRequestSchema } from './gen/grp/chat/v1/chat_pb.ts';
 import { Command, OutcomeRecord, outcomeRecord } from '../src/log-messages.ts';

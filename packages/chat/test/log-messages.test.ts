@@ -1,5 +1,6 @@
 // The bytes of each kind of message. Logs and snapshots on disk contain them, so they must not change.
-import { decodeShape, encodeShape, type Shape } from '@grp/core/wire';
+import { decodeShape, encodeShape } from '@grp/core/internal';
+import type { Shape } from '@grp/core/wire';
 import { expect, test } from 'vitest';
 import { Command, SnapshotRecord } from '../src/log-messages.ts';
 

@@ -1,6 +1,7 @@
 // The tables in src say the same as chat.proto.
 import { fromBinary, toBinary, type DescMessage } from '@bufbuild/protobuf';
-import { decodeShape, encodeShape, type Field, type Shape } from '@grp/core/wire';
+import { decodeShape, encodeShape } from '@grp/core/internal';
+import type { Field, Shape } from '@grp/core/wire';
 import { expect, test } from 'vitest';
 import { ConverseRequest, ConverseResponse, methods, type MethodName } from '../src/messages.ts';
 import { Chat } from './gen/grp/chat/v1/chat_pb.ts';

@@ -1,4 +1,4 @@
-import type { Setback } from '@grp/core';
+import type { Setback } from '@grp/core/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { SendWindow } from '../src/client/send-window.ts';

@@ -1,5 +1,6 @@
 // Two servers without sockets, in virtual time: a leader, and a follower that forwards its commands.
-import { GrpError, sleep, type Address, type Random } from '@grp/core';
+import { GrpError, type Address, type Random } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { hash } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { FrameReader } from '@grp/core/wire';
+import { FrameReader } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import { ChatMachine } from '../src/chat-machine.ts';
 import { encodeOutcome } from '../src/hot-codec.ts';

@@ -1,4 +1,4 @@
-import { encodeShape } from '@grp/core/wire';
+import { encodeShape } from '@grp/core/internal';
 import { Command } from '../src/log-messages.ts';
 import type { Outcome } from '../src/model.ts';
 import { StateRestorer } from '../src/snapshot.ts';

@@ -1,6 +1,6 @@
 // A server without its port, in virtual time: wrong clocks, retention, deleted rooms, and a full chat.
 import { GrpError, silentLogger, type Clock } from '@grp/core';
-import { encodeShape } from '@grp/core/wire';
+import { encodeShape } from '@grp/core/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import * as fc from 'fast-check';
 import { setImmediate } from 'node:timers/promises';

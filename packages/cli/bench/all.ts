@@ -16,7 +16,7 @@ import { text } from 'node:stream/consumers';
 import { finished } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { causeText } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import { load, machineOf, round } from '@grp/testkit/bench/measuring';
 import { turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { changesText, joined, notesIn, pageWith, runText, sections, type Run, type Section } from './sections.ts';

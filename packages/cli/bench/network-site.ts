@@ -10,7 +10,8 @@ import { DfsClient } from '@grp/dfs/node';
 import { openLoad, pause, warmUp, type CellFigures, type Load } from '@grp/testkit/bench/measuring';
 import { inTurns, median, type Turns } from '@grp/testkit/bench/turns';
 import { until } from '@grp/testkit/until';
-import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
+import { nodeAead, sealStreams } from '@grp/transport-udp';
+import { dialStreams } from '@grp/transport-udp/internal';
 import { addressOf, hosts, isPlain, layOut, reachHosts, sentBytes, startOn, type Link } from './network-hosts.ts';
 import {
   clusterKey,

@@ -8,7 +8,8 @@ import { fileURLToPath } from 'node:url';
 import { Keyring, systemRandom } from '@grp/core';
 import { DfsClient } from '@grp/dfs/node';
 import { until } from '@grp/testkit/until';
-import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
+import { nodeAead, sealStreams } from '@grp/transport-udp';
+import { dialStreams } from '@grp/transport-udp/internal';
 import { newsOfLine } from './swim-measure.ts';
 import { addressOf, hosts, startOn } from './network-hosts.ts';
 

@@ -2,7 +2,8 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { causeText, silentLogger as logger } from '@grp/core';
+import { silentLogger as logger } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import { connectKv, type Kv } from '@grp/kv';
 import { connectEtcd } from '@grp/kv/etcd';
 import { pause, round } from '@grp/testkit/bench/measuring';

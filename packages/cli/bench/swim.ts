@@ -3,7 +3,7 @@
 // Exit code 8: a promise was not kept. After SIGINT or SIGTERM, it prints the figures so far.
 import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { exitCodes } from '@grp/core';
+import { exitCodes } from '@grp/core/internal';
 import { armSignals } from '../src/frame/exit.ts';
 import { coloursFor, jsonText, tableWidth, terminalOf } from '../src/frame/output.ts';
 import { parseDuration, parseWhole } from '../src/frame/values.ts';

@@ -4,7 +4,7 @@
 // synonyms below, and otherwise from similar spelling. They are only printed, never run.
 import type { GrpError } from '@grp/core';
 import { cliError, invocation, startCommandOf } from './frame/errors.ts';
-import { nearestName } from '@grp/core/edge';
+import { nearestName } from '@grp/core/internal';
 
 /** Maps verbs of other tools to the verbs of grp. The first verb in the list that the topic has is suggested. */
 const synonyms: ReadonlyMap<string, readonly string[]> = new Map(

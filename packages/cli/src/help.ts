@@ -11,8 +11,7 @@
 // in `kv:put`. The page of such a topic (`grp kv --help`) is left to oclif. It is unrelated to the `helpTopics`.
 import type { Command, Interfaces, Hook } from '@oclif/core';
 import { Help } from './frame/oclif.ts';
-import { exitCodes } from '@grp/core';
-import { groupBy } from '@grp/core/compat';
+import { exitCodes, groupBy } from '@grp/core/internal';
 import { globalFlags } from './frame/flags.ts';
 import { wrap } from './frame/output.ts';
 import { cliError, invocation } from './frame/errors.ts';

@@ -1,13 +1,10 @@
 /**
- * Runs the command `grp`, and clusters for tests, from a program.
+ * Runs local clusters from a program, for example in tests.
  *
- * {@link runCli} runs a command. {@link bringUp} and {@link bringDown} start and stop a cluster, and {@link NodeClient}
- * calls the HTTP API of a node.
+ * {@link bringUp} and {@link bringDown} start and stop a cluster, and {@link NodeClient} calls the HTTP API of a node.
  *
  * @module
  */
-export { runCli, type CliOptions } from './main.ts';
-export { COMMANDS } from './commands.ts';
 export { bringUp, type UpOptions, type UpProgress } from './commands/cluster/up.ts';
 export {
   bringDown,

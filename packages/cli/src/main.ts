@@ -6,7 +6,8 @@
 // may run several commands in one process.
 import { fileURLToPath } from 'node:url';
 import { homedir, userInfo } from 'node:os';
-import { exitCodes, type GrpError } from '@grp/core';
+import type { GrpError } from '@grp/core';
+import { exitCodes } from '@grp/core/internal';
 import type { Interfaces } from '@oclif/core';
 import { beforeSeparator, withShortHelp, wordsFirst } from './frame/argv.ts';
 import { usageError } from './frame/errors.ts';

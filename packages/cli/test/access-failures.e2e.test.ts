@@ -13,7 +13,7 @@ import { silentLogger } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
 import { TestClient, type Key } from '@grp/testkit/s3-client';
 import { eventually } from '@grp/testkit/until';
-import { openTrackerClient } from '@grp/tracker/node';
+import { openTrackerClient } from '@grp/tracker';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { startGrp, type GrpProcess } from './support/process.ts';
 import { greetRaft } from './support/raft-greeting.ts';

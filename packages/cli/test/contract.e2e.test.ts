@@ -1,5 +1,5 @@
 // With --json, every command prints JSON, also when it fails.
-import { exitCodes } from '@grp/core';
+import { exitCodes } from '@grp/core/internal';
 import { describe, expect, test } from 'vitest';
 import { COMMANDS } from '../src/commands.ts';
 import { grp, type Outcome } from './support/run.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { S3 } from '@aws-sdk/client-s3';
-import { ownPrefix } from '@grp/dfs/protocol';
+import { ownPrefix } from '@grp/dfs/internal';
 import { DfsClient } from '@grp/dfs/node';
 import { createNode } from '@grp/node';
 import { until } from '@grp/testkit/until';

@@ -17,7 +17,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { dfsError } from '@grp/dfs';
+import { dfsError } from '@grp/dfs/internal';
 import { expect, test } from 'vitest';
 import { fetchFile, checkName, filePath, getBytes, openSource } from '../src/commands/dfs/files.ts';
 import { TransferProgress, openTarget } from '../src/frame/transfer.ts';

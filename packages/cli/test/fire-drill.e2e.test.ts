@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { dfsApi, s3Api } from '@grp/node/api';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { isLong } from '@grp/testkit/long';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test, vi } from 'vitest';

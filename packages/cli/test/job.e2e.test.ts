@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { shellWord } from '@grp/core';
+import { shellWord } from '@grp/core/internal';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { grpCommand, runGrp, startGrp, type GrpProcess } from './support/process.ts';

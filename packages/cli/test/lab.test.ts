@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { labScenarios, labStudies, runLevel, type LabScenario } from '@grp/lab';
+import { labScenarios, labStudies, runLevel, type LabScenario } from '@grp/lab/internal';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { labCommands } from '../src/commands/lab/index.ts';
 import {

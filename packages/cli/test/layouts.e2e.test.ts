@@ -5,7 +5,7 @@ import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { diskContents } from '@grp/host/internal';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
-import { dataNames, decideMoves } from '@grp/storage/internal';
+import { dataNames, decideMoves } from '@grp/storage/internal/node';
 import { isLong } from '@grp/testkit/long';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';

@@ -1,4 +1,4 @@
-import { maelstromWorkloads } from '@grp/lab';
+import { maelstromWorkloads } from '@grp/lab/internal';
 import { expect, test } from 'vitest';
 import { labCommands } from '../src/commands/lab/index.ts';
 

@@ -1,7 +1,7 @@
 // Where the lines of a conversation go.
 import { openMessenger } from '@grp/messenger';
 import { until } from '@grp/testkit/until';
-import { openTracker } from '@grp/tracker/node';
+import { openTracker } from '@grp/tracker';
 import { expect, onTestFinished, test } from 'vitest';
 import { Conversation, type Output } from '../src/commands/messenger/conversation.ts';
 import { membersOf, startTalker } from './support/talker.ts';

@@ -54,7 +54,7 @@ describe(`on Node ${version}`, () => {
   test('a shared signal neither warns nor grows', async () => {
     const program = `
       import { setImmediate } from 'node:timers/promises';
-      import { anySignal, sharedAbortController } from '@grp/core/compat';
+      import { anySignal, sharedAbortController } from '@grp/core/internal';
       const server = sharedAbortController();
       const heapAfter = async (requests) => {
         for (let count = 1; count <= requests; count++) {

@@ -1,5 +1,5 @@
 // `dfs rm -r` with a store that the test controls. The real one is in `dfs-directories.e2e.test.ts`.
-import { dfsError } from '@grp/dfs';
+import { dfsError } from '@grp/dfs/internal';
 import { expect, test } from 'vitest';
 import type { NodeClient } from '../src/client/http-client.ts';
 import {

@@ -5,7 +5,7 @@ import { Readable } from 'node:stream';
 import { BackupEncoder, createNode, type Node, type NodeOptions } from '@grp/node';
 import { dfsApi, s3Api } from '@grp/node/api';
 import { restoreApi } from '@grp/dfs-server/api';
-import { backupParts, readChunks } from '@grp/host/recovery';
+import { backupParts, readChunks } from '@grp/host/internal/recovery';
 import { isLong } from '@grp/testkit/long';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { TestClient } from '@grp/testkit/s3-client';

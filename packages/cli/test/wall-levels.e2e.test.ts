@@ -1,5 +1,5 @@
 // The textbook protocols gms1 to gms4 on real processes and sockets.
-import type { ClassicLevel } from '@grp/lab/levels';
+import type { ClassicLevel } from '@grp/lab/internal/levels';
 import { test, type TestContext } from 'vitest';
 import { repeat } from '../src/frame/wait.ts';
 import { startLevel } from '../src/commands/gms/wall/levels.ts';

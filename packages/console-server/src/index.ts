@@ -5,14 +5,13 @@
  *
  * @module
  */
-import { is } from '@grp/core/edge';
+import { is } from '@grp/core/internal';
 import { defineRole } from '@grp/host';
 import type { InternalRoleContext } from '@grp/host/internal';
 import { httpApi } from '@grp/http-server';
 import type { ConsoleOptions } from './options.ts';
 
 export type { ConsoleOptions } from './options.ts';
-export { provePeer, type PeerRequest } from './cluster/peers.ts';
 
 /**
  * The role `console`. It collects the reports of all nodes, and serves the state of the cluster and its problems under

@@ -4,8 +4,8 @@
 // Each node keeps its own events instead. For each request, the node that was asked collects the status of all nodes,
 // fetches the events that it has not seen yet, and feeds them to its `IncidentLog`. See
 // docs/adr/0017-nodes-judge-the-cluster.md.
-import { parseRecord, type Clock } from '@grp/core';
-import { settlesWithin } from '@grp/core/edge';
+import type { Clock } from '@grp/core';
+import { parseRecord, settlesWithin } from '@grp/core/internal';
 import type { History, HistoryKind } from '@grp/host/internal';
 import { LastResponses, type NodeRow } from './cluster/cluster-state.ts';
 import type { ClusterView } from './cluster/cluster.ts';

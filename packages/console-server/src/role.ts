@@ -10,7 +10,8 @@
 // The role also supplies the host's stop check with the other nodes' reports (`groupReports` and `diskOf`). See
 // docs/adr/0017-nodes-judge-the-cluster.md.
 import { resolve } from 'node:path';
-import { defined, invariant } from '@grp/core';
+import { invariant } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { RunningRole } from '@grp/host';
 import { diskContents, isLoopback, type InternalRoleContext } from '@grp/host/internal';
 import { httpApi } from '@grp/http-server';

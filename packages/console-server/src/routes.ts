@@ -6,7 +6,7 @@
 import { promisify } from 'node:util';
 import { constants, gzip } from 'node:zlib';
 import type { Clock } from '@grp/core';
-import { settlesWithin } from '@grp/core/edge';
+import { settlesWithin } from '@grp/core/internal';
 import { streamEvents, type EventHub, type HttpReply, type HttpRequest } from '@grp/host/api';
 import { servePerRequest } from '@grp/host/internal';
 import { takesGzip } from '@grp/http-server/api';

@@ -1,5 +1,5 @@
 import { systemClock, type Address } from '@grp/core';
-import type { HostedGroup } from '@grp/host/raft';
+import type { HostedGroup } from '@grp/host/internal/raft';
 import { expect, test } from 'vitest';
 import { ClusterView } from '../src/cluster/cluster.ts';
 import { peersOfGroup } from '../src/cluster/peers.ts';

@@ -1,5 +1,5 @@
 // Green means that each role makes progress on each node, and that the failure which it allows loses nothing.
-import { judgeGroup } from '@grp/core/judgement';
+import { judgeGroup } from '@grp/core/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { clusterModel } from '../src/cluster/cluster-state.ts';

@@ -1,7 +1,7 @@
 // The inline SVG icons that the pages share. Icons for different states differ in shape as well as in colour, so that a
 // user who can't tell the colours apart can still read them. The colours come from the CSS classes `s-STATE` and
 // `tone-TONE` in style.css.
-import { defined } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { ComponentChildren, JSX } from 'preact';
 
 interface SignProps {

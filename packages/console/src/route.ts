@@ -1,7 +1,7 @@
 // Converts between the URL and the `Route`, which says what the console shows: the live cluster or the lab. A lab URL
 // describes a run completely, so whoever opens the link sees the same run. For example:
 // `#/lab/gms2-crash?level=gms3&seed=4&t=12.5`. The lab's terms are explained in lab/catalogue.ts.
-import { defined } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import { decoded } from './words.ts';
 
 /** The part of the page that is shown. It is stored in the URL's fragment, which browsers don't send to the server. */

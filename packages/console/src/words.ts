@@ -1,5 +1,5 @@
 // Text helpers that the pages share, mostly for formatting numbers and times.
-import { groupBy } from '@grp/core/compat';
+import { groupBy } from '@grp/core/internal';
 
 /** Formats a count, such as `1,234`. */
 export function countText(count: number): string {

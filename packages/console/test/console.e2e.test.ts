@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { labScenarios, runLevel, type LabScenario, type Plan } from '@grp/lab';
+import { labScenarios, runLevel, type LabScenario, type Plan } from '@grp/lab/internal';
 import type { Browser, Page } from 'playwright-core';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from 'vitest';

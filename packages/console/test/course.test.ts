@@ -1,4 +1,4 @@
-import { labLessons, type ServerState } from '@grp/lab';
+import { labLessons, type ServerState } from '@grp/lab/internal';
 import { expect, test } from 'vitest';
 import { lessonOf, requestOf, requestOfStep } from '../src/lab/catalogue.ts';
 import { course, nameOfStep, stepOfName, type CourseStep } from '../src/lab/course.ts';

@@ -1,4 +1,4 @@
-import { runLevel, type Plan } from '@grp/lab';
+import { runLevel, type Plan } from '@grp/lab/internal';
 import { afterAll, expect, test } from 'vitest';
 import { parseBeside, besideText, lessonOf, parsePlanText, requestOf, type Lesson } from '../src/lab/catalogue.ts';
 import { checksAt, makeCatalogue, readRecordings, shrink, simulate } from '../src/lab/simulation.ts';

@@ -1,4 +1,4 @@
-import { labLessons, type Plan } from '@grp/lab';
+import { labLessons, type Plan } from '@grp/lab/internal';
 import { expect, test } from 'vitest';
 import { introRequest } from '../src/lab/catalogue.ts';
 import { cutOffAt, planLines, withFault } from '../src/lab/faults.ts';

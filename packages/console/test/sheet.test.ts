@@ -1,4 +1,4 @@
-import { chapters, labLessons } from '@grp/lab';
+import { chapters, labLessons } from '@grp/lab/internal';
 import { expect, test } from 'vitest';
 import { course } from '../src/lab/course.ts';
 import {

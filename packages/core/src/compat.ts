@@ -1,9 +1,5 @@
-/**
- * Replacements for built-in functions that Node.js 20 lacks or implements badly. The packages of grp import them from
- * here instead of installing polyfills, so that they don't change the program's globals.
- *
- * @module
- */
+// Replacements for built-in functions that Node.js 20 lacks or implements badly. The packages of grp import them from
+// here instead of installing polyfills, so that they don't change the program's globals.
 
 /** A promise, and the functions that settle it. */
 export interface Resolvers<Value> {

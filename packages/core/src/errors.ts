@@ -71,7 +71,7 @@ export class GrpError extends Error {
   readonly kind: ErrorKind;
   readonly hint: string | undefined;
   readonly context: LogFields;
-  /** The traits that were set explicitly. `mayRetry` of `@grp/core/edge` applies the defaults for the others. */
+  /** The traits that were set explicitly. `mayRetry` in edge/retry.ts applies the defaults for the others. */
   declare readonly traits?: ErrorTraits;
 
   static {

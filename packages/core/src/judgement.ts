@@ -20,9 +20,6 @@
 import { listText } from './errors.ts';
 import { currentNodeOf, type NodeName, type ServerId, type ServerOnNode } from './server-id.ts';
 
-export { builtInGroups, currentNodeOf, filesGroup, firstNodeOf, groupOfRole, roleOfGroup } from './server-id.ts';
-export type { FirstNodeName, NodeName, ServerId, ServerOnNode } from './server-id.ts';
-
 /**
  * The configuration of a group. During a change of voters (joint consensus), `outgoing` holds the old set of voters.
  */

@@ -1,15 +1,11 @@
-/**
- * A small Prometheus exporter. The parts of a node add their metrics to a `Registry`, whose method `metrics` renders
- * them in the text format. The registry stores no values: it calls back to read them at each scrape. A metric that
- * fails or times out is reported and has no values in that scrape, so that it cannot break the others.
- *
- * Counters and gauges are added in sets that share their "facts": an object, such as a server's status, that is fetched
- * once for each scrape. Histograms are added one at a time, and are read synchronously.
- *
- * This module is for other packages of grp. Its names can change in any release.
- *
- * @module
- */
+// A small Prometheus exporter. The parts of a node add their metrics to a `Registry`, whose method `metrics` renders
+// them in the text format. The registry stores no values: it calls back to read them at each scrape. A metric that
+// fails or times out is reported and has no values in that scrape, so that it cannot break the others.
+//
+// Counters and gauges are added in sets that share their "facts": an object, such as a server's status, that is fetched
+// once for each scrape. Histograms are added one at a time, and are read synchronously.
+//
+// This module is for other packages of grp. Its names can change in any release.
 import { checkValue, is } from './edge/checks.ts';
 import { callbackError, callNow, isThenable, warn, type Report } from './edge/guard.ts';
 import { within } from './edge/handle.ts';

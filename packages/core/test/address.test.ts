@@ -1,7 +1,8 @@
-import { formatAddress, GrpError, parseAddress, tryParseAddress } from '@grp/core';
+import { formatAddress, GrpError } from '@grp/core';
 import { isBareHost } from '@grp/core/internal';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { parseAddress, tryParseAddress } from '../src/address.ts';
 
 describe('addresses', () => {
   test.each([

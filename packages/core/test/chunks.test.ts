@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
-import { chunksOf, FrameReader, frameOf, joined } from '../src/wire/index.ts';
+import { FrameReader } from '../src/wire/byte-reader.ts';
+import { chunksOf, frameOf } from '../src/wire/byte-writer.ts';
+import { joined } from '../src/wire/bytes.ts';
 
 test('what goes into chunks comes out as it was, in pieces of at most 64 KiB', () => {
   const sizes = [0, 1, 8_191, 8_192, 3, 70_000, 140_000, 65_536, 5];

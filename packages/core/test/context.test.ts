@@ -3,7 +3,9 @@ import { tracingChannel } from 'node:diagnostics_channel';
 import { inspect } from 'node:util';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { withResolvers } from '../src/compat.ts';
-import { bindContext, detached, edgeError, nextTurn, traced } from '../src/edge/index.ts';
+import { traced } from '../src/edge/calls.ts';
+import { bindContext, detached, nextTurn } from '../src/edge/context.ts';
+import { edgeError } from '../src/edge/errors.ts';
 import { GrpError, systemClock } from '../src/index.ts';
 
 const tenant = new AsyncLocalStorage<string>();

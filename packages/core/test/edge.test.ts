@@ -1,23 +1,13 @@
 import { runInNewContext } from 'node:vm';
-import { causeText, Events, GrpError, systemErrorCode } from '@grp/core';
-import {
-  callNow,
-  checkOptions,
-  checkValue,
-  Ending,
-  guarded,
-  is,
-  nearestName,
-  guardedLogger,
-  opening,
-  reporterOf,
-  required,
-  secret,
-  waitChecks,
-  within,
-} from '@grp/core/edge';
+import { GrpError } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { causeText } from '../src/errors.ts';
+import { Events } from '../src/events.ts';
+import { systemErrorCode } from '../src/values.ts';
+import { checkOptions, checkValue, is, nearestName, required, secret } from '../src/edge/checks.ts';
+import { callNow, guarded, guardedLogger, reporterOf } from '../src/edge/guard.ts';
+import { Ending, opening, waitChecks, within } from '../src/edge/handle.ts';
 
 let warnings: string[] = [];
 beforeEach(() => {

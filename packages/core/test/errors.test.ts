@@ -1,5 +1,6 @@
-import { defineErrors, exitCodes, GrpError, httpStatuses, invariant, InvariantError, plural } from '@grp/core';
+import { defineErrors, GrpError, invariant } from '@grp/core';
 import { describe, expect, test } from 'vitest';
+import { exitCodes, httpStatuses, InvariantError, plural } from '../src/errors.ts';
 
 const storeError = defineErrors({
   STORE_FULL: { kind: 'failure', message: '$name has $freeBytes bytes left.', hint: 'Remove something from $name.' },

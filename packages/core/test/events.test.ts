@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { Events } from '@grp/core';
 import { describe, expect, test } from 'vitest';
+import { Events } from '../src/events.ts';
 
 async function collect<Event>(iteration: AsyncIterable<Event>): Promise<Event[]> {
   const seen: Event[] = [];

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { decideFounding, foundingPatienceMs, foundingQuietMs, type FoundingSituation } from '../src/index.ts';
+import { decideFounding, foundingPatienceMs, foundingQuietMs, type FoundingSituation } from '../src/founding.ts';
 
 const alone: FoundingSituation = {
   self: 'b',

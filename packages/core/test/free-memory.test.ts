@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { freeMemory } from '../src/index.ts';
+import { freeMemory } from '../src/wire/bytes.ts';
 
 test('memory that bytes have for themselves is given back', () => {
   const bytes = new Uint8Array(16_384).fill(1);

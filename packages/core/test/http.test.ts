@@ -1,6 +1,6 @@
 import http from 'node:http';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { bypassesProxy, httpModule } from '../src/edge/index.ts';
+import { bypassesProxy, httpModule } from '../src/edge/http.ts';
 
 const own = ['localhost', 'A.localhost', '127.0.0.1', '127.8.0.1', '[::1]', '[::ffff:127.0.0.1]', '0.0.0.0', '[::]'];
 const others = ['10.0.0.1', '127.example', 'localhost.example', '[::2]'];

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { keyBytes } from '../src/edge/index.ts';
+import { keyBytes } from '../src/edge/keys.ts';
 
 test.each([16, 24, 32])('a key of %i bytes is the same as base64, also with a line break', (length) => {
   const key = Buffer.alloc(length, 0xfb);

@@ -1,7 +1,7 @@
 import { Console } from 'node:console';
 import { PassThrough } from 'node:stream';
 import { expect, test } from 'vitest';
-import { loggerOf } from '../src/index.ts';
+import { loggerOf } from '../src/logger.ts';
 
 test('console gets warnings on stderr, other lines on stdout, and no debug lines', () => {
   const stdout = new PassThrough({ encoding: 'utf8' });

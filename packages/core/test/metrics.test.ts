@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Histogram, Registry } from '@grp/core/metrics';
+import { Histogram, Registry } from '../src/metrics.ts';
 
 test('metrics that share their facts get them once for each scrape', async () => {
   const registry = new Registry();

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { PendingMap } from '../src/edge/index.ts';
+import { PendingMap } from '../src/edge/pending-map.ts';
 
 test('a pending map keeps its entries and their order while many others come and go', () => {
   const map = new PendingMap<number, string>();

@@ -1,6 +1,7 @@
-import { below, chance, fraction, pick, sample, shuffle, systemRandom, type Random } from '@grp/core';
+import { systemRandom, type Random } from '@grp/core';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { below, chance, fraction, pick, sample, shuffle } from '../src/random.ts';
 
 /** Gives these numbers in turn, and counts the draws. */
 function scripted(...numbers: readonly number[]): Random & { draws: number } {

@@ -1,7 +1,8 @@
 import { getEventListeners } from 'node:events';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { describe, expect, test } from 'vitest';
-import { mayRetry, retryUntil, settlesWithin } from '../src/edge/index.ts';
+import { settlesWithin } from '../src/edge/handle.ts';
+import { mayRetry, retryUntil } from '../src/edge/retry.ts';
 import { defineErrors, GrpError, type ErrorKind } from '../src/index.ts';
 
 const received = (code: string, kind: ErrorKind) => new GrpError({ code, kind, message: code });

@@ -1,6 +1,7 @@
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
-import { isRecord, sleep, systemErrorCode } from '../src/index.ts';
+import { sleep } from '../src/deadlines.ts';
+import { isRecord, systemErrorCode } from '../src/values.ts';
 
 test('sleep ends after its time, at an abort, and at once if the signal was aborted before', async () => {
   const clock = new ManualClock();

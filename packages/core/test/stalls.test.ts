@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { withResolvers } from '../src/compat.ts';
-import { Stalls, type Stall } from '../src/edge/index.ts';
+import { Stalls, type Stall } from '../src/edge/stalls.ts';
 import type { Logger } from '../src/index.ts';
 
 const describe = (): Stall => ({ what: 'The join', waitsFor: 'bob' });

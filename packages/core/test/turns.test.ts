@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { namingCaller } from '../src/edge/index.ts';
+import { namingCaller } from '../src/edge/calls.ts';
 
 const outcomes = Object.entries({ succeed: () => Promise.resolve(), fail: () => Promise.reject(new Error('closed')) });
 

@@ -1,33 +1,25 @@
 import { crc32 as zlibCrc32 } from 'node:zlib';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { FrameReader } from '../src/wire/byte-reader.ts';
+import { frameOf } from '../src/wire/byte-writer.ts';
+import { crc32, equalBytes, fnv1a, freeBytes, fromUtf8, joined, utf8 } from '../src/wire/bytes.ts';
 import {
   blob,
-  ByteReader,
-  ByteWriter,
-  crc32,
   create,
   decodeShape,
   double,
   encodeShape,
-  equalBytes,
   fixed32,
-  fnv1a,
-  frameOf,
-  FrameReader,
-  freeBytes,
-  fromUtf8,
   int64,
-  joined,
   message,
   oneof,
   text,
-  TokenBucket,
   uint,
   uint64,
   uints,
-  utf8,
-} from '../src/wire/index.ts';
+} from '../src/wire/fields.ts';
+import { ByteReader, ByteWriter, TokenBucket } from '../src/wire/index.ts';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 

@@ -1,11 +1,11 @@
 // Helpers with which the HTTP routes and the S3 server query the file store's metadata, which is replicated with Raft.
 // `asked` sends a request to the leader, and `readCurrent` reads this node's replica once it is up to date. Both retry
 // for about 10 s, so that a change of leader normally does not fail the caller's request.
-import { defined, GrpError, sleep, type Clock } from '@grp/core';
-import { dfsError, type MetaReply, type MetaRequest } from '@grp/dfs/portable';
+import { GrpError, type Clock } from '@grp/core';
+import { defined, sleep } from '@grp/core/internal';
+import { dfsError, type MetaReply, type MetaRequest, finalFailure, unansweredError } from '@grp/dfs/internal';
 import type { DfsClient } from '@grp/dfs/node';
-import { finalFailure, unansweredError } from '@grp/dfs/protocol';
-import type { HostedGroup } from '@grp/host/raft';
+import type { HostedGroup } from '@grp/host/internal/raft';
 
 const askTimeoutMs = 10_000;
 const askPauseMs = 50;

@@ -1,6 +1,4 @@
-import { tryParseAddress } from '@grp/core';
-import { is } from '@grp/core/edge';
-import { filesGroup } from '@grp/core/judgement';
+import { tryParseAddress, is, filesGroup } from '@grp/core/internal';
 import type { DfsClient } from '@grp/dfs/node';
 import { defineRole } from '@grp/host';
 import { invalidOption } from '@grp/host/api';
@@ -16,11 +14,11 @@ import { dfsHelp, type DfsRoleOptions } from './options.ts';
 export const dfs = defineRole<DfsRoleOptions, DfsClient>({
   ...dfsHelp,
   settings: {
-    limits: async () => (await import('@grp/dfs/portable')).metaConfig,
+    limits: async () => (await import('@grp/dfs/internal')).metaConfig,
     config: dfsServerConfig,
-    service: async () => (await import('@grp/dfs/portable')).serviceConfig,
-    master: async () => (await import('@grp/dfs/portable')).masterConfig,
-    client: async () => (await import('@grp/dfs/portable')).clientConfig,
+    service: async () => (await import('@grp/dfs/internal')).serviceConfig,
+    master: async () => (await import('@grp/dfs/internal')).masterConfig,
+    client: async () => (await import('@grp/dfs/internal')).clientConfig,
     transfer: async () => (await import('@grp/dfs/node')).transferConfig,
     store: async () => (await import('@grp/dfs/node')).storeConfig,
     s3Server: async () => (await import('@grp/s3')).s3Config,

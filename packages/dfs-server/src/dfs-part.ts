@@ -17,22 +17,33 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { defined, formatAddress, parseAddress, sleep, type Address, type Streams } from '@grp/core';
-import { sharedAbortController } from '@grp/core/compat';
-import { filesGroup } from '@grp/core/judgement';
-import { nextTurn } from '@grp/core/edge';
-import { isFinalName, type OwnStore } from '@grp/core/internal';
+import { formatAddress, type Address, type Streams } from '@grp/core';
+import {
+  defined,
+  parseAddress,
+  sleep,
+  sharedAbortController,
+  filesGroup,
+  nextTurn,
+  isFinalName,
+  type OwnStore,
+} from '@grp/core/internal';
 import {
   clientConfig,
   createMetaService,
   DfsMeta,
   serviceConfig,
-  type FileServer as KnownServer,
+  type FileServerInfo as KnownServer,
   type MetaReply,
   type MetaRequest,
   type MetaService,
   type RepairStatus,
-} from '@grp/dfs/portable';
+  answerLocally,
+  decodeReply,
+  describeEntry,
+  encodeRequest,
+  missingCopies,
+} from '@grp/dfs/internal';
 import {
   NodeGate,
   Registration,
@@ -40,18 +51,17 @@ import {
   withGate,
   type ClusterName,
   type LocalClientOptions,
-} from '@grp/dfs/internal';
+  InlineWriter,
+} from '@grp/dfs/internal/node';
 import {
   createFileServer,
   DfsClient,
   fileServerOrders,
-  InlineWriter,
   Peers,
   transferConfig,
   type BlobStore,
   type FileServer,
 } from '@grp/dfs/node';
-import { answerLocally, decodeReply, describeEntry, encodeRequest, missingCopies } from '@grp/dfs/protocol';
 import type { RoleStop, Unready } from '@grp/host';
 import {
   encrypted,
@@ -69,7 +79,7 @@ import {
   replicatedLog,
   type Beginning,
   type HostedGroup,
-} from '@grp/host/raft';
+} from '@grp/host/internal/raft';
 import { Access, S3Server } from '@grp/s3';
 import type { Swim } from '@grp/swim';
 import type { Network } from '@grp/transport-udp';

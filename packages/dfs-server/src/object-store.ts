@@ -4,10 +4,11 @@
 // Writes go through a `DfsClient`, and lookups normally go to the leader of the metadata. If the S3 server accepts a
 // stale result (`mayLag`), this node's own replica of the metadata answers instead, which saves a round trip.
 import { hash, randomUUID } from 'node:crypto';
-import { defined, type Clock } from '@grp/core';
+import type { Clock } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { DfsMeta, Manifest, MetaRequest } from '@grp/dfs';
 import type { DfsClient, GetFileOptions } from '@grp/dfs/node';
-import { answerLocally, inlineBytesMax, keepsAll, type FoundReply } from '@grp/dfs/protocol';
+import { answerLocally, inlineBytesMax, keepsAll, type FoundReply } from '@grp/dfs/internal';
 import type { BucketSpace, ByteRange, ObjectStore, StoredVersion } from '@grp/s3';
 import { asked, orUndefined, readCurrent, type DfsSource } from './asked.ts';
 import type { OwnReplicas } from './replicas/own-replicas.ts';

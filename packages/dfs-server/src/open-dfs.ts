@@ -2,8 +2,8 @@
 // starts it, and waits until it is ready. It then returns the methods of the role's `DfsClient`, together with a
 // `close` that stops the host.
 import { setImmediate } from 'node:timers/promises';
-import { invariant, sleep, systemClock, type Closable } from '@grp/core';
-import { opening, RunningCalls } from '@grp/core/edge';
+import { invariant, systemClock, type Closable } from '@grp/core';
+import { sleep, opening, RunningCalls } from '@grp/core/internal';
 import type { DfsClient } from '@grp/dfs/node';
 import { createHost, type Host, type HostOptions, type Role } from '@grp/host';
 import { nodeError, withOptionNames } from '@grp/host/api';

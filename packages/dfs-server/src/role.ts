@@ -9,13 +9,14 @@
 // directs the repair of missing or corrupt replicas of blobs. The metadata is the table of files and their versions.
 import { join } from 'node:path';
 import { invariant } from '@grp/core';
-import { declareAllDown, dfsError, DfsMeta, serviceConfig, type RepairStatus } from '@grp/dfs/portable';
+import { declareAllDown, dfsError, DfsMeta, serviceConfig, type RepairStatus } from '@grp/dfs/internal';
 import { openBlobStore, type DfsClient } from '@grp/dfs/node';
 import { serve, type Registry, type Router, type RunningRole } from '@grp/host';
 import { byLabel, httpError, nodeError } from '@grp/host/api';
 import { storeRecordName, type InternalRoleContext, type OfflineState } from '@grp/host/internal';
-import { LimitedState } from '@grp/host/raft';
-import { hasRight, type Access } from '@grp/s3';
+import { LimitedState } from '@grp/host/internal/raft';
+import type { Access } from '@grp/s3';
+import { hasRight } from '@grp/s3/internal';
 import { swim } from '@grp/swim-server';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { backupRoutes } from './backup/routes.ts';

@@ -1,7 +1,7 @@
 import { readFile, rm } from 'node:fs/promises';
-import { unlessMissing } from '@grp/core';
-import type { SmallFile } from '@grp/dfs/internal';
-import { replaceFile } from '@grp/storage/internal';
+import { unlessMissing } from '@grp/core/internal';
+import type { SmallFile } from '@grp/dfs/internal/node';
+import { replaceFile } from '@grp/storage/internal/node';
 
 /** Implements `SmallFile`, a text file that is read and replaced as a whole, on the local file system. */
 export function smallFile(path: string): SmallFile {

@@ -1,10 +1,10 @@
 // Adapts the file store's metadata (`DfsMeta`) to what the host needs from a replicated state machine: limits that all
 // replicas agree on, digests for comparing replicas, and a report of how full the store is.
-import { digestOf } from '@grp/core/wire';
-import { metaConfig, type DfsMeta } from '@grp/dfs/portable';
+import { digestOf } from '@grp/core/internal';
+import { metaConfig, type DfsMeta } from '@grp/dfs/internal';
 import type { Capacity } from '@grp/host';
-import { memoryCapacity, type HostedGroup, type LimitedParts } from '@grp/host/raft';
-import type { CheckedState } from '@grp/raft/protocol';
+import { memoryCapacity, type HostedGroup, type LimitedParts } from '@grp/host/internal/raft';
+import type { CheckedState } from '@grp/raft/internal';
 
 /**
  * Returns the metadata as a state machine that gets its limits from the log. Snapshots are written and restored in

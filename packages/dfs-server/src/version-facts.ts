@@ -4,11 +4,12 @@
 //
 // A version from an S3 multipart upload is stored in "parts", which are separate files whose names share a prefix. Its
 // facts include the lengths of the parts, so that S3 clients still see them if the version is restored in one piece.
-import { defined, type GrpError } from '@grp/core';
-import { dfsError, type DfsMeta, type Manifest } from '@grp/dfs/portable';
-import type { BlobRecord, VersionRecord } from '@grp/dfs/internal';
+import type { GrpError } from '@grp/core';
+import { defined } from '@grp/core/internal';
+import { dfsError, type DfsMeta, type Manifest, type BlobRecord, type VersionRecord } from '@grp/dfs/internal';
 import { isoTime } from '@grp/host/api';
-import { restoredAttributes, versionIdOf, type BackedUpVersion, type Bucket } from '@grp/s3';
+import type { Bucket } from '@grp/s3';
+import { restoredAttributes, versionIdOf, type BackedUpVersion } from '@grp/s3/internal';
 
 export { bucketNameOf } from '@grp/dfs/internal';
 

@@ -1,4 +1,5 @@
-import { dfsError, type Manifest } from '@grp/dfs';
+import type { Manifest } from '@grp/dfs';
+import { dfsError } from '@grp/dfs/internal';
 import { expect, test } from 'vitest';
 import { changeIf, type ConditionalChange, type LogCondition } from '../src/http/file-routes.ts';
 

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { MissingCopies } from '@grp/dfs/protocol';
+import type { MissingCopies } from '@grp/dfs/internal';
 import { expect, test } from 'vitest';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';

@@ -1,4 +1,4 @@
-import { parseHttpDate } from '@grp/core/edge';
+import { parseHttpDate } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import { evaluate, isRangeWanted, parseRange, type Verdict } from '../src/http/http-conditions.ts';
 

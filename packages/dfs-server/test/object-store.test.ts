@@ -1,6 +1,6 @@
 import type { DfsMeta } from '@grp/dfs';
-import type { HostedGroup } from '@grp/host/raft';
-import { raftError } from '@grp/raft/protocol';
+import type { HostedGroup } from '@grp/host/internal/raft';
+import { raftError } from '@grp/raft/internal';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { objectStore } from '../src/object-store.ts';

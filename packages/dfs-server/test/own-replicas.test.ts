@@ -1,6 +1,5 @@
-import { dfsError } from '@grp/dfs';
+import { dfsError, type FoundReply } from '@grp/dfs/internal';
 import type { BlobStore } from '@grp/dfs/node';
-import type { FoundReply } from '@grp/dfs/protocol';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { OwnReplicas } from '../src/replicas/own-replicas.ts';

@@ -1,8 +1,7 @@
 import { silentLogger, systemClock } from '@grp/core';
 import { DfsMeta, type MetaReply, type MetaRequest } from '@grp/dfs';
-import { decodeResults, encodeCommands, type Command } from '@grp/dfs/internal';
+import { decodeResults, encodeCommands, type Command, answerLocally } from '@grp/dfs/internal';
 import type { DfsClient } from '@grp/dfs/node';
-import { answerLocally } from '@grp/dfs/protocol';
 import { S3Server, type ObjectStore } from '@grp/s3';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestClient } from '@grp/testkit/s3-client';

@@ -1,6 +1,5 @@
 import { DfsMeta, type MetaRequest } from '@grp/dfs';
-import { encodeCommands, type Command } from '@grp/dfs/internal';
-import { answerLocally } from '@grp/dfs/protocol';
+import { encodeCommands, type Command, answerLocally } from '@grp/dfs/internal';
 import { expect, test } from 'vitest';
 import { setReplicas, type Ask, type ReplicasChange } from '../src/replicas/set-replicas.ts';
 

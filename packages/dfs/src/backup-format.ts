@@ -18,7 +18,7 @@
 // A damaged backup can still be read. The decoder then yields a "gap" in place of the pieces that it had to skip.
 // Content does not name its file, so the hard part is to decide whether the pieces after a gap still belong to the file
 // before it. See `passGap` and `checkGap`.
-import { isRecord } from '@grp/core';
+import { isRecord } from '@grp/core/internal';
 
 /** The first record of a backup. It describes the whole store. */
 export interface StoreFacts {

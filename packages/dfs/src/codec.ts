@@ -4,7 +4,7 @@
 // service acts on a request, it calls `requestProblem`, which checks names, sizes and ranges, so that no invalid value
 // reaches the replicated log. Each `…Problem` function returns a phrase for an error message, or undefined if the value
 // is valid.
-import { decodeShape } from '@grp/core/wire';
+import { decodeShape } from '@grp/core/internal';
 import {
   encodeAround,
   replyShape,

@@ -5,7 +5,7 @@
  */
 export { clientConfig, masterConfig, metaConfig, serviceConfig } from './config.ts';
 export type { ClientConfig, MasterConfig, MetaConfig, ServiceConfig } from './config.ts';
-export { dfsError, type DfsErrorCode } from './errors.ts';
+export type { DfsErrorCode } from './errors.ts';
 export type { MetaReply, MetaRequest } from './messages.ts';
 export { DfsMeta } from './meta/meta.ts';
 export type {
@@ -17,7 +17,6 @@ export type {
   ServerView,
 } from './model.ts';
 export type { Ack, BlobId } from './model.ts';
-export { assertName } from './names.ts';
 export type { Membership, ReplicatedLog } from './ports.ts';
 export {
   createMetaService,
@@ -25,4 +24,7 @@ export {
   type MetaService,
   type MetaServiceOptions,
 } from './service/service.ts';
-export * from './deprecated.ts';
+export type { PutOptions } from './client/put-machine.ts';
+export type { CopyFinding, CopyOrder, CopyProblem, DeletionOrder, VerifyOrder } from './master/context.ts';
+export type { FoundReply } from './messages.ts';
+export type { MetaRules } from './meta/records.ts';

@@ -21,7 +21,6 @@
 import {
   blob,
   bool,
-  ByteWriter,
   encodeShape,
   hex,
   hexes,
@@ -33,9 +32,8 @@ import {
   texts,
   uint,
   union,
-  type Shape,
-  type ValueOf,
-} from '@grp/core/wire';
+} from '@grp/core/internal';
+import { ByteWriter, type Shape, type ValueOf } from '@grp/core/wire';
 import type { Ack, Departure, FileServer, FileSummary, Manifest, Parts, RepairStatus, ServerView } from './model.ts';
 
 /** A file server's acknowledgement that it has a whole blob on disk. */

@@ -3,7 +3,7 @@
 // There are two levels of validity. `nameProblem` accepts ordinary names, which are safe to use as relative paths.
 // `storedNameProblem` accepts everything that the store can contain, which also includes S3 objects with arbitrary
 // keys, and the store's internal files under `/s3/`. See docs/adr/0016-objects-are-files.md.
-import { fromUtf8 } from '@grp/core/wire';
+import { fromUtf8 } from '@grp/core/internal';
 import { dfsError } from './errors.ts';
 
 /** The maximum length of a file name in bytes of UTF-8. S3 has the same limit for its keys. */

@@ -1,6 +1,6 @@
 // Decides which file servers get the replicas of a blob. The choice is a pure function of the blob's id and the list of
 // servers, so a client that knows the servers can make it without asking the metadata service.
-import { fnv1a } from '@grp/core/wire';
+import { fnv1a } from '@grp/core/internal';
 import type { BlobId, FileServer, ServerId } from './model.ts';
 
 /** Options of `placeReplicas`. */

@@ -1,6 +1,7 @@
 // Run-time checks for the objects and callbacks ("ports") that an application passes to this package. The guards wrap a
 // callback so that a bug in it is reported, and does not crash the service that called it.
-import { callbackError, callNow, checkValue, is, type Check, type Report } from '@grp/core/edge';
+import type { Check, Report } from '@grp/core';
+import { callbackError, callNow, checkValue, is } from '@grp/core/internal';
 
 export const isClock = is.objectWith('now', 'wakeAt');
 export const isRandom = is.objectWith('nextU32');

@@ -3,7 +3,7 @@
 // A request from the network has the right types, because the decoder built it. But a caller in the same process can
 // pass anything, and without this check, its values would reach the replicated log. `requestProblem` in codec.ts adds
 // the rules that depend on the kind of request.
-import { is } from '@grp/core/edge';
+import { is } from '@grp/core/internal';
 import { failed, type MetaReply, type MetaRequest } from './messages.ts';
 
 type Holds = (value: unknown) => boolean;

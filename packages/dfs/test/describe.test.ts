@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { describeEntry } from '../src/protocol.ts';
-import { encodeCommands, type Command } from '../src/meta/commands.ts';
+import { describeEntry, encodeCommands, type Command } from '../src/meta/commands.ts';
 import { DfsMeta } from '../src/meta/meta.ts';
 import { blobId, joinOf, putOf } from './support.ts';
 

@@ -1,5 +1,5 @@
 // A put whose response is lost, and whose request id the log forgets before the put asks again.
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { expect, test } from 'vitest';
 import { PutMachine, type PutEffect, type PutInput, type PutOptions } from '../src/client/put-machine.ts';
 import { clientConfig, serviceConfig } from '../src/config.ts';

@@ -1,5 +1,5 @@
 // Blobs share a group if they have the same set of holders, and each of them keeps its own order.
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { expect, test } from 'vitest';
 import { BlobTable } from '../src/meta/blob-table.ts';
 import { DfsMeta } from '../src/meta/meta.ts';

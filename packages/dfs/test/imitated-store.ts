@@ -1,6 +1,6 @@
 // The real master and metadata with imitated file servers, in virtual time. A log entry takes 2 ms. A copy takes 5 ms, plus
 // the time for its bytes on the line of its target, which carries 110 MB/s. Each server sends a heartbeat every second.
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { masterConfig, type MasterConfig } from '../src/config.ts';
 import type { CopyOrder, MasterEffect, MasterInput } from '../src/master/context.ts';
 import { MasterMachine } from '../src/master/machine.ts';

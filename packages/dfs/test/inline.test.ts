@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { GetMachine } from '../src/client/get-machine.ts';
 import { PutMachine } from '../src/client/put-machine.ts';
 import { clientConfig, serviceConfig } from '../src/config.ts';

@@ -1,5 +1,5 @@
 // A small put or a removal takes effect once, however late its copy comes.
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { expect, test } from 'vitest';
 import { KnownPosition, WriteAttempts } from '../src/client/positions.ts';
 import { serviceConfig } from '../src/config.ts';

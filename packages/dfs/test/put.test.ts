@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { PutMachine, type PutEffect, type PutInput, type PutOptions } from '../src/client/put-machine.ts';
 import { clientConfig } from '../src/config.ts';
 import type { FileServer } from '../src/model.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { serviceConfig } from '../src/config.ts';
 import { decodeCommands, type Command } from '../src/meta/commands.ts';
 import type { MetaReply, MetaRequest } from '../src/messages.ts';

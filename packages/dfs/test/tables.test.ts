@@ -1,4 +1,4 @@
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { isLong } from '@grp/testkit/long';
 import { collectGarbage } from '@grp/testkit/garbage';
 import { describe, expect, test } from 'vitest';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { decodeReply, decodeRequest, encodeReply, encodeRequest, messageBytesMax } from '../src/codec.ts';
 import {
   decodeCommands,

@@ -4,7 +4,8 @@
 // of it, to show it in the console and to contact it in case it returns. When an operator forgets the member, this file
 // removes those records. If the operator also declares it dead, a group that has lost its majority can continue without
 // it.
-import { sleep, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
+import type { Cancel, Clock, Logger, Millis } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import type { GroupMember, LocalGroup, ViewChange } from '@grp/gms';
 import { machineOf } from '@grp/gms/internal';
 import type { Forgetting, Peer } from '@grp/host/internal';

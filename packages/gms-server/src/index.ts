@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { is } from '@grp/core/edge';
+import { is } from '@grp/core/internal';
 import type { Group } from '@grp/gms';
 import { defineRole } from '@grp/host';
 import { invalidOption } from '@grp/host/api';
@@ -20,8 +20,8 @@ export const gms = defineRole<GmsRoleOptions, Group>({
   ...gmsHelp,
   settings: {
     config: gmsServerConfig,
-    member: async () => (await import('@grp/gms/portable')).gmsConfig,
-    heartbeat: async () => (await import('@grp/gms/portable')).heartbeatConfig,
+    member: async () => (await import('@grp/gms/internal')).gmsConfig,
+    heartbeat: async () => (await import('@grp/gms/internal')).heartbeatConfig,
     link: async () => (await import('@grp/link')).linkConfig,
   },
   // Only the types are checked here. The group validates its name, and `check` below validates the quorum.

@@ -13,18 +13,8 @@
 // number of members that a new group needs. Any other node is "join-only": it waits for an existing group, unless it
 // and its seeds list each other and would wait forever. If several nodes may create the group, the protocol in @grp/gms
 // decides which of them does.
-import {
-  causeText,
-  formatAddress,
-  fraction,
-  GrpError,
-  parseAddress,
-  sleep,
-  type Address,
-  type HostPort,
-} from '@grp/core';
-import { anySignal } from '@grp/core/compat';
-import { resolveEarly, settlesWithin } from '@grp/core/edge';
+import { formatAddress, GrpError, type Address, type HostPort } from '@grp/core';
+import { causeText, fraction, parseAddress, sleep, anySignal, resolveEarly, settlesWithin } from '@grp/core/internal';
 import type { GroupHandle, View } from '@grp/gms';
 import { joinAfterLookup, type JoinPlan } from '@grp/gms/internal';
 import { addressesOfRole, defaultPort, isOwnHost, isWildcard, type HostContext } from '@grp/host/internal';

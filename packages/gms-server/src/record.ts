@@ -1,6 +1,6 @@
 // Feeds the multicast group's messages and events to the node's recorder, if the node is making a recording.
 import type { Address } from '@grp/core';
-import { describeMessage, type Links } from '@grp/gms/portable';
+import { describeMessage, type Links } from '@grp/gms/internal';
 import type { NodeEventBody } from '@grp/host/api';
 import { digestOf, type RecordedMessage, type Recorder } from '@grp/host/internal';
 

@@ -13,8 +13,8 @@
 // `group` is this node's member of the group, and `machineOf(group)` is its internal protocol state. The node's option
 // `expect` is the number of members that a new group needs. `recorder` is set if the node was started with `--record`,
 // to record its messages and events.
-import { causeText, type Address, type Cancel, type GrpError } from '@grp/core';
-import { nextTurn, settlesWithin, warn } from '@grp/core/edge';
+import type { Address, Cancel, GrpError } from '@grp/core';
+import { causeText, nextTurn, settlesWithin, warn } from '@grp/core/internal';
 import {
   createGroup,
   createHeartbeatDetector,
@@ -24,13 +24,14 @@ import {
   type HeartbeatDetector,
   type Links,
   type StateTransfer,
-} from '@grp/gms/portable';
-import { lastVoteMs, machineOf } from '@grp/gms/internal';
-import { Worker } from '@grp/gms/protocol';
+  lastVoteMs,
+  machineOf,
+  Worker,
+} from '@grp/gms/internal';
 import { serve, type Registry, type RoleContext, type RoleStop, type Router, type RunningRole } from '@grp/host';
 import { byLabel, EventHub, streamEvents, type NodeEventBody } from '@grp/host/api';
 import { encrypted, inQuery, loadPeers, openPeersFile, type Peer, type PeersFile } from '@grp/host/internal';
-import { createLinks, sealTransport } from '@grp/link/portable';
+import { createLinks, sealTransport } from '@grp/link/internal';
 import { swim } from '@grp/swim-server';
 import { gmsServerConfig } from './config.ts';
 import { FormerMembers } from './former-members.ts';

@@ -10,7 +10,8 @@
 // number of the last delivered message, and a hash over all messages so far. A "document" is a JSON object with a
 // `schema` field, which `asDocument` adds.
 import { GrpError } from '@grp/core';
-import type { Delivery, Group, GroupHandle, GroupMember, QuorumRule, Receipt, View, Worker } from '@grp/gms';
+import type { Delivery, Group, GroupHandle, GroupMember, QuorumRule, Receipt, View } from '@grp/gms';
+import type { Worker } from '@grp/gms/internal';
 import {
   asDocument,
   get,

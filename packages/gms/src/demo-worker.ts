@@ -1,4 +1,4 @@
-import { fnv1a } from '@grp/core/wire';
+import { fnv1a } from '@grp/core/internal';
 
 /** Red, green and blue, 0 … 255 each. */
 export type Colour = readonly [red: number, green: number, blue: number];

@@ -1,4 +1,4 @@
-// The group member that applications use. `createGroup` and `openGroup` (nodejs/index.ts) both return a `GroupNode`.
+// The group member that applications use. `createGroup` and `openGroup` (nodejs/open.ts) both return a `GroupNode`.
 //
 // The protocol itself is in `GroupMachine` (protocol/machine.ts, PROTOCOL.md), a deterministic machine that takes
 // inputs and returns effects. `GroupNode` connects it to the world. It turns method calls, received messages and the
@@ -24,7 +24,6 @@
 // - A member is excluded when the others continue in a view without it. It then rejoins by itself, and restores the
 //   application's state from another member, its "donor".
 import {
-  causeText,
   drive,
   GrpError,
   systemClock,
@@ -37,8 +36,10 @@ import {
   type IterateOptions,
   type Logger,
   type NodeId,
+  type Report,
 } from '@grp/core';
 import {
+  causeText,
   callbackError,
   callNow,
   checkOptions,
@@ -52,10 +53,9 @@ import {
   Stalls,
   waitChecks,
   warnThrough,
-  type Report,
   type Stall,
-} from '@grp/core/edge';
-import { freeBytes } from '@grp/core/wire';
+  freeBytes,
+} from '@grp/core/internal';
 import type {
   BatchOptions,
   DeliveredBatch,

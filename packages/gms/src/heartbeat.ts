@@ -15,11 +15,9 @@
 // `HeartbeatMachine` has the rules, as a deterministic machine. `createHeartbeatDetector` connects it to the links and
 // the clock.
 import {
-  causeText,
   Deadlines,
   defineConfig,
   drive,
-  Events,
   setting,
   systemClock,
   type Address,
@@ -30,7 +28,7 @@ import {
   type NodeId,
   type Wake,
 } from '@grp/core';
-import { checkOptions, checkValue, is, required, warn } from '@grp/core/edge';
+import { causeText, Events, checkOptions, checkValue, is, required, warn } from '@grp/core/internal';
 import type { GroupMember, FailureDetector, Links } from './api.ts';
 import { clockCheck, idCheck, idLengthMax } from './driver/checks.ts';
 import { gmsError } from './errors.ts';

@@ -38,16 +38,3 @@ export { valueState, type ValueState } from './driver/application-state.ts';
 export { gmsConfig, type GmsConfig } from './config.ts';
 export { createHeartbeatDetector, heartbeatConfig } from './heartbeat.ts';
 export type { HeartbeatConfig, HeartbeatDetector, HeartbeatOptions } from './heartbeat.ts';
-
-export {
-  /** @deprecated It belongs to the demo of the role `gms`. Import it from `@grp/gms/protocol`. */
-  Worker,
-  /** @deprecated Import it from `@grp/gms/protocol`. */
-  describeMessage,
-  /** @deprecated It belongs to the demo of the role `gms`. Import it from `@grp/gms/protocol`. */
-  nextColour,
-  /** @deprecated It belongs to the demo of the role `gms`. Import it from `@grp/gms/protocol`. */
-  type Colour,
-  /** @deprecated Import it from `@grp/gms/protocol`. */
-  type MessageDescription,
-} from './protocol.ts';

@@ -1,5 +1,5 @@
 import type { Address, NodeId } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { assert as check, constantFrom, property, uint8Array } from 'fast-check';
 import { expect, test } from 'vitest';
 import { decode, encode, type ControlBody } from '../src/protocol/messages.ts';

@@ -1,4 +1,4 @@
-import { sleep } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { describe, expect, expectTypeOf, test } from 'vitest';
 import type { LocalGroup, OpenedGroup } from '../src/index.ts';
 import { Lists } from './support/lists.ts';

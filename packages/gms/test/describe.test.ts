@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { encode, type GroupMessage } from '../src/protocol/messages.ts';
-import { describeMessage } from '../src/index.ts';
+import { describeMessage } from '../src/protocol/describe-message.ts';
 
 const stamp = { lineage: 1, epoch: 2 };
 const proposal = { epoch: 3, members: [], cut: 9 };

@@ -1,7 +1,7 @@
 // What a program can do wrong, and how it listens and stops.
 import { deserialize, serialize } from 'node:v8';
 import { jsonCodec, type GrpError } from '@grp/core';
-import { stateDigest } from '@grp/core/wire';
+import { stateDigest } from '@grp/core/internal';
 import type { World } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import type { DigestedState } from '../src/driver/application-state.ts';

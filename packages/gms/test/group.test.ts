@@ -1,4 +1,5 @@
-import { GrpError, exitCodes } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { exitCodes } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import type { Delivery, Receipt, View } from '../src/index.ts';
 import { addressOf, groupWorld, joinAll, outcome } from './support/world.ts';

@@ -1,8 +1,10 @@
-import { jsonCodec, parseAddress } from '@grp/core';
+import { jsonCodec } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { expect, test } from 'vitest';
 import { valueState } from '../src/index.ts';
-import { openGroup, type OpenedGroup } from '../src/nodejs/index.ts';
+import type { OpenedGroup } from '../src/api.ts';
+import { openGroup } from '../src/nodejs/open.ts';
 
 interface Item {
   readonly item: string;

@@ -1,4 +1,5 @@
-import { sleep, type Address } from '@grp/core';
+import type { Address } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import { addressOf, groupWorld } from './support/world.ts';
 

@@ -1,7 +1,7 @@
-import { sleep } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { describe, expect, test } from 'vitest';
 import { valueState, type GroupOptions, type JoinOptions } from '../src/index.ts';
-import { machineOf } from '../src/internal.ts';
+import { machineOf } from '../src/group.ts';
 import { Service } from './support/service.ts';
 
 const mbit = 125_000;

@@ -1,4 +1,5 @@
-import { below, sample, type GrpError, type NodeId } from '@grp/core';
+import type { GrpError, NodeId } from '@grp/core';
+import { below, sample } from '@grp/core/internal';
 import { scaled } from '@grp/testkit/long';
 import { expect, onTestFinished, test } from 'vitest';
 import type { GroupMember, GroupOptions } from '../src/index.ts';

@@ -4,7 +4,8 @@ import type { AddressInfo } from 'node:net';
 import { Server } from 'socket.io';
 import { io as connect, type Socket } from 'socket.io-client';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { openGroup, type OpenedGroup } from '../src/nodejs/index.ts';
+import type { OpenedGroup } from '../src/api.ts';
+import { openGroup } from '../src/nodejs/open.ts';
 import { gmsAdapter } from '../src/nodejs/socket.io/index.ts';
 
 interface Host {

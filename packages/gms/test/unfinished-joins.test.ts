@@ -1,4 +1,4 @@
-import { sleep } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { describe, expect, test } from 'vitest';
 import { Lists } from './support/lists.ts';
 import { addressOf, groupWorld, outcome } from './support/world.ts';

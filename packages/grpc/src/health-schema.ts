@@ -1,6 +1,6 @@
 // Builds the protobuf descriptor of `grpc.health.v1`. The reflection service sends it to clients, such as `grpcurl`,
 // that don't have the .proto file.
-import { bool, encodeShape, list, message, nested, optional, text, uint } from '@grp/core/wire';
+import { bool, encodeShape, list, message, nested, optional, text, uint } from '@grp/core/internal';
 
 // The parts of `descriptor.proto` that this schema needs.
 const field = message({ name: text(1), number: uint(3), label: uint(4), type: uint(5), typeName: optional(text(6)) });

@@ -16,17 +16,8 @@ import { once } from 'node:events';
 import type { RequestListener, Server as HttpServer } from 'node:http';
 import { createServer, isIP, type AddressInfo, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
-import { parseAddress, type Address, type Cancel, type Clock, type Millis } from '@grp/core';
-import {
-  checkOptions,
-  checkValue,
-  is,
-  required,
-  secret,
-  type ClientListener,
-  type ClientPort,
-  type OptionChecks,
-} from '@grp/core/edge';
+import type { Address, Cancel, Clock, Millis, ClientListener, ClientPort } from '@grp/core';
+import { parseAddress, checkOptions, checkValue, is, required, secret, type OptionChecks } from '@grp/core/internal';
 import { type CallHandlers, type CallOptions, GrpcCall, hasGrpcType } from './call.ts';
 import { HttpExchange } from './http-exchange.ts';
 import { type GrpcStatus, StatusError, status } from './status.ts';

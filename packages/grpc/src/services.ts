@@ -4,8 +4,20 @@
 //
 // Their messages are declared by hand with @grp/core/wire. The numbers are the field numbers in gRPC's .proto files.
 import { invariant } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
-import { blob, blobs, decodeShape, encodeShape, list, message, nested, optional, text, uint } from '@grp/core/wire';
+import {
+  checkValue,
+  is,
+  blob,
+  blobs,
+  decodeShape,
+  encodeShape,
+  list,
+  message,
+  nested,
+  optional,
+  text,
+  uint,
+} from '@grp/core/internal';
 import { type GrpcCall, serveUnary } from './call.ts';
 import { healthSchema } from './health-schema.ts';
 import type { GrpcMethods } from './server.ts';

@@ -25,7 +25,7 @@ export { parseCertificates, chainFor, parsePrivateKey } from './clients/pem.ts';
 export { tooOpenMode } from './data/permissions.ts';
 export { invalidOption } from './roles/define-role.ts';
 export { httpError, nodeError } from './errors.ts';
-export { httpModule } from '@grp/core/edge';
+export { httpModule } from '@grp/core/internal';
 export { readWhole } from './http/client.ts';
 export {
   EventHub,
@@ -37,7 +37,7 @@ export {
 } from './http/events.ts';
 export { HttpStreams, jsonLines, serverSentEvents, streamsOf } from './http/streams.ts';
 export type { HttpReply, HttpRequest, Router } from './http/router.ts';
-export { bucketBounds, byLabel, Histogram, Registry, type Sample } from '@grp/core/metrics';
+export { bucketBounds, byLabel, Histogram, Registry, type Sample } from '@grp/core/internal';
 export { healthTraits, notReadyCodes, warningCodes, type NotReadyCode } from './health/codes.ts';
 export { readsFlags, withOptionNames } from './options/option-names.ts';
 export { httpOffset, portOfRole } from './network/ports.ts';

@@ -6,7 +6,7 @@
 // determines the exit code of the command line and the HTTP status. `traits` tell a client whether a retry may help,
 // and whether the request may have been executed.
 import { defineErrors } from '@grp/core';
-import { sharedTraits } from '@grp/core/edge';
+import { sharedTraits } from '@grp/core/internal';
 
 /** Creates an error of a host or of one of its roles. */
 export const nodeError = defineErrors({

@@ -57,3 +57,5 @@ export { resolveOptions } from './options/resolve-options.ts';
 export { sharePort } from './network/shared-port.ts';
 export { createMetrics } from './health/host-metrics.ts';
 export { storeRecordName } from './data/layout.ts';
+export { asDocument } from './api/documents.ts';
+export { isRoleFactory } from './roles/define-role.ts';

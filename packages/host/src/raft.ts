@@ -1,9 +1,10 @@
-// The entry point `@grp/host/raft`, for the built-in roles that run their Raft group directly instead of through
+// The entry point `@grp/host/internal/raft`, for the built-in roles that run their Raft group directly instead of through
 // `context.replicate`. These names can change in any release.
-export { encodeJson, newcomer } from '@grp/raft/internal';
-export { raftBackup } from '@grp/storage/internal';
+export { encodeJson } from '@grp/raft/internal';
+export { newcomer } from '@grp/raft/internal/node';
+export { raftBackup } from '@grp/storage/internal/node';
 export { Departure } from './raft/departure.ts';
-export { GroupLevel } from '@grp/raft/protocol';
+export { GroupLevel } from '@grp/raft/internal';
 export { forward } from './raft/forwarding.ts';
 export { HostedGroup } from './raft/hosted-group.ts';
 export { LeaderPort } from './raft/leader-port.ts';
@@ -16,4 +17,4 @@ export type { ServerAddresses } from './raft/server-directory.ts';
 export { AgreedLimits } from './raft/agreed-limits.ts';
 export { fullest, memoryCapacity } from './health/capacity.ts';
 export { LimitedState, type LimitedParts } from './raft/limited-state.ts';
-export type { StopVerdict } from '@grp/core/judgement';
+export type { StopVerdict } from '@grp/core/internal';

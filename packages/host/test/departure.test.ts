@@ -1,8 +1,7 @@
 // What a node without a raft group of its own says about disks and dead nodes.
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { sleep } from '@grp/core';
-import type { GroupReports, ServerReport } from '@grp/core/judgement';
+import { sleep, type GroupReports, type ServerReport } from '@grp/core/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';

@@ -1,9 +1,9 @@
 // Mistakes of a program that writes a role or creates a host.
-import type { Report } from '@grp/core/edge';
+import type { Report } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { describe, expect, test, vi } from 'vitest';
 import * as host from '../src/index.ts';
-import { Registry } from '@grp/core/metrics';
+import { Registry } from '@grp/core/internal';
 import { guardRole, onceEach } from '../src/roles/role-guard.ts';
 import { optionsOfSection } from '../src/roles/role-options.ts';
 

@@ -1,4 +1,4 @@
-import { chance } from '@grp/core';
+import { chance } from '@grp/core/internal';
 import { describe, expect, test } from 'vitest';
 import { faultRandom } from '../src/network/faults.ts';
 

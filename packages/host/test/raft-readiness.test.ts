@@ -1,6 +1,5 @@
 import type { RaftStatus } from '@grp/raft';
-import { notReadyBy, roleNews } from '@grp/raft/internal';
-import type { GroupAdvice, GroupConflict } from '@grp/raft/protocol';
+import { notReadyBy, roleNews, type GroupAdvice, type GroupConflict } from '@grp/raft/internal';
 import { expect, test } from 'vitest';
 import { notReady, type Readiness } from '../src/raft/group-readiness.ts';
 import { conflictReason, withCommand } from '../src/raft/group-reports.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { closeSync, constants, openSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { parseAddress } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import { expect, onTestFinished, test } from 'vitest';
 import { createHost } from '../src/lifecycle/create-host.ts';
 import { defineRole } from '../src/roles/define-role.ts';

@@ -1,7 +1,7 @@
 import { readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Address } from '@grp/core';
-import { firstIdentity } from '@grp/raft/internal';
+import { firstIdentity } from '@grp/raft/internal/node';
 import { expect, test } from 'vitest';
 import type { ResolvedOptions } from '../src/options/options.ts';
 import { founderOptions } from '../src/raft/founder.ts';

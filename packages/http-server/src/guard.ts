@@ -12,8 +12,8 @@
 // requires in its Fastify `config`.
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { tryParseAddress, type Logger } from '@grp/core';
-import type { ClientListener, TokenRefusal, TokenRight } from '@grp/core/edge';
+import type { Logger, ClientListener, TokenRefusal, TokenRight } from '@grp/core';
+import { tryParseAddress } from '@grp/core/internal';
 import type { HttpRequest } from '@grp/host';
 import { httpError } from '@grp/host/api';
 import { isLoopback } from '@grp/host/internal';

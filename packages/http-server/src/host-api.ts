@@ -4,11 +4,11 @@
 
 // This empty import lets the generated .d.ts file name the type of the verdict that `checkStop` returns.
 // oxlint-disable-next-line import/no-empty-named-blocks, unicorn/require-module-specifiers -- see above
-import type {} from '@grp/core/judgement';
+import type {} from '@grp/core/internal';
 import type { HostStatus, TokenRight } from '@grp/host';
 import { asDocument, get, number, optional, post, text, texts, toggle, whole, type Registry } from '@grp/host/api';
 import type { FaultSet } from '@grp/host/internal';
-import type { Departure } from '@grp/host/raft';
+import type { Departure } from '@grp/host/internal/raft';
 import type { FastifyRequest } from 'fastify';
 
 const timeoutMs = whole('', 0, 120_000);

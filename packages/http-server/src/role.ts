@@ -1,6 +1,6 @@
 // The implementation of the role http, which index.ts imports when the role is opened. It combines the server
 // (server.ts), the access checks (guard.ts), and the routes of the host and of all other roles.
-import { parseAddress } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import type { RunningRole } from '@grp/host';
 import {
   advertisedPort,

@@ -11,8 +11,18 @@
 // unrelated to the route option `streams`, which is about request bodies.
 import type { Socket } from 'node:net';
 import { AjvCompiler, type BuildCompilerFromPool } from '@fastify/ajv-compiler';
-import { defineErrors, formatAddress, GrpError, httpStatuses, type Clock, type HostPort, type Logger } from '@grp/core';
-import { callbackError, settlesWithin, type ClientListener, type ClientPort, type Report } from '@grp/core/edge';
+import {
+  defineErrors,
+  formatAddress,
+  GrpError,
+  type Clock,
+  type HostPort,
+  type Logger,
+  type ClientListener,
+  type ClientPort,
+  type Report,
+} from '@grp/core';
+import { httpStatuses, callbackError, settlesWithin } from '@grp/core/internal';
 import type { HostConfig } from '@grp/host';
 import { httpError, HttpStreams } from '@grp/host/api';
 import { listenError, refuseSlow, refuseUnreadable } from '@grp/host/internal';

@@ -1,4 +1,5 @@
-import { exitCodes, GrpError, httpStatuses, type ErrorKind } from '@grp/core';
+import { GrpError, type ErrorKind } from '@grp/core';
+import { exitCodes, httpStatuses } from '@grp/core/internal';
 import { testApi } from '@grp/testkit/test-api';
 import { expect, test } from 'vitest';
 

@@ -14,11 +14,11 @@ export type {
   JobStoreOperation,
   JobStoreOptions,
 } from './ports.ts';
-export { jobError, type JobErrorCode } from './errors.ts';
+export type { JobErrorCode } from './errors.ts';
 export { Jobs, openJobs } from './jobs.ts';
 export type { JobNews } from './machine.ts';
 export { type CloseOptions, type JobContext, type JobFunction, type JobOptions, type JobsOptions } from './options.ts';
 export type { JobEvent } from './reporter.ts';
 export { changeJob, listJobs, listRuns, type JobStatus } from './records.ts';
-export { parseSchedule, type Schedule, type ScheduleText } from './schedule.ts';
+export type { ScheduleText } from './schedule.ts';
 export type { JobPolicy, JobRecord, JobRun, RunResult } from './state.ts';

@@ -4,3 +4,4 @@
  * @module
  */
 export { validateJob } from './options.ts';
+export { parseSchedule } from './schedule.ts';

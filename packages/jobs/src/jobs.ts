@@ -19,9 +19,7 @@
 // signals abort, and we wait for their functions to return. Finally, we record the results and revoke the lease.
 import { hostname } from 'node:os';
 import {
-  causeText,
   GrpError,
-  sleep,
   systemClock,
   type Cancel,
   type Clock,
@@ -31,8 +29,11 @@ import {
   type Millis,
   type WaitOptions,
 } from '@grp/core';
-import { anySignal, sharedAbortController } from '@grp/core/compat';
 import {
+  causeText,
+  sleep,
+  anySignal,
+  sharedAbortController,
   bindContext,
   checkOptions,
   checkValue,
@@ -42,7 +43,7 @@ import {
   namingCaller,
   waitChecks,
   within,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { zoneOfStart } from './crontab.ts';
 import { jobError } from './errors.ts';
 import { hostZones } from './host-zones.ts';

@@ -3,7 +3,7 @@
 // A "run" is one occurrence of a job, such as last night's report. It consists of one or more "attempts", each of which
 // calls the job's function on one host. A job's "policy" is the options that govern late, overlapping and failed runs.
 import type { AnyLogger, Clock, Millis } from '@grp/core';
-import { checkOptions, is, openChecks, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, is, openChecks, type OptionChecks } from '@grp/core/internal';
 import type { JobNews } from './machine.ts';
 import { checkName } from './records.ts';
 import { parseSchedule, type ScheduleText } from './schedule.ts';

@@ -14,8 +14,8 @@
 //
 // A record has the job's schedule, its latest run, and the watermark `through`: all scheduled times up to and including
 // it have been dealt with. The job's next time is therefore the first one after the watermark.
-import { isRecord, type Millis } from '@grp/core';
-import { checkOptions, checkValue, is, waitChecks } from '@grp/core/edge';
+import type { Millis } from '@grp/core';
+import { isRecord, checkOptions, checkValue, is, waitChecks } from '@grp/core/internal';
 import { jobError } from './errors.ts';
 import type { JobView, JobWrite } from './machine.ts';
 import { memo } from './memo.ts';

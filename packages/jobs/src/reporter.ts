@@ -3,8 +3,8 @@
 //
 // An error goes to the first of these that exists: `onError`, the logger, or a process warning. A warning goes to the
 // logger, or else also becomes a process warning.
-import { causeText, Events, GrpError, type Logger } from '@grp/core';
-import { callbackError, guarded, guardedLogger, warn as warnOf, warnOnce } from '@grp/core/edge';
+import { GrpError, type Logger } from '@grp/core';
+import { causeText, Events, callbackError, guarded, guardedLogger, warn as warnOf, warnOnce } from '@grp/core/internal';
 import { jobError } from './errors.ts';
 import type { JobNews, JobNotice } from './machine.ts';
 import type { JobsOptions } from './options.ts';

@@ -10,7 +10,7 @@
 // dates to times, one span of constant offset after another (see zones.ts). This keeps the rules for daylight saving
 // time in one place, where they follow Debian's cron(8).
 import type { Millis } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
+import { checkValue, is } from '@grp/core/internal';
 import { Cron } from 'croner';
 import { jobError } from './errors.ts';
 import { zoneOf, type Span, type Zone } from './zones.ts';

@@ -1,7 +1,8 @@
 // Jobs as a program meets them: wrong values, the options in milliseconds, events, and a store that is replaced.
 import { once } from 'node:events';
 import { Readable } from 'node:stream';
-import { sleep, type GrpError } from '@grp/core';
+import type { GrpError } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { changeJob, listJobs, listRuns, openJobs, type JobsOptions, type JobStore } from '../src/index.ts';
 import { memoryKv } from '@grp/testkit/memory-kv';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';

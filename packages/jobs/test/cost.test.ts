@@ -1,6 +1,6 @@
 // An event or a list costs what it touches. These tests count steps.
 import { getEventListeners } from 'node:events';
-import { sleep } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { memoryKv } from '@grp/testkit/memory-kv';
 import { expect, onTestFinished, test, vi } from 'vitest';

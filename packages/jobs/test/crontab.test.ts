@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { zoneOfStart } from '../src/crontab.ts';
-import { parseSchedule, type JobRecord } from '../src/index.ts';
+import type { JobRecord } from '../src/index.ts';
 import { JobsMachine, type JobDefinition, type JobNotice, type JobsInput } from '../src/machine.ts';
-import { lastDue } from '../src/schedule.ts';
+import { parseSchedule, lastDue } from '../src/schedule.ts';
 
 const berlin = 'Europe/Berlin';
 const newYork = 'America/New_York';

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
-import { GrpError, sleep } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import {
   changeJob,
   listJobs,

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { parseSchedule, type JobPolicy, type JobRecord, type JobRun } from '../src/index.ts';
+import type { JobPolicy, JobRecord, JobRun } from '../src/index.ts';
+import { parseSchedule } from '../src/schedule.ts';
 import { nextStep, recordEnd, type AttemptEnd, type JobSituation } from '../src/rules.ts';
 
 const minuteMs = 60_000;

@@ -1,7 +1,7 @@
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { changeOfTimes } from '../src/earlier-rules.ts';
-import { parseSchedule, type Schedule } from '../src/index.ts';
+import { parseSchedule, type Schedule } from '../src/schedule.ts';
 import { slowTimes } from './slow-times.ts';
 
 const dayMs = 864e5;

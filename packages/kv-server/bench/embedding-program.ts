@@ -1,5 +1,5 @@
 // A program with one server of `openKv` or `openRaft` inside; forked by `embedding-group.ts`.
-import { openRaft } from '@grp/raft/node';
+import { openRaft } from '@grp/raft';
 import { respondWith } from '@grp/testkit/bench/measuring';
 import { pacedCalls, sendAtRate, timeCalls, watchEventLoop, type Pace } from '@grp/testkit/bench/timing';
 import { openKv } from '../src/open-kv.ts';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import type { Clock } from '@grp/core';
 import { defineRole } from '@grp/host';
 import type { InternalRoleContext } from '@grp/host/internal';
-import type { HostedGroup } from '@grp/host/raft';
+import type { HostedGroup } from '@grp/host/internal/raft';
 import type { Raft } from '@grp/raft';
 import type { Status } from './embedding-group.ts';
 

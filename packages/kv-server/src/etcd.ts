@@ -1,9 +1,10 @@
 // Connects the etcd-compatible gRPC server of `@grp/kv` to this node. That server handles keys, watches and leases
 // through the `KvService`. This file supplies what it needs from the Raft group: status, members and backups.
-import { formatAddress, tryParseAddress } from '@grp/core';
+import { formatAddress } from '@grp/core';
+import { tryParseAddress } from '@grp/core/internal';
 import type { RoleContext } from '@grp/host';
-import { raftBackup, type HostedGroup, type ServerAddresses } from '@grp/host/raft';
-import { EtcdServer, type EtcdCluster, type KvService } from '@grp/kv';
+import { raftBackup, type HostedGroup, type ServerAddresses } from '@grp/host/internal/raft';
+import { EtcdServer, type EtcdCluster, type KvService } from '@grp/kv/internal';
 import { BackupEncoder } from '@grp/storage';
 
 /** `etcdctl` accepts a snapshot only if its size is a multiple of 512 bytes, plus 32 bytes for a SHA-256 digest. */

@@ -1,9 +1,9 @@
 // The HTTP routes and metrics for scheduled jobs. `@grp/jobs` keeps the state of its jobs in the store, so any server
 // of the store can report on them, whichever process runs them.
 import type { Clock } from '@grp/core';
-import { asDocument, type Registry, type Router } from '@grp/host';
+import type { Registry, Router } from '@grp/host';
 import type { Sample } from '@grp/host/api';
-import { goneSignal } from '@grp/host/internal';
+import { asDocument, goneSignal } from '@grp/host/internal';
 import { changeJob, listJobs, listRuns, type JobStatus, type JobStore } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
 

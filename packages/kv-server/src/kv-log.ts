@@ -9,8 +9,9 @@
 // position, the command might be a duplicate, so the leader refuses it.
 import { GrpError, type Address, type Clock, type Millis, type StreamEnd, type Streams } from '@grp/core';
 import type { Membership } from '@grp/host';
-import { forward, replicatedLog, type HostedGroup } from '@grp/host/raft';
-import { kvError, type KvMember, type ReplicatedLog } from '@grp/kv';
+import { forward, replicatedLog, type HostedGroup } from '@grp/host/internal/raft';
+import type { KvMember } from '@grp/kv';
+import { kvError, type ReplicatedLog } from '@grp/kv/internal';
 import { positionInRefusal, summaryOf } from '@grp/raft/internal';
 
 interface KvLogOptions {

@@ -2,9 +2,11 @@
 // blocked too, so this file lets the helper thread send its commands to the other servers instead. See
 // docs/adr/0023-a-thread-keeps-the-lease.md.
 import { Keyring, silentLogger, systemClock, systemRandom } from '@grp/core';
-import { KvMachine, KvService, type KvBackend } from '@grp/kv';
-import { RaftClient } from '@grp/raft/portable';
-import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
+import type { KvBackend } from '@grp/kv';
+import { KvMachine, KvService } from '@grp/kv/internal';
+import { RaftClient } from '@grp/raft/internal';
+import { nodeAead, sealStreams } from '@grp/transport-udp';
+import { dialStreams } from '@grp/transport-udp/internal';
 
 /** What the helper thread needs to connect to the other servers of the store. */
 export interface LeaseTarget {

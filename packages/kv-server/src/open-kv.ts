@@ -1,6 +1,6 @@
 import cluster from 'node:cluster';
 import type { GrpError } from '@grp/core';
-import { guarded, guardedLogger, is, opening, reporterOf } from '@grp/core/edge';
+import { guarded, guardedLogger, is, opening, reporterOf } from '@grp/core/internal';
 import type { Kv } from '@grp/kv';
 import { checkServerOptions, openServer, type ServerOptions } from './open-server.ts';
 

@@ -5,12 +5,13 @@
 // server is a host with the roles swim (membership) and kv (the store). Opening it takes two steps: `buildServer` locks
 // the data directory and opens the ports, and `start` joins the cluster and waits until the store responds. With the
 // option `share`, shared-server.ts decides which process performs these steps, and when.
-import { defineErrors, GrpError, systemClock, type Clock } from '@grp/core';
-import { guardedLogger, is, Stalls, type Stall, opening, type Check } from '@grp/core/edge';
+import { defineErrors, GrpError, systemClock, type Clock, type Check } from '@grp/core';
+import { guardedLogger, is, Stalls, type Stall, opening } from '@grp/core/internal';
 import { createHost, type Host, type HostOptions, type Role } from '@grp/host';
 import { withOptionNames } from '@grp/host/api';
 import { httpOffset, isRoleList, isWaitMs, splitOptions, withDefault } from '@grp/host/internal';
-import type { Kv, KvService } from '@grp/kv';
+import type { Kv } from '@grp/kv';
+import type { KvService } from '@grp/kv/internal';
 import { swim } from '@grp/swim-server';
 import { kv } from './definition.ts';
 import type { KvRoleOptions } from './options.ts';
@@ -154,7 +155,7 @@ async function openWithOthers(
   parts: { readonly build: () => Promise<OwnServer>; readonly timeoutMs: number; readonly clock: Clock },
 ): Promise<Kv> {
   // Load the server's code now rather than during a takeover, when all processes would be waiting for it.
-  await Promise.all([import('./role.ts'), import('@grp/host/raft'), import('@grp/swim/portable')]);
+  await Promise.all([import('./role.ts'), import('@grp/host/internal/raft'), import('@grp/swim/internal')]);
   const { openShared } = await import('./shared-server.ts');
   const { dataDir, name, bind, join, expect, limits, signal, logger, onError } = options;
   // The processes compare these options, and warn if they differ.

@@ -10,13 +10,20 @@
 import { randomUUID } from 'node:crypto';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { MessageChannel, receiveMessageOnPort, Worker, workerData } from 'node:worker_threads';
-import { causeText, systemErrorCode, type GrpError } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
-import { guardedLogger, ownThreadOptions, reporterOf, tagOf } from '@grp/core/edge';
+import type { GrpError } from '@grp/core';
+import {
+  causeText,
+  systemErrorCode,
+  withResolvers,
+  guardedLogger,
+  ownThreadOptions,
+  reporterOf,
+  tagOf,
+} from '@grp/core/internal';
 import type { Role } from '@grp/host';
 import { arrangeRoles } from '@grp/host/internal';
 import { Kv } from '@grp/kv';
-import { memoryLimits } from '@grp/storage/node';
+import { memoryLimits } from '@grp/storage/internal/node';
 import { threadError, type ServerOptions } from './open-server.ts';
 import { ThreadBackend } from './thread-backend.ts';
 import { errorOfData, send, type News, type Reply, type RoleData, type ThreadData } from './thread-messages.ts';

@@ -1,4 +1,4 @@
-import { kvError } from '@grp/kv';
+import { kvError } from '@grp/kv/internal';
 
 /**
  * Parses the header `grp-position`, or returns undefined if it is absent. Its value is a log index that was committed

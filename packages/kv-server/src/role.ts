@@ -7,12 +7,13 @@
 // - `KvService`, which serves reads, writes and watches using the machine and the log.
 // - Three front ends to that service: the HTTP routes (routes.ts), the server for etcd clients (etcd.ts), and a `Kv`
 //   for the program that runs the node.
-import { sleep, type Millis } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
+import type { Millis } from '@grp/core';
+import { sleep, anySignal } from '@grp/core/internal';
 import type { Registry, RoleContext, RoleStop, RunningRole } from '@grp/host';
 import { type OfflineState, type InternalRoleContext } from '@grp/host/internal';
-import { AgreedLimits, lifecycleOf, LimitedState, type HostedGroup } from '@grp/host/raft';
-import { Kv, kvConfig, KvMachine, KvService, skipLostRevisions, type LeaseRoute } from '@grp/kv';
+import { AgreedLimits, lifecycleOf, LimitedState, type HostedGroup } from '@grp/host/internal/raft';
+import { Kv, kvConfig, type LeaseRoute } from '@grp/kv';
+import { KvMachine, KvService, skipLostRevisions } from '@grp/kv/internal';
 import { raftError } from '@grp/raft/internal';
 import { etcdServer } from './etcd.ts';
 import { jobMetrics, jobRoutes } from './jobs.ts';

@@ -6,8 +6,9 @@
 // messages are defined in thread-messages.ts.
 import { workerData } from 'node:worker_threads';
 import type { Logger } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
-import { isRoleFactory, type Role, type RoleFactory } from '@grp/host';
+import { checkValue, is } from '@grp/core/internal';
+import type { Role, RoleFactory } from '@grp/host';
+import { isRoleFactory } from '@grp/host/internal';
 import type { KvBackend, WatchedEvents } from '@grp/kv';
 import { swim } from '@grp/swim-server';
 import { openServer, threadError, type ServerOptions } from './open-server.ts';

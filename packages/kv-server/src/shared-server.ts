@@ -18,30 +18,13 @@ import { rm } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import {
-  causeText,
-  GrpError,
-  httpStatuses,
-  parseRecord,
-  sleep,
-  type Clock,
-  type Millis,
-  type OpenOptions,
-} from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
+import { GrpError, type Clock, type Millis, type OpenOptions } from '@grp/core';
+import { causeText, httpStatuses, parseRecord, sleep, withResolvers } from '@grp/core/internal';
 import { HttpStreams, readWhole } from '@grp/host/api';
 import { readOwnText } from '@grp/host/internal';
-import {
-  answerKvRequest,
-  connectKv,
-  httpTransport,
-  Kv,
-  kvError,
-  type KvService,
-  type KvTransport,
-  type LeaseRoute,
-} from '@grp/kv';
-import { replaceFile } from '@grp/storage/internal';
+import { connectKv, Kv, type KvTransport, type LeaseRoute } from '@grp/kv';
+import { answerKvRequest, httpTransport, kvError, type KvService } from '@grp/kv/internal';
+import { replaceFile } from '@grp/storage/internal/node';
 import type { SharedTarget } from './lease-shared.ts';
 import { positionOf } from './position-header.ts';
 import { serveWatches } from './watch-route.ts';

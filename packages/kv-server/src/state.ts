@@ -1,9 +1,9 @@
 // Describes the store's state to the host: how to compare the replicas, and how close the store is to its limits.
-import { digestOf, digestOfBytes } from '@grp/core/wire';
+import { digestOf, digestOfBytes } from '@grp/core/internal';
 import type { Capacity } from '@grp/host';
-import { fullest, memoryCapacity, type HostedGroup } from '@grp/host/raft';
-import type { KvMachine } from '@grp/kv';
-import type { CheckedState } from '@grp/raft/protocol';
+import { fullest, memoryCapacity, type HostedGroup } from '@grp/host/internal/raft';
+import type { KvMachine } from '@grp/kv/internal';
+import type { CheckedState } from '@grp/raft/internal';
 
 /**
  * Returns the digests by which the servers check that their replicas are equal. They cover the revision, the leases and

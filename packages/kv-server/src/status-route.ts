@@ -1,6 +1,7 @@
 import { asDocument, get } from '@grp/host/api';
-import type { HostedGroup, ServerAddresses } from '@grp/host/raft';
-import type { KvMachine, KvMember, KvService } from '@grp/kv';
+import type { HostedGroup, ServerAddresses } from '@grp/host/internal/raft';
+import type { KvMember } from '@grp/kv';
+import type { KvMachine, KvService } from '@grp/kv/internal';
 import type { KvLog } from './kv-log.ts';
 
 /** The parts of one server of the store. */

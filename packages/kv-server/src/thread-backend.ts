@@ -4,15 +4,9 @@
 //
 // This end needs no queue of its own. The server limits the number of pending requests, and a watch requests one batch
 // of changes at a time, so nothing piles up behind a slow reader.
-import { sharedAbortController, shareSignal } from '@grp/core/compat';
-import {
-  kvError,
-  type ExecuteOptions,
-  type KvBackend,
-  type WatchedEvents,
-  type WatchedRange,
-  type WatchOptions,
-} from '@grp/kv';
+import { sharedAbortController, shareSignal } from '@grp/core/internal';
+import type { ExecuteOptions, KvBackend, WatchedEvents, WatchedRange, WatchOptions } from '@grp/kv';
+import { kvError } from '@grp/kv/internal';
 import { errorOfData, send, type Call, type Channel, type Reply } from './thread-messages.ts';
 import { packings, withOwnBuffers, type Method } from './thread-packing.ts';
 

@@ -1,7 +1,8 @@
 // The messages between a program (open-thread.ts) and the thread that runs its server (serve-thread.ts). The program
 // sends a `Call` and gets a `Reply`. The thread also sends `News` on its own initiative.
 import type { MessagePort } from 'node:worker_threads';
-import { causeText, GrpError, type GrpErrorInit, type Logger } from '@grp/core';
+import { GrpError, type GrpErrorInit, type Logger } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import type { ExecuteOptions, Kv } from '@grp/kv';
 import type { Method } from './thread-packing.ts';
 

@@ -1,6 +1,6 @@
 import { GrpError, type Clock } from '@grp/core';
 import { jsonLines, type HttpReply, type HttpStreams } from '@grp/host/api';
-import { kvError, watchLines, type JsonObject, type KvService } from '@grp/kv';
+import { kvError, watchLines, type JsonObject, type KvService } from '@grp/kv/internal';
 
 interface WatchParts {
   readonly service: KvService;

@@ -1,5 +1,5 @@
 import { silentLogger, systemRandom, type StreamHandlers, type Streams } from '@grp/core';
-import { RaftClient } from '@grp/raft/portable';
+import { RaftClient } from '@grp/raft/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, onTestFinished, test } from 'vitest';
 import { KvLog } from '../src/kv-log.ts';

@@ -2,7 +2,7 @@
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createHost, defineRole } from '@grp/host';
-import { continueFromSurvivor, restoreGroup } from '@grp/host/recovery';
+import { continueFromSurvivor, restoreGroup } from '@grp/host/internal/recovery';
 import { httpApi } from '@grp/http-server';
 import { swim } from '@grp/swim-server';
 import { freePorts } from '@grp/testkit/free-ports';

@@ -2,7 +2,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { withResolvers } from '@grp/core/compat';
+import { withResolvers } from '@grp/core/internal';
 import { listRuns, openJobs } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
 import { connectEtcd, type EtcdClientOptions } from '@grp/kv/etcd';

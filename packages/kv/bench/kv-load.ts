@@ -1,5 +1,5 @@
 // Asks a server with etcd's API as fast as its share of the clients can; forked by `packages/cli/bench/kv.ts`, for grp and for etcd alike.
-import { create, decodeShape, encodeShape } from '@grp/core/wire';
+import { create, decodeShape, encodeShape } from '@grp/core/internal';
 import { connectAll, putRequest, type Http2Client } from '@grp/testkit/bench/http2-client';
 import type { KvLoadPlan } from '@grp/testkit/bench/kv-load-plan';
 import { runLoad, type LoadWrite } from '@grp/testkit/bench/measuring';

@@ -15,7 +15,7 @@
 //
 // The file ends with helpers that classify requests and decode responses.
 import { invariant, type Cancel, type Clock, type Millis } from '@grp/core';
-import { detached } from '@grp/core/edge';
+import { detached } from '@grp/core/internal';
 import type { Carried } from './backend.ts';
 import * as codec from './codec.ts';
 import { kvError } from './errors.ts';

@@ -9,9 +9,8 @@
 //
 // The last two propose a "clock command", so that every replica makes the same jump.
 // See docs/adr/0022-revisions-from-the-clock.md.
-import { sleep, type Clock, type Millis } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
-import { decodeShape, encodeShape, message, uint } from '@grp/core/wire';
+import type { Clock, Millis } from '@grp/core';
+import { sleep, checkValue, is, decodeShape, encodeShape, message, uint } from '@grp/core/internal';
 import type { ReplicatedLog } from './backend.ts';
 import type { Store } from './store.ts';
 import { varintTag } from './tags.ts';

@@ -20,7 +20,8 @@
 // The fast readers for commands and snapshots return undefined for input that they do not recognize, and the caller
 // then falls back to the general codec.
 import { invariant, type GrpError } from '@grp/core';
-import { bool, ByteReader, ByteWriter, decodeShape, encodeShape, message, nested, uints } from '@grp/core/wire';
+import { bool, decodeShape, encodeShape, message, nested, uints } from '@grp/core/internal';
+import { ByteReader, ByteWriter } from '@grp/core/wire';
 import { borrowedBytes, contentAt, type Content } from './bytes.ts';
 import type { PlainPut, StoredVersion } from './store.ts';
 import { isKvErrorCode, kvError } from './errors.ts';

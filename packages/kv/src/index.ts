@@ -44,17 +44,7 @@ export type {
   KvTransactionResult,
 } from './client/transactions.ts';
 export { Kv, type KvOptions } from './client/kv.ts';
-export { skipLostRevisions } from './clock-revisions.ts';
 export type { CommandRequest } from './codec.ts';
 export { kvConfig, type KvConfig, kvServiceConfig, type KvServiceConfig } from './config.ts';
-export type { EtcdCluster, EtcdLogStatus, EtcdMember } from './etcd/ports.ts';
-export { EtcdServer, type EtcdServerOptions, type EtcdServerTls } from './etcd/server.ts';
-export { kvError } from './errors.ts';
-export { httpTransport, type HttpTransportOptions, type KvTransport, type TransportOptions } from './http/transport.ts';
-export { linesOf } from './http/lines.ts';
+export type { HttpTransportOptions, KvTransport, TransportOptions } from './http/transport.ts';
 export { connectKv, type KvClientOptions } from './http/connect.ts';
-export { answerKvRequest, kvRequestNames, type JsonObject } from './http/documents.ts';
-export { watchLines } from './http/watch-lines.ts';
-export { KvMachine, type AppliedCommand } from './kv-machine.ts';
-export type { ReplicatedLog } from './backend.ts';
-export { eventOf, KvService, type KvServiceOptions } from './service.ts';

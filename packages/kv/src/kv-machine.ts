@@ -13,9 +13,9 @@
 //
 // A snapshot is a sequence of length-prefixed `SnapshotRecord`s (log-messages.ts): a head, the leases, the versions of the
 // keys (one for each put or deletion that is still stored), and the remembered responses to recent requests.
-import { type Cancel, Events } from '@grp/core';
-import { checkValue, is, type SizedState } from '@grp/core/edge';
-import { ByteWriter, chunksOf, decodeShape, FrameReader } from '@grp/core/wire';
+import type { Cancel, SizedState } from '@grp/core';
+import { Events, checkValue, is, chunksOf, decodeShape, FrameReader } from '@grp/core/internal';
+import { ByteWriter } from '@grp/core/wire';
 import { bytesOf, keyOf } from './bytes.ts';
 import { applyClockCommand } from './clock-revisions.ts';
 import * as codec from './codec.ts';

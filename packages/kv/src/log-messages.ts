@@ -6,7 +6,8 @@
 //   executed in order and independently: each has its own response, and its own revision if it changes a key.
 // - 11 of `Command` is `clock_revision` (clock-revisions.ts).
 // - 12 and 13 of `Command` are `lease_release` and `counts_returned` (codec.ts).
-import { blob, int64, list, message, nested, oneof, optional, text, uint, type ValueOf } from '@grp/core/wire';
+import { blob, int64, list, message, nested, oneof, optional, text, uint } from '@grp/core/internal';
+import type { ValueOf } from '@grp/core/wire';
 import * as kv from './messages.ts';
 
 export type LeaseExpiry = ValueOf<typeof LeaseExpiry>;

@@ -9,7 +9,8 @@
 // The leader also calls `tidying`, which returns a compaction if the history of the keys takes too much memory.
 //
 // See docs/adr/0028-the-leader-keeps-the-budget.md.
-import type { BudgetStatus, MemorySize, Shortfall, SizedState } from '@grp/core/edge';
+import type { BudgetStatus, Shortfall, SizedState } from '@grp/core';
+import type { MemorySize } from '@grp/core/internal';
 import { keyOf } from './bytes.ts';
 import * as codec from './codec.ts';
 import type { CompletedRequests } from './completed-requests.ts';

@@ -15,9 +15,8 @@ import {
   optional,
   uint,
   uint64,
-  type Shape,
-  type ValueOf,
-} from '@grp/core/wire';
+} from '@grp/core/internal';
+import type { Shape, ValueOf } from '@grp/core/wire';
 
 export const ResponseHeader = message({
   clusterId: uint64(1),

@@ -8,7 +8,7 @@
 // `KvService` sends its clients' writes through this file, which chooses the position for each attempt and decides
 // whether a refused write can be retried. See "Each request once" in packages/kv/PROTOCOL.md.
 import { GrpError } from '@grp/core';
-import { mayRetry } from '@grp/core/edge';
+import { mayRetry } from '@grp/core/internal';
 import type { ReplicatedLog } from './backend.ts';
 import { isRenewal } from './codec.ts';
 import { forgottenError, kvError } from './errors.ts';

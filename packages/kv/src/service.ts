@@ -15,9 +15,18 @@
 // The service also starts the background tasks that expire leases (lease-keeper.ts), remove leases that were made for
 // one key and have lost it (lease-releaser.ts), and keep revisions increasing after data loss (clock-revisions.ts).
 import { GrpError, systemRandom, type Clock, type Millis, type Random } from '@grp/core';
-import { sharedAbortController, shareSignal } from '@grp/core/compat';
-import { checkOptions, detached, is, mayRetry, required, retryUntil, type OptionChecks } from '@grp/core/edge';
-import { encodeShape } from '@grp/core/wire';
+import {
+  sharedAbortController,
+  shareSignal,
+  checkOptions,
+  detached,
+  is,
+  mayRetry,
+  required,
+  retryUntil,
+  type OptionChecks,
+  encodeShape,
+} from '@grp/core/internal';
 import type {
   AtRevision,
   Carried,

@@ -19,7 +19,7 @@
 // There are two measures of size. `sizeOf` is a fixed formula for the limits on which all replicas must agree.
 // `addMemory` estimates the memory that is really used.
 import { invariant } from '@grp/core';
-import type { MemorySize } from '@grp/core/edge';
+import type { MemorySize } from '@grp/core/internal';
 import { bytesOf, contentOf, isWithin, textBytesMax, type Content, type KeyRange } from './bytes.ts';
 import type { KvConfig } from './config.ts';
 import { kvError, skippedError } from './errors.ts';

@@ -6,7 +6,7 @@
  * @module
  */
 import { systemClock, type Clock } from '@grp/core';
-import { checkOptions, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, type OptionChecks } from '@grp/core/internal';
 import type { ReplicatedLog } from './backend.ts';
 import { Kv } from './client/kv.ts';
 import { clockCheck } from './client/options.ts';

@@ -1,7 +1,7 @@
 // Commands that come at about the same time share one entry of the log.
 import { create, toBinary } from '@bufbuild/protobuf';
 import { systemClock } from '@grp/core';
-import { encodeShape } from '@grp/core/wire';
+import { encodeShape } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import { kvCalls, type UnaryCall } from '../src/etcd/calls.ts';
 import type { Response } from '../src/etcd/responses.ts';
@@ -16,7 +16,9 @@ import {
 import { utf8 } from '../src/bytes.ts';
 import { Command } from '../src/log-messages.ts';
 import { PutRequestSchema, TxnRequestSchema } from './gen/grp/kv/v1/kv_pb.ts';
-import { KvMachine, KvService, type KvServiceConfig } from '../src/index.ts';
+import type { KvServiceConfig } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
+import { KvService } from '../src/service.ts';
 import { aloneInCluster, localService } from './local-log.ts';
 import { del, grant, op, put, range, snapshotBytes, txn } from './support.ts';
 

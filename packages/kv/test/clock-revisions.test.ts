@@ -2,7 +2,10 @@
 import type { Clock } from '@grp/core';
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
-import { Kv, KvMachine, KvService, skipLostRevisions } from '../src/index.ts';
+import { skipLostRevisions } from '../src/clock-revisions.ts';
+import { Kv } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
+import { KvService } from '../src/service.ts';
 import { localService } from './local-log.ts';
 import { apply, clone, del, op, put, range, snapshotBytes, txn } from './support.ts';
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { systemClock, type Address, type Clock } from '@grp/core';
 import { expect, test } from 'vitest';
-import { EtcdServer } from '../src/index.ts';
+import { EtcdServer } from '../src/etcd/server.ts';
 import { aloneInCluster, localService } from './local-log.ts';
 
 test('a server that is closed during its start leaves no port and no timer behind', async () => {

@@ -6,7 +6,10 @@ import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { expect, test, vi } from 'vitest';
 import { connectEtcd } from '../src/etcd-client/index.ts';
-import { connectKv, Kv, kvError, KvMachine, KvService, type KvOptions, type ReadOptions } from '../src/index.ts';
+import { kvError } from '../src/errors.ts';
+import { connectKv, Kv, type KvOptions, type ReadOptions } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
+import { KvService } from '../src/service.ts';
 
 function start(options: KvOptions = {}) {
   const clock = new ManualClock();

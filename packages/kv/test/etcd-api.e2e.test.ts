@@ -18,7 +18,10 @@ import {
   TxnRequestSchema,
   TxnResponseSchema,
 } from './gen/grp/kv/v1/kv_pb.ts';
-import { answerKvRequest, EtcdServer, type EtcdCluster, type EtcdServerOptions, type KvConfig } from '../src/index.ts';
+import type { EtcdCluster } from '../src/etcd/ports.ts';
+import { EtcdServer, type EtcdServerOptions } from '../src/etcd/server.ts';
+import { answerKvRequest } from '../src/http/documents.ts';
+import type { KvConfig } from '../src/index.ts';
 import { aloneInCluster, localService } from './local-log.ts';
 
 async function start(config: Partial<KvConfig> = {}, options: Partial<EtcdServerOptions> = {}) {

@@ -1,5 +1,5 @@
 // A server that responds as etcd 3.6.0 does to a user without the role root.
-import { create, encodeShape, message, nested } from '@grp/core/wire';
+import { create, encodeShape, message, nested } from '@grp/core/internal';
 import { Server, ServerCredentials, status, type sendUnaryData } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
 import { connectEtcd } from '../src/etcd-client/index.ts';

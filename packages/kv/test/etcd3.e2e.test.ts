@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { systemClock, type Address } from '@grp/core';
 import { Etcd3, EtcdLockFailedError } from 'etcd3';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { EtcdServer } from '../src/index.ts';
+import { EtcdServer } from '../src/etcd/server.ts';
 import { aloneInCluster, localService } from './local-log.ts';
 
 // The client of the npm registry, as it is.

@@ -1,10 +1,12 @@
 // Three processes with faults: what clients see is linearizable, watches are whole and in order, and a lock has one holder. Each
 // checker also finds a mistake that is planted.
-import { below, chance, type Random } from '@grp/core';
-import { checkLinearizability, OperationHistory, registerModel } from '@grp/sim';
+import type { Random } from '@grp/core';
+import { below, chance } from '@grp/core/internal';
+import { OperationHistory } from '@grp/sim';
+import { checkLinearizability, registerModel } from '@grp/sim/checkers';
 import { expect, test } from 'vitest';
 import type { Version } from '../src/store.ts';
-import { KvMachine } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
 import { Group, type GroupOptions, type Mistakes, type Process } from './group.ts';
 
 interface RunOptions {

@@ -1,8 +1,12 @@
 // A replicated log as its port promises it, and no better: responses get lost after a command was taken, copies lag behind, leaders
 // change, hosts are cut off, paused and restarted. Raft itself is proven elsewhere.
-import { below, chance, GrpError, type Millis, type Random } from '@grp/core';
+import { GrpError, type Millis, type Random } from '@grp/core';
+import { below, chance } from '@grp/core/internal';
 import { createWorld, type Host, type World } from '@grp/sim';
-import { Kv, KvMachine, KvService, type KvConfig, type ReplicatedLog } from '../src/index.ts';
+import type { ReplicatedLog } from '../src/backend.ts';
+import { Kv, type KvConfig } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
+import { KvService } from '../src/service.ts';
 
 /** One process: a server of the store and an application on it. */
 export interface Process {

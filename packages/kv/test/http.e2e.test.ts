@@ -5,10 +5,12 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { promisify } from 'node:util';
-import { create } from '@grp/core/wire';
+import { create } from '@grp/core/internal';
 import { expect, onTestFinished, test } from 'vitest';
 import { utf8 } from '../src/bytes.ts';
-import { answerKvRequest, connectKv, watchLines } from '../src/index.ts';
+import { answerKvRequest } from '../src/http/documents.ts';
+import { watchLines } from '../src/http/watch-lines.ts';
+import { connectKv } from '../src/index.ts';
 import { PutRequest } from '../src/messages.ts';
 import { oneServer } from './support/one-server.ts';
 

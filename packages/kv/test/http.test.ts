@@ -1,12 +1,14 @@
 // The client of nodes, on servers that refuse, fall silent and cut their responses.
-import { type Clock, GrpError, sleep } from '@grp/core';
-import { create } from '@grp/core/wire';
+import { type Clock, GrpError } from '@grp/core';
+import { sleep, create } from '@grp/core/internal';
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { utf8 } from '../src/bytes.ts';
 import { encodeBatch, encodeCommand } from '../src/codec.ts';
 import { PutRequest } from '../src/messages.ts';
-import { answerKvRequest, connectKv, watchLines, type KvTransport } from '../src/index.ts';
+import { answerKvRequest } from '../src/http/documents.ts';
+import { watchLines } from '../src/http/watch-lines.ts';
+import { connectKv, type KvTransport } from '../src/index.ts';
 import { oneServer } from './support/one-server.ts';
 
 test('a client asks the next server, and a request that reaches two takes effect once', async () => {

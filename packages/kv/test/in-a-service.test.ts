@@ -2,10 +2,12 @@
 import { deepStrictEqual } from 'node:assert';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { tracingChannel } from 'node:diagnostics_channel';
-import { sleep, type GrpError } from '@grp/core';
+import type { GrpError } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { Kv, kvError, type KvBackend, type KvEntry } from '../src/index.ts';
+import { kvError } from '../src/errors.ts';
+import { Kv, type KvBackend, type KvEntry } from '../src/index.ts';
 import { memoryKv } from '../src/testing.ts';
 
 const tenant = new AsyncLocalStorage<string>();

@@ -1,7 +1,7 @@
 // The leases that puts with a time to live create.
 import { expect, test } from 'vitest';
 import { readRelease } from '../src/codec.ts';
-import { KvMachine } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
 import { isKeyLease, newLeaseId } from '../src/leases.ts';
 import { oneServer } from './one-server.ts';
 import { apply, clone, put } from './support.ts';

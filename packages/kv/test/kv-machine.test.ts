@@ -1,8 +1,9 @@
-import { ByteWriter, encodeShape } from '@grp/core/wire';
+import { encodeShape } from '@grp/core/internal';
+import { ByteWriter } from '@grp/core/wire';
 import { expect, test } from 'vitest';
 import { decodeText, compareResults, compareTargets, sortOrders, sortTargets } from '../src/bytes.ts';
 import { writeVersion } from '../src/codec.ts';
-import { KvMachine } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
 import { SnapshotRecord } from '../src/log-messages.ts';
 import { keyValueOf, readRange } from '../src/reads.ts';
 import { StoredVersion } from '../src/store.ts';

@@ -1,5 +1,5 @@
 // Ranges that do not fit into one response.
-import { encodeShape } from '@grp/core/wire';
+import { encodeShape } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import { utf8 } from '../src/bytes.ts';
 import type { KvConfig } from '../src/index.ts';

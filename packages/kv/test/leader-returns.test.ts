@@ -1,4 +1,4 @@
-import { sleep } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { expect, test, vi } from 'vitest';
 import { memoryKv } from '../src/testing.ts';

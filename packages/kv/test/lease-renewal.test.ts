@@ -1,4 +1,4 @@
-import { sleep } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { KvLease, type Client } from '../src/client/lease.ts';

@@ -6,7 +6,7 @@ import { json, text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { cert, key } from '@grp/testkit/certificate';
 import { expect, onTestFinished, test } from 'vitest';
-import { answerKvRequest, type JsonObject } from '../src/index.ts';
+import { answerKvRequest, type JsonObject } from '../src/http/documents.ts';
 import { localService } from './local-log.ts';
 
 const program = fileURLToPath(new URL('support/blocked-holder.ts', import.meta.url));

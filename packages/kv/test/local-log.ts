@@ -1,5 +1,8 @@
 import { systemClock } from '@grp/core';
-import { KvMachine, KvService, type EtcdCluster, type KvConfig } from '../src/index.ts';
+import type { EtcdCluster } from '../src/etcd/ports.ts';
+import type { KvConfig } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
+import { KvService } from '../src/service.ts';
 
 /** A log with one server: what is proposed is committed. */
 export function localService(config: Partial<KvConfig> = {}): { service: KvService; machine: KvMachine } {

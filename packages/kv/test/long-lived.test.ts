@@ -1,7 +1,6 @@
 // Watches and renewals over connections that break or fall silent, in virtual time.
 import { EventEmitter } from 'node:events';
-import { sleep } from '@grp/core';
-import { create, decodeShape, encodeShape, list, message, nested } from '@grp/core/wire';
+import { sleep, create, decodeShape, encodeShape, list, message, nested } from '@grp/core/internal';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import type { Metadata } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
@@ -10,7 +9,11 @@ import { Renewals } from '../src/etcd-client/renewals.ts';
 import type { Stream } from '../src/etcd-client/responses.ts';
 import { Watches } from '../src/etcd-client/watches.ts';
 import { WatchRequest, WatchResponse } from '../src/etcd/messages.ts';
-import { answerKvRequest, connectKv, Kv, KvMachine, KvService, watchLines, type JsonObject } from '../src/index.ts';
+import { answerKvRequest, type JsonObject } from '../src/http/documents.ts';
+import { watchLines } from '../src/http/watch-lines.ts';
+import { connectKv, Kv } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
+import { KvService } from '../src/service.ts';
 import { Event, KeyValue, LeaseKeepAliveRequest, LeaseKeepAliveResponse, ResponseHeader } from '../src/messages.ts';
 
 /** A client of one server of grp, which can be replaced. */

@@ -1,9 +1,9 @@
 // What the leader makes of commands when the memory of a server is full.
-import type { Allowance } from '@grp/core/edge';
+import type { Allowance } from '@grp/core';
 import { expect, test } from 'vitest';
 import { unwrapResult } from '../src/batcher.ts';
 import { decodeBatchResults, encodeBatch, encodeCommand, type CommandRequest } from '../src/codec.ts';
-import { KvMachine } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
 import { apply, del, grant, keepAlive, op, put, revoke, txn } from './support.ts';
 
 const none = { usedBytes: 9, maxBytes: 9, server: 'n2', problem: '', take: (bytes: number) => bytes <= 0 };

@@ -1,7 +1,8 @@
 // The tables in src say the same as the schemas in proto/.
 import { fromBinary, toBinary, type DescMessage } from '@bufbuild/protobuf';
-import { create, decodeShape, encodeShape, type Field, type Shape } from '@grp/core/wire';
-import { seededRandom } from '@grp/sim';
+import { create, decodeShape, encodeShape } from '@grp/core/internal';
+import type { Field, Shape } from '@grp/core/wire';
+import { seededRandom } from '@grp/sim/internal';
 import { expect, test } from 'vitest';
 import * as etcd from '../src/etcd/messages.ts';
 import { jsonOf, messageOfJson } from '../src/http/documents.ts';

@@ -2,7 +2,7 @@
 // of all keys for each revision.
 import { array, assert, boolean, constantFrom, integer, oneof, property, record } from 'fast-check';
 import { expect, test } from 'vitest';
-import { KvMachine } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
 import { SortedMap } from '../src/sorted-map.ts';
 import { apply, clone, compact, del, grant, op, put, revoke, snapshotBytes, txn } from './support.ts';
 

@@ -1,8 +1,13 @@
 // What a server does while it knows no leader, and after that.
-import { GrpError, sleep, type Clock } from '@grp/core';
+import { GrpError, type Clock } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
-import { Kv, kvError, KvMachine, KvService, watchLines } from '../src/index.ts';
+import { kvError } from '../src/errors.ts';
+import { watchLines } from '../src/http/watch-lines.ts';
+import { Kv } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
+import { KvService } from '../src/service.ts';
 
 interface Server {
   readonly kv: Kv;

@@ -4,7 +4,8 @@ import { setImmediate } from 'node:timers/promises';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { WatchedEvents } from '../src/backend.ts';
-import { Kv, kvError, type KvBackend, type KvEntry } from '../src/index.ts';
+import { kvError } from '../src/errors.ts';
+import { Kv, type KvBackend, type KvEntry } from '../src/index.ts';
 import { memoryKv } from '../src/testing.ts';
 import { oneServer } from './one-server.ts';
 

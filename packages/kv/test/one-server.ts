@@ -1,5 +1,8 @@
 import { ManualClock } from '@grp/testkit/manual-clock';
-import { Kv, KvMachine, KvService, type KvConfig, type ReplicatedLog } from '../src/index.ts';
+import type { ReplicatedLog } from '../src/backend.ts';
+import { Kv, type KvConfig } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
+import { KvService } from '../src/service.ts';
 
 /** A store with one server in virtual time. Tests can change `log`. */
 export function oneServer(config: Partial<KvConfig> = {}) {

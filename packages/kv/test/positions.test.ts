@@ -1,11 +1,14 @@
 // The parts of a server and of a client in applying a write once. `scripts/test/kv-once.test.ts` runs them together.
 import { GrpError, systemClock } from '@grp/core';
-import { create } from '@grp/core/wire';
+import { create } from '@grp/core/internal';
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { encodeCommand } from '../src/codec.ts';
 import { Positions, type Positioned } from '../src/http/positions.ts';
-import { connectKv, kvError, KvMachine, KvService, type ExecuteOptions, type KvTransport } from '../src/index.ts';
+import { kvError } from '../src/errors.ts';
+import { connectKv, type ExecuteOptions, type KvTransport } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
+import { KvService } from '../src/service.ts';
 import { LeaseKeepAliveRequest } from '../src/messages.ts';
 import { put } from './support.ts';
 

@@ -1,6 +1,6 @@
 // Promises of the guide that need an unusual order of calls, or much data.
 import { setImmediate } from 'node:timers/promises';
-import { create, encodeShape } from '@grp/core/wire';
+import { create, encodeShape } from '@grp/core/internal';
 import { expect, test, vi } from 'vitest';
 import { utf8 } from '../src/bytes.ts';
 import { gateOf } from '../src/etcd/admission.ts';
@@ -8,7 +8,7 @@ import { lockCalls, type UnaryCall } from '../src/etcd/calls.ts';
 import { LockRequest, WatchCreateRequest, WatchRequest } from '../src/etcd/messages.ts';
 import { EventCodec } from '../src/etcd/responses.ts';
 import { WatchStream } from '../src/etcd/watch-stream.ts';
-import type { KvService } from '../src/index.ts';
+import type { KvService } from '../src/service.ts';
 import { leaseText } from '../src/leases.ts';
 import { Group } from './group.ts';
 import { aloneInCluster } from './local-log.ts';

@@ -1,7 +1,8 @@
 import { once } from 'node:events';
 import { expect, test } from 'vitest';
-import { sleep } from '@grp/core';
-import { kvError, type Kv, type KvLock, type LeaderContext } from '../src/index.ts';
+import { sleep } from '@grp/core/internal';
+import { kvError } from '../src/errors.ts';
+import type { Kv, KvLock, LeaderContext } from '../src/index.ts';
 import { Group } from './group.ts';
 
 const ttlMs = 5_000;

@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeCommand } from '../src/codec.ts';
-import { KvMachine } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
 import { command } from './random-commands.ts';
 import { clone } from './support.ts';
 

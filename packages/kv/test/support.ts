@@ -1,4 +1,4 @@
-import { create } from '@grp/core/wire';
+import { create } from '@grp/core/internal';
 import { utf8 } from '../src/bytes.ts';
 import { decodeResult, encodeCommand, errorOfRefusal, type CommandRequest } from '../src/codec.ts';
 import {
@@ -11,7 +11,7 @@ import {
   type TxnRequest,
 } from '../src/messages.ts';
 import type { Answer } from '../src/log-messages.ts';
-import type { KvMachine } from '../src/index.ts';
+import type { KvMachine } from '../src/kv-machine.ts';
 
 export const put = (key: string, value: string, more: Partial<PutRequest> = {}) =>
   ({ case: 'put', value: create(PutRequest, { key: utf8(key), value: utf8(value), ...more }) }) as const;

@@ -1,24 +1,18 @@
 // Many watches of one client, in virtual time.
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { below, sleep, type Clock, type Random } from '@grp/core';
+import type { Clock, Random } from '@grp/core';
+import { below, sleep } from '@grp/core/internal';
 import { createWorld } from '@grp/sim';
 import { scaled } from '@grp/testkit/long';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { expect, onTestFinished, test } from 'vitest';
-import {
-  answerKvRequest,
-  connectKv,
-  Kv,
-  KvMachine,
-  KvService,
-  linesOf,
-  watchLines,
-  type JsonObject,
-  type KvChanges,
-  type KvKeys,
-  type KvServiceConfig,
-} from '../src/index.ts';
+import { answerKvRequest, type JsonObject } from '../src/http/documents.ts';
+import { linesOf } from '../src/http/lines.ts';
+import { watchLines } from '../src/http/watch-lines.ts';
+import { connectKv, Kv, type KvChanges, type KvKeys, type KvServiceConfig } from '../src/index.ts';
+import { KvMachine } from '../src/kv-machine.ts';
+import { KvService } from '../src/service.ts';
 
 /** A client of one server. `direct` writes without the network. */
 function connected(config: Partial<KvServiceConfig> = {}) {

@@ -3,8 +3,9 @@
 // which says less on a machine that has other work.
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { below } from '@grp/core';
-import { createSwimCluster, isConverged, type Observation } from '../src/runs.ts';
+import { below } from '@grp/core/internal';
+import type { Observation } from '../src/runs.ts';
+import { createSwimCluster, isConverged } from '../src/swim/cluster.ts';
 
 // A thousand members make garbage faster than V8's young generation of 16 MiB is meant for, and what is copied out of it
 // too early costs a fifth of the time. The size can only be chosen when Node starts.

@@ -1,6 +1,6 @@
 // A member of a multicast group and of an ordering on one host; started by `cli/bench/slow-line-site.ts`.
-import { openGroup } from '@grp/gms/node';
-import { openOrdering } from '@grp/ordering/node';
+import { openGroup } from '@grp/gms';
+import { openOrdering } from '@grp/ordering';
 import { respondWith } from '@grp/testkit/bench/measuring';
 
 const [own = '', ...all] = process.argv.slice(2);

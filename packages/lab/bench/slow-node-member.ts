@@ -1,5 +1,5 @@
 // A member of a multicast group that reports each delivery; started by `cli/bench/slow-node-site.ts`.
-import { openGroup } from '@grp/gms/node';
+import { openGroup } from '@grp/gms';
 
 const [own = '', first = ''] = process.argv.slice(2);
 

@@ -6,7 +6,7 @@
 //
 // To add a scenario, add it to its table. The first one in a table is the default.
 import type { Millis } from '@grp/core';
-import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/internal';
 import type { TraceOptions } from '@grp/sim';
 import { chooseLayout, dfsChaosRun, dfsReadsRun, type DfsChaosKind } from './dfs/chaos.ts';
 import type { RunOptions, RunReport } from './engine/run.ts';

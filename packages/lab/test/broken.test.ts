@@ -3,16 +3,10 @@ import type { Clock, Random, Transport } from '@grp/core';
 import { runSeeds, type Host } from '@grp/sim';
 import type { SwimPorts } from '@grp/swim';
 import { expect, test } from 'vitest';
-import {
-  chaosRun,
-  flappingRun,
-  killRun,
-  steadyRun,
-  SwimRun,
-  type Observation,
-  type SwimRunOptions,
-  type Violation,
-} from '../src/runs.ts';
+import { chaosRun, killRun, type Observation, type SwimRunOptions } from '../src/runs.ts';
+import type { Violation } from '../src/swim/checkers.ts';
+import { SwimRun } from '../src/swim/run.ts';
+import { flappingRun, steadyRun } from '../src/swim/scenarios.ts';
 
 const common = { seed: 1, nodeCount: 6 };
 

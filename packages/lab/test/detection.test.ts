@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { killRun, leaveRun, partitionRun, steadyRun, SwimRun } from '../src/runs.ts';
+import { killRun } from '../src/runs.ts';
+import { SwimRun } from '../src/swim/run.ts';
+import { leaveRun, partitionRun, steadyRun } from '../src/swim/scenarios.ts';
 import { hintRun, massKillRun, restartRun, skewRun } from './support/swim-scenarios.ts';
 
 describe.each([5, 10, 30])('a member of %i is killed', (nodeCount) => {

@@ -1,6 +1,6 @@
 // An operator gives up one disk after the other, each as soon as the store allows it, while clients write.
-import { below, chance, pick } from '@grp/core';
-import { missingCopies, writeQuorumOf, type Departure, type Intent } from '@grp/dfs/protocol';
+import { below, chance, pick } from '@grp/core/internal';
+import { missingCopies, writeQuorumOf, type Departure, type Intent } from '@grp/dfs/internal';
 import { expect, test } from 'vitest';
 import { DfsNode } from '../src/dfs/node.ts';
 import { DfsRun } from '../src/dfs/run.ts';

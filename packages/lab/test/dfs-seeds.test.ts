@@ -1,4 +1,4 @@
-import { WriteAttempts } from '@grp/dfs/protocol';
+import { WriteAttempts } from '@grp/dfs/internal';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { classicRun } from './support/classic-store.ts';
 import { dfsChaosRun, type DfsChaosKind } from '../src/dfs/chaos.ts';

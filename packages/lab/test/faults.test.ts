@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { flappingRun, steadyRun } from '../src/runs.ts';
+import { flappingRun, steadyRun } from '../src/swim/scenarios.ts';
 
 // The fault runs in which Serf's agents were measured: members stopped and running in turns, 80 s.
 const runs = [

@@ -1,7 +1,8 @@
 // How often each level fails in random runs. Wide bands, because some dozens of seeds are a sample; docs/lab/gms.md has
 // the figures of a thousand.
 import { describe, expect, test } from 'vitest';
-import { levels, measureLevel } from '../src/index.ts';
+import { levels } from '../src/gms/levels/index.ts';
+import { measureLevel } from '../src/index.ts';
 
 const seedCount = 60;
 

@@ -1,15 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import {
-  labScenarios,
-  levels,
-  parsePlan,
-  parseRecording,
-  runLevel,
-  type LabRecording,
-  type LabScenario,
-  type Plan,
-} from '../src/index.ts';
-import { drawSpaceTime, spaceTimeLegend, type SpaceTimeEvent } from '../src/trace/index.ts';
+import { parsePlan, type Plan } from '../src/engine/plan.ts';
+import { levels, runLevel } from '../src/gms/levels/index.ts';
+import { parseRecording, type LabRecording } from '../src/gms/levels/recording.ts';
+import { labScenarios, type LabScenario } from '../src/scenarios.ts';
+import { drawSpaceTime, spaceTimeLegend } from '../src/spacetime/draw.ts';
+import type { SpaceTimeEvent } from '../src/trace/index.ts';
 
 const crash = labScenarios.find(({ name }) => name === 'gms2-crash') as LabScenario;
 

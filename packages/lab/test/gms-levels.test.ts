@@ -1,7 +1,9 @@
 // The lessons of the lab: each scenario under each level does what its table says, and the table says why.
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { labScenarios, levels, runLevel, type LabReport, type LabScenario } from '../src/index.ts';
+import type { LabReport } from '../src/gms/levels/divergence.ts';
+import { levels, runLevel } from '../src/gms/levels/index.ts';
+import { labScenarios, type LabScenario } from '../src/scenarios.ts';
 
 // The page that teaches with these runs, without its line breaks.
 const page = readFileSync(new URL('../../../docs/lab/gms.md', import.meta.url), 'utf8').replaceAll(/\n(> )?/g, ' ');

@@ -2,8 +2,7 @@ import { assertSeeds, runSeeds } from '@grp/sim';
 import { scaled } from '@grp/testkit/long';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { GmsMember } from '../src/gms/cluster.ts';
-import { GmsRun } from '../src/gms/run.ts';
-import { gmsChaosRun } from '../src/runs.ts';
+import { GmsRun, gmsChaosRun } from '../src/gms/run.ts';
 import { gms } from './support/protocols.ts';
 
 // Ring 2: whole members over @grp/link and the simulated network, at 10 % loss with duplication and reordering.

@@ -1,7 +1,9 @@
 // The key-value store on the real raft, under the faults that endanger leases: every read of a key, also on a follower, contains all
 // writes that were acknowledged before it.
-import { below, chance, GrpError, type Random } from '@grp/core';
-import { Kv, KvMachine, KvService, type ReplicatedLog } from '@grp/kv';
+import { GrpError, type Random } from '@grp/core';
+import { below, chance } from '@grp/core/internal';
+import { Kv } from '@grp/kv';
+import { KvMachine, KvService, type ReplicatedLog } from '@grp/kv/internal';
 import { raftConfig } from '@grp/raft';
 import type { Ended, ReadEnded } from '@grp/raft/protocol';
 import { createWorld, OperationHistory, type Host, type World } from '@grp/sim';

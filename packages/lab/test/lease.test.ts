@@ -1,6 +1,6 @@
 // A leader with a lease serves reads alone. Fixed seeds try to get a second leader meanwhile, with clocks at the stated bound.
 // Each rule behind the lease is needed in at least one of them: without it, the seed fails.
-import { checkEvents } from '@grp/sim';
+import { checkEvents } from '@grp/sim/internal';
 import type { RaftEvent } from '@grp/sim/checkers';
 import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';

@@ -1,8 +1,8 @@
-import { below, pick } from '@grp/core';
+import { below, pick } from '@grp/core/internal';
 import { OperationHistory, type Operation } from '@grp/sim';
 import { checkLinearizability, registerModel, type SequentialModel } from '@grp/sim/checkers';
 import { describe, expect, test } from 'vitest';
-import { MaelstromNode, maelstromWorkloads } from '../src/index.ts';
+import { MaelstromNode, maelstromWorkloads } from '../src/maelstrom/index.ts';
 import { MaelstromNetwork, type Reply } from './support/maelstrom-network.ts';
 
 const seconds = (count: number): number => count * 1_000;

@@ -1,7 +1,9 @@
-import { below, chance, pick } from '@grp/core';
+import { below, chance, pick } from '@grp/core/internal';
 import type { Member } from '@grp/swim';
 import { describe, expect, test } from 'vitest';
-import { SwimRun, swimPort, type SwimRunOptions, type SwimRunReport } from '../src/runs.ts';
+import type { SwimRunOptions, SwimRunReport } from '../src/runs.ts';
+import { swimPort } from '../src/swim/cluster.ts';
+import { SwimRun } from '../src/swim/run.ts';
 
 /** Members that come back at another address, and how wrong their clocks are by then. */
 interface MoveOptions extends Omit<SwimRunOptions, 'port'> {

@@ -1,4 +1,5 @@
-import { assertSeeds, checkEvents, runSeeds } from '@grp/sim';
+import { assertSeeds, runSeeds } from '@grp/sim';
+import { checkEvents } from '@grp/sim/internal';
 import type { GroupEvent } from '@grp/sim/checkers';
 import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';

@@ -1,7 +1,11 @@
 // What a click in the lab can do to single links and to disks, as steps of a plan.
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { labScenarios, labStudies, parsePlan, runLevel, type LabStudy, type Plan, type Step } from '../src/index.ts';
+import { parsePlan, type Plan, type Step } from '../src/engine/plan.ts';
+import type { LabStudy } from '../src/engine/study.ts';
+import { runLevel } from '../src/gms/levels/index.ts';
+import { labScenarios } from '../src/scenarios.ts';
+import { labStudies } from '../src/studies/index.ts';
 
 const calm = (labScenarios.find(({ name }) => name === 'gms1-calm') as { readonly plan: Plan }).plan;
 const disk = labStudies.find(({ name }) => name === 'disk') as LabStudy & { readonly plan: Plan };

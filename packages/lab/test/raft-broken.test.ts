@@ -2,7 +2,7 @@
 // random seeds find by themselves are here; those that need a story are in the tests of raft.
 import type { Restored, Rules, SessionRules } from '@grp/raft/protocol';
 import { expect, test } from 'vitest';
-import { raftChaosRun, type RaftChaosKind, type RaftChaosOptions } from '../src/runs.ts';
+import { raftChaosRun, type RaftChaosKind, type RaftChaosOptions } from '../src/raft/chaos.ts';
 
 interface Mutant {
   readonly name: string;

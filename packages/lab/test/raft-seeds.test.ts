@@ -2,7 +2,7 @@
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { isLong, scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
-import { raftChaosKinds, raftChaosRun } from '../src/runs.ts';
+import { raftChaosKinds, raftChaosRun } from '../src/raft/chaos.ts';
 import { raft } from './support/protocols.ts';
 
 const replay = (scenario: string, nodeCount: number) => (seed: number) =>

@@ -2,7 +2,8 @@ import { gcm } from '@noble/ciphers/aes.js';
 import { Keyring, type Aead } from '@grp/core';
 import type { Host } from '@grp/sim';
 import { expect, test } from 'vitest';
-import { chaosRun, createSwimCluster, killRun, liveNames } from '../src/runs.ts';
+import { chaosRun, killRun } from '../src/runs.ts';
+import { createSwimCluster, liveNames } from '../src/swim/cluster.ts';
 
 const aead: Aead = {
   seal: (key, nonce, plaintext, additional) => gcm(key, nonce, additional).encrypt(plaintext),

@@ -2,7 +2,8 @@
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
-import { chaosKinds, chaosRun } from '../src/runs.ts';
+import { chaosRun } from '../src/runs.ts';
+import { chaosKinds } from '../src/swim/scenarios.ts';
 import { swim } from './support/protocols.ts';
 
 function replay(scenario: string, nodeCount: number) {

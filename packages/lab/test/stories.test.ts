@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
-import { labStudies, parsePlan, type LabStudy, type Plan, type Step } from '../src/index.ts';
+import { parsePlan, type Plan, type Step } from '../src/engine/plan.ts';
+import type { LabStudy } from '../src/engine/study.ts';
+import { labStudies } from '../src/studies/index.ts';
 
 const stories = labStudies.filter(({ isStory }) => isStory === true);
 

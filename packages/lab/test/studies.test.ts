@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { labStudies, type LabStudy, type StudyReport } from '../src/index.ts';
+import type { LabStudy, StudyReport } from '../src/engine/study.ts';
+import { labStudies } from '../src/studies/index.ts';
 
 const page = readFileSync(new URL('../../../docs/lab/studies.md', import.meta.url), 'utf8').replaceAll(/\s+/g, ' ');
 

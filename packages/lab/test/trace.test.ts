@@ -1,16 +1,10 @@
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
-import { labStudies, simProtocols } from '../src/index.ts';
-import {
-  exportFormats,
-  exportTrace,
-  lanesOf,
-  traceOfWorld,
-  unpackTrace,
-  type LabTrace,
-  type PackedTrace,
-  type SpaceTimeEvent,
-} from '../src/trace/index.ts';
+import { simProtocols } from '../src/index.ts';
+import { labStudies } from '../src/studies/index.ts';
+import { exportFormats, exportTrace, traceOfWorld, type LabTrace, type SpaceTimeEvent } from '../src/trace/index.ts';
+import { unpackTrace, type PackedTrace } from '../src/trace/pack.ts';
+import { lanesOf } from '../src/trace/trace.ts';
 
 const trace: LabTrace = {
   title: 'two </script><script>alert(1)</script> processes',

@@ -16,14 +16,3 @@ export { linkConfig, type LinkSettings } from './config.ts';
 export type { Trouble } from './event-queue.ts';
 export { sealTransport, type SealOptions } from './sealed.ts';
 export type { LinkStats, PeerStats } from './engine.ts';
-
-export {
-  /** @deprecated Import it from `@grp/link/protocol`. */
-  LinkMachine,
-  /** @deprecated Import it from `@grp/link/protocol`. */
-  type LinkEffect,
-  /** @deprecated Import it from `@grp/link/protocol`. */
-  type LinkInput,
-  /** @deprecated Import it from `@grp/link/protocol`. */
-  type LinkMachineOptions,
-} from './protocol.ts';

@@ -1,3 +1,5 @@
 // For other packages of grp. These names can change in any release.
-export { probeDatagram } from './sealed.ts';
+// With the portable part of the main entry, they can use this package without loading its code for Node.js.
+export * from './index.ts';
 export { LinkDriver } from './links.ts';
+export { probeDatagram } from './sealed.ts';

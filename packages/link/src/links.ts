@@ -11,8 +11,6 @@
 // A driver starts as `open`. `close` makes it `closing`: it accepts no more messages, and waits up to `closeMs` for the
 // queued messages to be acknowledged. It is then `closed`, tells its peers so, and closes the transport.
 import {
-  causeText,
-  Events,
   systemClock,
   systemRandom,
   type Address,
@@ -30,6 +28,8 @@ import {
   type Transport,
 } from '@grp/core';
 import {
+  causeText,
+  Events,
   callbackError,
   checkOptions,
   checkValue,
@@ -42,7 +42,7 @@ import {
   required,
   secret,
   type OptionChecks,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { linkConfig, type LinkSettings } from './config.ts';
 import { Engine, type EngineOptions, type LinkStats } from './engine.ts';
 import type { LinkListeners, Trouble } from './event-queue.ts';

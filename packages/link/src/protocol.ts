@@ -1,10 +1,6 @@
-/**
- * For programs that drive the protocol themselves, such as a simulator. Applications use `createLinks`.
- *
- * @module
- */
+// Links as a deterministic machine, for a simulator that drives the protocol itself. Applications use `createLinks`.
 import type { Address, Machine, Millis, Random, Wake } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
+import { checkValue, is } from '@grp/core/internal';
 import { linkConfig, type LinkSettings } from './config.ts';
 import { Engine, type LinkStats } from './engine.ts';
 import type { LinkListeners, Trouble } from './event-queue.ts';

@@ -1,7 +1,7 @@
 // Encryption for links. `sealTransport` wraps a datagram transport, and "seals" each datagram: it encrypts and
 // authenticates it with AES-GCM, using keys that all nodes share. The links above it need not know about this.
 import type { Address, Keyring, Transport } from '@grp/core';
-import { checkOptions, checkValue, guarded, is, required, secret, warn } from '@grp/core/edge';
+import { checkOptions, checkValue, guarded, is, required, secret, warn } from '@grp/core/internal';
 import type { RefusingTransport } from './links.ts';
 import { packetTypes, protocolVersion } from './wire.ts';
 

@@ -25,7 +25,8 @@
 // - If the application calls `resetIfStalled` on an overdue stream, the sender pings the peer in datagrams. If the
 //   pings get through while the stream stays silent, it is "overtaken", and is aborted early (see `#ping`).
 import type { Address, ByteStream, Cancel, Clock, Millis, Random, StreamHandlers, Streams } from '@grp/core';
-import { ByteReader, ByteWriter, FrameReader, equalBytes, freeBytes, joined } from '@grp/core/wire';
+import { FrameReader, equalBytes, freeBytes, joined } from '@grp/core/internal';
+import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { LinkSettings } from './config.ts';
 import type { LinkListeners } from './event-queue.ts';
 

@@ -11,7 +11,7 @@
 // Greetings and resets are encoded here. Data packets and acks are written in place by packer.ts, send-window.ts and
 // peer.ts, using `offsets`. Numbers are little-endian. No function here throws on malformed bytes.
 import type { Address } from '@grp/core';
-import { fnv1a, fromUtf8, utf8 } from '@grp/core/wire';
+import { fnv1a, fromUtf8, utf8 } from '@grp/core/internal';
 
 /** First byte of every packet. */
 export const protocolVersion = 1;

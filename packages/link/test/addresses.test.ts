@@ -1,11 +1,11 @@
 // Hosts with several addresses: a datagram can come from another address than the one at which its sender is reached.
 import { wake, type Address } from '@grp/core';
 import { createLinks, sealTransport } from '@grp/link';
-import { LinkMachine, type LinkInput } from '@grp/link/protocol';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { describe, expect, test } from 'vitest';
 import { addressHash, encodeGreeting } from '../src/wire.ts';
 import { address, bytesOf, text } from './pair.ts';
+import { LinkMachine, type LinkInput } from '../src/protocol.ts';
 
 /** The source of a datagram. Addresses begin with the name of their host, and `a1` and `b2` are advertised. */
 type Routing = (host: string, to: string) => string;

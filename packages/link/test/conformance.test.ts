@@ -1,5 +1,6 @@
 // The suite of the transport port, over the simulated network: calm, with faults, and with the longest messages.
-import { createWorld, transportConformance, type Host } from '@grp/sim';
+import { createWorld, type Host } from '@grp/sim';
+import { transportConformance } from '@grp/sim/conformance';
 import { createLinks, type Links, type LinkSettings } from '@grp/link';
 import { test } from 'vitest';
 

@@ -1,12 +1,12 @@
 // Bytes from anyone and anywhere: nothing throws, nothing grows, and honest peers continue.
 import { wake } from '@grp/core';
-import { LinkMachine } from '@grp/link/protocol';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import * as fc from 'fast-check';
 import { isLong } from '@grp/testkit/long';
 import { keptBytes } from '@grp/testkit/garbage';
 import { describe, expect, test } from 'vitest';
 import { address, Pair, type Packet } from './pair.ts';
+import { LinkMachine } from '../src/protocol.ts';
 
 describe('noise', () => {
   test('of any bytes changes nothing', () => {

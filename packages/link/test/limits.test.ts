@@ -1,9 +1,9 @@
 // Every limit, reached.
 import { describe, expect, test } from 'vitest';
 import { linkConfig } from '@grp/link';
-import { LinkMachine } from '@grp/link/protocol';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { address, Pair } from './pair.ts';
+import { LinkMachine } from '../src/protocol.ts';
 
 const heard = (pair: Pair): number => pair.log.filter((line) => line.includes('<')).length;
 

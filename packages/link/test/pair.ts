@@ -1,8 +1,8 @@
 // Two link machines and the wire between them, by hand: a test sees each packet, and decides what arrives.
 import { wake, type Address } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import type { LinkSettings, PeerStats } from '@grp/link';
-import { LinkMachine, type LinkEffect, type LinkInput } from '@grp/link/protocol';
+import { LinkMachine, type LinkEffect, type LinkInput } from '../src/protocol.ts';
 
 export type Name = 'a' | 'b';
 export interface Packet {

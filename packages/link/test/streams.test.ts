@@ -1,5 +1,5 @@
 // Links with streams, in the simulator: peers with much traffic change from datagrams to a byte stream and back.
-import { below } from '@grp/core';
+import { below } from '@grp/core/internal';
 import { createLinks, type Links } from '@grp/link';
 import { createWorld, type World } from '@grp/sim';
 import { scaled } from '@grp/testkit/long';

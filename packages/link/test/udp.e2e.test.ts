@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { Keyring, systemClock, systemRandom, type Address } from '@grp/core';
-import { transportConformance } from '@grp/sim';
+import { transportConformance } from '@grp/sim/conformance';
 import { until } from '@grp/testkit/until';
 import {
   injectFaults,

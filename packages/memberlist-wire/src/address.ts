@@ -1,6 +1,7 @@
 // Converts between grp's textual addresses (`10.0.0.1:7946`, `[::1]:7946`) and the form that memberlist and Serf use in
 // messages: the raw bytes of an IP address, and a port. Host names have no such form and are never looked up here.
-import { tryParseAddress, type Address } from '@grp/core';
+import type { Address } from '@grp/core';
+import { tryParseAddress } from '@grp/core/internal';
 import { wireError } from './malformed.ts';
 
 const octet = String.raw`(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)`;

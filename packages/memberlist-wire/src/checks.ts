@@ -1,6 +1,6 @@
 // Validates the arguments that a program passes to the encoders and decoders. These checks run for every datagram, so
 // each has a fast path for valid arguments.
-import { checkOptions, checkValue, is, secret } from '@grp/core/edge';
+import { checkOptions, checkValue, is, secret } from '@grp/core/internal';
 import type { Wrapping } from './messages.ts';
 
 /** @throws GrpError ARGUMENT_INVALID */

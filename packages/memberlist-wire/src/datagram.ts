@@ -14,8 +14,7 @@
 // The helpers for labels and encryption at the end of the file are shared with stream.ts. See "Datagrams" in
 // PROTOCOL.md.
 import { invariant, type Keyring } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
-import { crc32, utf8 } from '@grp/core/wire';
+import { checkValue, is, crc32, utf8 } from '@grp/core/internal';
 import { checkBytes, checkedWrapping } from './checks.ts';
 import { decodeMessage } from './codec.ts';
 import { compressed, readCompressed } from './compress.ts';

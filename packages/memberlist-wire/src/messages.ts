@@ -4,7 +4,7 @@
 // Probes and gossip travel in datagrams (`Message`). Streams (`StreamMessage`) are mainly for the "push-pull" exchange,
 // in which two nodes send each other their member lists.
 import type { Address, Keyring } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
+import { checkValue, is } from '@grp/core/internal';
 
 /** The address and the name of a node. */
 export interface Endpoint {

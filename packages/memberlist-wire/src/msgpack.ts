@@ -13,8 +13,8 @@
 //   90-9f  fixarray          c2-c3  false, true   d0-d3  int 8 to 64    de-df  map 16, 32
 //   a0-bf  fixstr            c4-c6  bin 8 to 32   d4-d8  fixext         e0-ff  negative fixint
 //                            c7-c9  ext 8 to 32
-import { checkValue, is } from '@grp/core/edge';
-import { ByteWriter, fromUtf8, utf8 } from '@grp/core/wire';
+import { checkValue, is, fromUtf8, utf8 } from '@grp/core/internal';
+import { ByteWriter } from '@grp/core/wire';
 import { checkBytes, textCheck } from './checks.ts';
 import { type MalformedReason, wireError } from './malformed.ts';
 

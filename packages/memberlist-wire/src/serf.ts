@@ -14,7 +14,7 @@
 //
 // In the tables below, an entry such as `LTime: ['time', time]` gives the key on the wire, our property, and its codec.
 import type { Address } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
+import { checkValue, is } from '@grp/core/internal';
 import { checkBytes, typeCheck } from './checks.ts';
 import { parseWireAddress, type WireAddress } from './address.ts';
 import { readAddress, u16, u32 } from './codec.ts';

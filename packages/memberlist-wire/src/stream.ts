@@ -15,8 +15,7 @@
 // bytes to a buffer and resumes the parser. Decrypted or decompressed bytes are parsed by the same generators, in a
 // single step (`readWhole`).
 import { type ConfigOf, defineConfig, setting } from '@grp/core';
-import { joined } from '@grp/core/wire';
-import { checkValue, is } from '@grp/core/edge';
+import { joined, checkValue, is } from '@grp/core/internal';
 import { checkBytes, checkedWrapping, typeCheck } from './checks.ts';
 import { ack, decodeNode, encodeNode, ping, pushPullHeader, streamError, userHeader, writeMessage } from './codec.ts';
 import { compressed, readCompressed } from './compress.ts';

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import * as wire from '../src/index.ts';
+import { encodeFilter } from '../src/internal.ts';
 
 const text = 'text' as never;
 
@@ -10,7 +11,7 @@ test.each<[string, () => unknown]>([
   ['a text as body', () => wire.encodeMessage({ type: 'user', body: text })],
   ['a text as body on a stream', () => wire.encodeStream({ type: 'user', body: text }, {})],
   ['a text as part', () => wire.sealDatagram([text], {})],
-  ['a text as list', () => wire.encodeFilter({ type: 'nodes', names: text })],
+  ['a text as list', () => encodeFilter({ type: 'nodes', names: text })],
   ['an object as tag', () => wire.encodeTags({ role: {} as never })],
   ['a text as datagram', () => wire.openDatagram(text, {})],
   ['a text as bytes of a stream', () => new wire.StreamReader({}).push(text)],

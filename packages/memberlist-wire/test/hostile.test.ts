@@ -2,8 +2,6 @@ import * as fc from 'fast-check';
 import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import {
-  decodeCoordinatePayload,
-  decodeFilter,
   decodeSerf,
   decodeTags,
   encodeMessage,
@@ -16,6 +14,7 @@ import {
   type StreamMessage,
   type Wrapping,
 } from '../src/index.ts';
+import { decodeCoordinatePayload, decodeFilter } from '../src/serf.ts';
 import { message, serfMessage, streamMessage } from './arbitraries.ts';
 import { heldBytes } from './memory.ts';
 import { fromHex, keyringOf, testRandom, vectors } from './vectors.ts';

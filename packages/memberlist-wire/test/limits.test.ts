@@ -2,10 +2,7 @@ import type { Address } from '@grp/core';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import {
-  decodeCoordinatePayload,
-  decodeFilter,
   decodeSerf,
-  encodeCoordinatePayload,
   encodeMessage,
   encodeStream,
   isMalformed,
@@ -15,6 +12,7 @@ import {
   type NodeState,
   type StreamLimits,
 } from '../src/index.ts';
+import { decodeCoordinatePayload, decodeFilter, encodeCoordinatePayload } from '../src/serf.ts';
 import { compressLzw } from '../src/compress.ts';
 import { heldBytes } from './memory.ts';
 import { fromHex, keyringOf } from './vectors.ts';

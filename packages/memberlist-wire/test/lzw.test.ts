@@ -1,7 +1,7 @@
 import { crc32 as zlibCrc32 } from 'node:zlib';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { crc32 } from '../src/index.ts';
+import { crc32 } from '@grp/core/internal';
 import { compressLzw, decompressLzw } from '../src/compress.ts';
 import { fromHex, testRandom, toHex } from './vectors.ts';
 

@@ -1,29 +1,23 @@
 import type { Address } from '@grp/core';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { datagramOverheadBytes, compoundOverheadBytes, crcOverheadBytes, partOverheadBytes } from '../src/datagram.ts';
 import {
-  datagramOverheadBytes,
-  compoundOverheadBytes,
-  crcOverheadBytes,
-  decodeCoordinatePayload,
-  decodeFilter,
   decodeSerf,
   decodeTags,
-  encodeCoordinatePayload,
-  encodeFilter,
   encodeMessage,
   encodeSerf,
   encodeStream,
   encodeTags,
   isMalformed,
   openDatagram,
-  partOverheadBytes,
   sealDatagram,
   StreamReader,
   type Message,
   type StreamMessage,
   type Wrapping,
 } from '../src/index.ts';
+import { decodeCoordinatePayload, decodeFilter, encodeCoordinatePayload, encodeFilter } from '../src/serf.ts';
 import { message, serfMessage, streamMessage, tags, text } from './arbitraries.ts';
 import { keyringOf } from './vectors.ts';
 

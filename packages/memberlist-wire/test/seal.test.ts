@@ -1,15 +1,8 @@
 import { createCipheriv } from 'node:crypto';
 import type { Address } from '@grp/core';
 import { expect, test } from 'vitest';
-import {
-  datagramOverheadBytes,
-  encodeMessage,
-  encodeStream,
-  openDatagram,
-  sealDatagram,
-  StreamReader,
-  type Message,
-} from '../src/index.ts';
+import { datagramOverheadBytes } from '../src/datagram.ts';
+import { encodeMessage, encodeStream, openDatagram, sealDatagram, StreamReader, type Message } from '../src/index.ts';
 import { parseWireAddress } from '../src/address.ts';
 import { fromHex, keyringOf, nobleAead } from './vectors.ts';
 

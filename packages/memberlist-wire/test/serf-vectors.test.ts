@@ -1,9 +1,7 @@
 import type { Address } from '@grp/core';
 import { expect, test } from 'vitest';
 import {
-  decodeCoordinatePayload,
   decodeSerf,
-  encodeCoordinatePayload,
   encodeMessage,
   encodeSerf,
   openDatagram,
@@ -11,6 +9,7 @@ import {
   type Message,
   type SerfMessage,
 } from '../src/index.ts';
+import { decodeCoordinatePayload, encodeCoordinatePayload } from '../src/serf.ts';
 import { fromHex, toHex, vector } from './vectors.ts';
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { openMessenger } from '@grp/messenger';
 import { createTracker } from '@grp/tracker';
-import { nodeCrypto } from '@grp/tracker/node';
+import { nodeCrypto } from '@grp/tracker/internal/node';
 import { openNetwork } from '@grp/transport-udp';
 import { endingWithUs, freePorts, percentile } from '@grp/testkit/bench/measuring';
 import { figureOf, inTurns, medianTurn, turnOptions } from '@grp/testkit/bench/turns';

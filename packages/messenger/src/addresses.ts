@@ -1,5 +1,5 @@
-import { formatAddress, tryParseAddress, type Address } from '@grp/core';
-import { isLoopback } from '@grp/core/edge';
+import { formatAddress, type Address } from '@grp/core';
+import { tryParseAddress, isLoopback } from '@grp/core/internal';
 
 /**
  * Whether `address` can be reached only from the same host. This is not just 127.0.0.1: Debian, for example, resolves a

@@ -20,8 +20,9 @@
 import type { Address, Clock, Millis, NodeId, Random } from '@grp/core';
 import type { LinkProgress, Links } from '@grp/link';
 import type { Signer, Ticket, TicketProblem, TrackerCrypto } from '@grp/tracker';
-import { fromBase64, randomBytes } from '@grp/tracker/protocol';
-import { equalBytes, joined, TokenBucket, type BucketRate } from '@grp/core/wire';
+import { fromBase64, randomBytes } from '@grp/tracker/internal';
+import { equalBytes, joined } from '@grp/core/internal';
+import { TokenBucket, type BucketRate } from '@grp/core/wire';
 import type { MessengerConfig } from './config.ts';
 import {
   decodeFrame,

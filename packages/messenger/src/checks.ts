@@ -1,5 +1,5 @@
 // Run-time checks for the arguments that an application passes to a messenger.
-import { is, openChecks, required, secret, waitChecks, type OptionChecks } from '@grp/core/edge';
+import { is, openChecks, required, secret, waitChecks, type OptionChecks } from '@grp/core/internal';
 import type { JoinOptions, MessengerEvent, StopOptions } from './api.ts';
 
 /** The options that `createMessenger` and `openMessenger` have in common. */

@@ -10,9 +10,10 @@
 // All input comes from the network, so the decoders return undefined for invalid bytes instead of throwing, and they
 // sanitize the texts of messages for printing on a terminal.
 import { sanitizeText, type NodeId } from '@grp/core';
-import { ByteReader, ByteWriter, fromUtf8, joined, utf8 } from '@grp/core/wire';
+import { fromUtf8, joined, utf8 } from '@grp/core/internal';
+import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { GroupOrder } from '@grp/tracker';
-import { checkName } from '@grp/tracker/protocol';
+import { checkName } from '@grp/tracker/internal';
 import type { ChatMessage } from './api.ts';
 
 /** The first byte of every frame. If a kind is removed, its number must not be reused. */

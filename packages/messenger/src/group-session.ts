@@ -17,23 +17,21 @@
 // Two kinds of loss are reported to the application. A "gap" means that this member may have missed messages of others.
 // Its own messages are "unsettled" until all members have acknowledged them. If that can no longer happen, they have an
 // "unknown fate": they may or may not have been delivered.
-import { defined, drive, type NodeId, causeText } from '@grp/core';
-import { utf8 } from '@grp/core/wire';
-import { createOrdering, type Delivery, type InstalledView, type UnsettledMessage } from '@grp/ordering/portable';
+import { drive, type NodeId } from '@grp/core';
+import { defined, causeText, utf8 } from '@grp/core/internal';
+import { createOrdering, type Delivery, type InstalledView, type UnsettledMessage } from '@grp/ordering/internal';
 import {
   verifyTicket,
   type GroupReport,
   type JoinedGroup,
   type TrackerEvent,
   type TrackerMember,
-} from '@grp/tracker/portable';
-import {
   AgreementMachine,
   decodeAgreement,
   encodeAgreement,
   type AgreementEffect,
   type AgreementInput,
-} from '@grp/tracker/protocol';
+} from '@grp/tracker/internal';
 import { reachableAddress } from './addresses.ts';
 import type { GroupMetricsReport, GroupState as PublicGroupState, GroupStatus, GroupView, PeerInfo } from './api.ts';
 import type { ChannelKind, Door } from './channels.ts';

@@ -22,12 +22,13 @@
 //
 // This file also has `pacedQueue`, which limits the rate of incoming and outgoing messages.
 import type { Address, Cancel, Clock, Driver, Logger, Millis, NodeId, OpenOptions, Random } from '@grp/core';
-import { joined, TokenBucket, type BucketRate } from '@grp/core/wire';
+import { joined } from '@grp/core/internal';
+import { TokenBucket, type BucketRate } from '@grp/core/wire';
 import type { LinkProgress } from '@grp/link';
 import type { Links, Ordering } from '@grp/ordering';
-import { decodeMessage } from '@grp/ordering/protocol';
+import { decodeMessage } from '@grp/ordering/internal';
 import type { GroupOrder, Signer, TrackerClient, TrackerCrypto, TrackerMember } from '@grp/tracker';
-import { foldName, LatencyHistogram, type AgreementInput } from '@grp/tracker/protocol';
+import { foldName, LatencyHistogram, type AgreementInput } from '@grp/tracker/internal';
 import { reachableAddress } from './addresses.ts';
 import type { Departure, GroupStatus, MessengerEvent, PeerPath } from './api.ts';
 import type { Channel, ChannelKind, Channels, Door } from './channels.ts';

@@ -13,11 +13,9 @@
 // has a new id, and the state of each group is replaced (`#renew`). The messenger ends when the application calls
 // `close`, or when the tracker client fails permanently.
 import {
-  Events,
   systemClock,
   systemRandom,
   formatAddress,
-  tryParseAddress,
   type Address,
   type Cancel,
   type Clock,
@@ -31,8 +29,11 @@ import {
   type Random,
   type Streams,
   type Transport,
+  type Report,
 } from '@grp/core';
 import {
+  Events,
+  tryParseAddress,
   callbackError,
   callNow,
   checkOptions,
@@ -46,11 +47,10 @@ import {
   settlesWithin,
   waitChecks,
   type OptionChecks,
-  type Report,
-} from '@grp/core/edge';
-import { fromUtf8, utf8 } from '@grp/core/wire';
-import { createLinks, type Links, type RefusingTransport } from '@grp/link/portable';
-import { LinkDriver } from '@grp/link/internal';
+  fromUtf8,
+  utf8,
+} from '@grp/core/internal';
+import { createLinks, type Links, type RefusingTransport, LinkDriver } from '@grp/link/internal';
 import {
   createTrackerClient,
   type GroupInfo,
@@ -61,8 +61,9 @@ import {
   type TrackerClientConfig,
   type TrackerCrypto,
   type TrackerEvent,
-} from '@grp/tracker/portable';
-import { foldName, randomBytes } from '@grp/tracker/protocol';
+  foldName,
+  randomBytes,
+} from '@grp/tracker/internal';
 import { isLoopbackAddress } from './addresses.ts';
 import type {
   ChatMessage,
@@ -96,7 +97,7 @@ export interface MessengerOptions extends Pick<OpenOptions, 'onError'> {
   readonly nick: string;
   /** The address at which other members can reach this one (default: the address of the transport). */
   readonly address?: string | undefined;
-  /** Signs, verifies and hashes. Under Node.js, use `nodeCrypto()` of `@grp/tracker/node`. */
+  /** Signs, verifies and hashes. Under Node.js, use `nodeCrypto()` of `@grp/tracker`. */
   readonly crypto: TrackerCrypto;
   /** Signs with this member's secret key. By default, each messenger generates a new key. */
   readonly signer?: Signer | undefined;

@@ -8,10 +8,8 @@
 import { isIP } from 'node:net';
 import {
   Keyring,
-  parseAddress,
   systemClock,
   systemRandom,
-  tryParseAddress,
   type Address,
   type Closable,
   type Listenable,
@@ -19,6 +17,8 @@ import {
   type Streams,
 } from '@grp/core';
 import {
+  parseAddress,
+  tryParseAddress,
   checkOptions,
   checkValue,
   guardedLogger,
@@ -30,9 +30,10 @@ import {
   opening,
   secret,
   type OptionChecks,
-} from '@grp/core/edge';
-import { sealTransport } from '@grp/link/portable';
-import { followName, nodeCrypto, storedSeed, tlsStreams, type TlsClientOptions } from '@grp/tracker/node';
+} from '@grp/core/internal';
+import { sealTransport } from '@grp/link/internal';
+import type { TlsClientOptions } from '@grp/tracker';
+import { followName, nodeCrypto, storedSeed, tlsStreams } from '@grp/tracker/internal/node';
 import { nodeAead, resolveSeeds } from '@grp/transport-udp';
 import { chooseHostAddress, isWildcard, openDatagrams } from '@grp/transport-udp/internal';
 import { isLoopbackAddress } from './addresses.ts';

@@ -1,11 +1,12 @@
 // What somebody may try who runs a client of his own.
 import type { NodeId } from '@grp/core';
 import { createLinks, type Links } from '@grp/link';
-import { encodeMessage } from '@grp/ordering/protocol';
-import { encodeAgreement } from '@grp/tracker/protocol';
+import { encodeMessage } from '@grp/ordering/internal';
+import { encodeAgreement } from '@grp/tracker/internal';
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
-import { joined, utf8, ByteWriter } from '@grp/core/wire';
+import { joined, utf8 } from '@grp/core/internal';
+import { ByteWriter } from '@grp/core/wire';
 import {
   decodeFrame,
   decodeHistory,

@@ -1,5 +1,5 @@
-import { below, chance, pick } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import { below, chance, pick } from '@grp/core/internal';
+import { seededRandom } from '@grp/sim/internal';
 import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { messagesOf, openRoom, viewOf, type Room } from './support/world.ts';

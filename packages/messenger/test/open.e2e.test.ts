@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { openTracker } from '@grp/tracker/node';
+import { openTracker } from '@grp/tracker';
 import { expect, onTestFinished, test } from 'vitest';
 import { openMessenger, type OpenMessengerOptions } from '../src/index.ts';
 

@@ -1,5 +1,5 @@
-import { below, chance, sample } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import { below, chance, sample } from '@grp/core/internal';
+import { seededRandom } from '@grp/sim/internal';
 import { expect, test } from 'vitest';
 import { messengerPort, openRoom, screen, viewOf, type Room } from './support/world.ts';
 

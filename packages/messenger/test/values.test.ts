@@ -1,5 +1,5 @@
 import { jsonCodec, type Codec } from '@grp/core';
-import { fromUtf8, utf8 } from '@grp/core/wire';
+import { fromUtf8, utf8 } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import type { ChatMessage } from '../src/index.ts';
 import { encodeText, withValue } from '../src/messenger.ts';

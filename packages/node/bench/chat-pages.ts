@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { parseArgs } from 'node:util';
-import { createPasswordHasher } from '@grp/chat';
+import { createPasswordHasher } from '@grp/chat/internal';
 import { importChat } from '@grp/chat-server';
 import {
   atLeast,

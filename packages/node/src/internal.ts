@@ -8,3 +8,8 @@ export { writeAsLog } from './log-output.ts';
 
 /** The declared options and settings of the host and the built-in roles. Each entry is a section of the config file. */
 export const definitions: readonly DeclaredOptions[] = [hostSettings, ...roleDefinitions];
+export { forkGroups, goOnFromSurvivor, readRaftLog, restoreGroup, setAside } from './recovery.ts';
+export { provePeer } from '@grp/console-server/internal';
+export { httpOffset, readKeyFile } from '@grp/host/internal';
+export { backupParts, checkBackup, checkedBackup, raftFactsOf, readBackup } from '@grp/host/internal/recovery';
+export type { LoggedEntry, SurvivorFacts } from '@grp/host/internal/recovery';

@@ -17,8 +17,8 @@ import { closeSync, openSync, writeSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { inspect } from 'node:util';
 import { isMainThread, Worker } from 'node:worker_threads';
-import { problemOf, type Millis } from '@grp/core';
-import { exitWithoutThreads, ownThreadOptions } from '@grp/core/edge';
+import type { Millis } from '@grp/core';
+import { problemOf, exitWithoutThreads, ownThreadOptions } from '@grp/core/internal';
 import { nodeError } from '@grp/host/api';
 
 /** The thread's queue is full at this size. Further lines wait in their `LogOutput`. */

@@ -4,7 +4,7 @@
 // Lines for stderr or a file then go through log-output.ts, so that a hung device cannot block the node.
 import { styleText } from 'node:util';
 import { sanitizeText, type LogFields, type Logger, type LogLevel } from '@grp/core';
-import { callbackError, checkOptions, checkValue, is, warnOnce, type OptionChecks } from '@grp/core/edge';
+import { callbackError, checkOptions, checkValue, is, warnOnce, type OptionChecks } from '@grp/core/internal';
 import { pino, stdTimeFunctions, type DestinationStream } from 'pino';
 import { fileOutput, standardOutput } from './log-output.ts';
 

@@ -4,7 +4,7 @@
 // `createNode` translates its options into those of a host (roles.ts), and exposes the services of the roles as fields.
 // `openKv` does the same translation for the `openKv` of `@grp/kv-server`, and returns only the store.
 import { webConsole } from '@grp/console-server';
-import { checkOptions, is, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, is, type OptionChecks } from '@grp/core/internal';
 import type { Group } from '@grp/gms';
 import { gms } from '@grp/gms-server';
 import { createHost, type Host, type RoleFactory } from '@grp/host';

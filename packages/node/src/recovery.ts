@@ -1,6 +1,6 @@
-// The recovery functions of `@grp/host/recovery`, bound to the built-in roles. Those functions need the definitions of
+// The recovery functions of `@grp/host/internal/recovery`, bound to the built-in roles. Those functions need the definitions of
 // the roles to find each Raft group's state machine and files.
-import { checkOptions, checkValue, is, required } from '@grp/core/edge';
+import { checkOptions, checkValue, is, required } from '@grp/core/internal';
 import {
   forkGroups as fork,
   continueFromSurvivor,
@@ -14,7 +14,7 @@ import {
   type LoggedGroup,
   type RestoredGroup,
   type RestoreOptions,
-} from '@grp/host/recovery';
+} from '@grp/host/internal/recovery';
 import { builtIn } from './roles.ts';
 
 const allRoles = Object.values(builtIn);

@@ -1,6 +1,6 @@
 // The public table `roles`, which summarises the ports and dependencies of the built-in roles for tools such as
 // `grp doctor`. It is derived from the roles' real definitions, and the node itself does not read it.
-import { defined } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { Role, RoleContext } from '@grp/host';
 import { isReplicated, raftPort } from '@grp/host/internal';
 import type { RoleName } from './options.ts';

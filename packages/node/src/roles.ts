@@ -6,8 +6,8 @@
 // page.
 import { chat } from '@grp/chat-server';
 import { webConsole } from '@grp/console-server';
-import { defined } from '@grp/core';
-import { checkOptions, guardedLogger, is, required, warn, type Check } from '@grp/core/edge';
+import { defined, checkOptions, guardedLogger, is, required, warn } from '@grp/core/internal';
+import type { Check } from '@grp/core';
 import { dfs, dfsServerConfig } from '@grp/dfs-server';
 import { gms, gmsServerConfig } from '@grp/gms-server';
 import { hostConfig, type HostOptions, type Role } from '@grp/host';

@@ -1,9 +1,9 @@
 import { ChatMachine } from '@grp/chat';
-import { joined } from '@grp/core/wire';
+import { joined } from '@grp/core/internal';
 import { DfsMeta } from '@grp/dfs';
-import { KvMachine } from '@grp/kv';
+import { KvMachine } from '@grp/kv/internal';
 import { MapStateMachine } from '@grp/raft';
-import { levelEntry, levelInEntry } from '@grp/raft/protocol';
+import { levelEntry, levelInEntry } from '@grp/raft/internal';
 import { expect, test } from 'vitest';
 
 test('the entry of a level is what earlier releases got, and no state machine reads it as a command', () => {

@@ -1,7 +1,7 @@
 import { text } from 'node:stream/consumers';
 import { createHost } from '@grp/host';
 import { httpApi } from '@grp/http-server';
-import { httpTransport } from '@grp/kv';
+import { httpTransport } from '@grp/kv/internal';
 import { kv } from '@grp/kv-server';
 import { swim } from '@grp/swim-server';
 import { freePorts } from '@grp/testkit/free-ports';

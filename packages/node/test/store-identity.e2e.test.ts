@@ -7,13 +7,14 @@ import { pipeline } from 'node:stream';
 import { ChatClient } from '@grp/chat';
 import { systemClock, type Clock, type Logger } from '@grp/core';
 import { DfsClient } from '@grp/dfs/node';
-import { connectKv, httpTransport, type KvTransport } from '@grp/kv';
-import { connectRaft, openRaft, recoverRaft } from '@grp/raft/node';
+import { connectKv, type KvTransport } from '@grp/kv';
+import { httpTransport } from '@grp/kv/internal';
+import { connectRaft, openRaft, recoverRaft } from '@grp/raft';
 import { freePorts } from '@grp/testkit/free-ports';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
-import { goOnFromSurvivor } from '../src/index.ts';
+import { goOnFromSurvivor } from '../src/recovery.ts';
 import { startNode, untilReady } from './support/raft-nodes.ts';
 
 interface Client {

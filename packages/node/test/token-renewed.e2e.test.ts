@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { connect } from 'node:http2';
 import { join } from 'node:path';
-import { provePeer } from '@grp/console-server';
+import { provePeer } from '@grp/console-server/internal';
 import { expect, onTestFinished, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { createNode } from '../src/node.ts';

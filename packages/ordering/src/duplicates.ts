@@ -7,7 +7,7 @@
 // So when a member is separated from a sender, it records that sender's recently delivered messages in
 // `MemberState.deliveredApart`. views.ts checks later deliveries against this record.
 import type { NodeId } from '@grp/core';
-import { crc32 } from '@grp/core/wire';
+import { crc32 } from '@grp/core/internal';
 import type { Delivery, OrderingMember } from './api.ts';
 import { membersMax } from './messages.ts';
 import type { HeldRound } from './orders.ts';

@@ -8,22 +8,3 @@ export { orderingConfig, type OrderingConfig } from './config.ts';
 export type { Delivery, Gap, InstalledView, Order, Ordering, OrderingEvents, OrderingMember } from './api.ts';
 export type { OrderingMemberInput, OrderingStatistics, OrderingStatus, OrderingView } from './api.ts';
 export type { OrderingEvent, OrderingViewInput, Links, UnsettledMessage } from './api.ts';
-
-export {
-  /** @deprecated Import it from `@grp/ordering/protocol`. */
-  OrderingMachine,
-  /** @deprecated Import it from `@grp/ordering/protocol`. */
-  decodeMessage,
-  /** @deprecated Import it from `@grp/ordering/protocol`. */
-  encodeMessage,
-  /** @deprecated Import it from `@grp/ordering/protocol`. */
-  type Effect,
-  /** @deprecated Import it from `@grp/ordering/protocol`. */
-  type Input,
-  /** @deprecated Import it from `@grp/ordering/protocol`. */
-  type Malformed,
-  /** @deprecated Import it from `@grp/ordering/protocol`. */
-  type Message,
-  /** @deprecated Import it from `@grp/ordering/protocol`. */
-  type OrderingMachineOptions,
-} from './protocol.ts';

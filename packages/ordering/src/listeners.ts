@@ -1,5 +1,5 @@
-import { Events, type Cancel, type IterateOptions } from '@grp/core';
-import { callbackError, checkValue, is, type Report } from '@grp/core/edge';
+import type { Cancel, IterateOptions, Report } from '@grp/core';
+import { Events, callbackError, checkValue, is } from '@grp/core/internal';
 
 /**
  * The event listeners of a member. A listener for one event name receives just the event's value. Iterators, and

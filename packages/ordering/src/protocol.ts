@@ -6,4 +6,4 @@
  */
 export type { Effect, Input, Lines } from './state.ts';
 export { OrderingMachine, type OrderingMachineOptions } from './machine.ts';
-export { decodeMessage, encodeMessage, type Malformed, type Message } from './messages.ts';
+export type { Malformed, Message } from './messages.ts';

@@ -3,7 +3,7 @@
 //
 // A difference is reported to the application, but does not stop the view change. Some differences are harmless.
 import type { Address } from '@grp/core';
-import { crc32, utf8 } from '@grp/core/wire';
+import { crc32, utf8 } from '@grp/core/internal';
 import type { OrderingView } from './api.ts';
 import type { MessageOf } from './messages.ts';
 import { transmit, type MemberState } from './state.ts';

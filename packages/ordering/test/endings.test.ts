@@ -1,5 +1,5 @@
 // A member ends in each way, at each step of a join and of a view change. The program then sets a view without it.
-import { fromUtf8, utf8 } from '@grp/core/wire';
+import { fromUtf8, utf8 } from '@grp/core/internal';
 import { endings, stepMs, type Ending } from '@grp/testkit/endings';
 import { describe, expect, test } from 'vitest';
 import type { Ordering } from '../src/index.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Message } from '../src/index.ts';
+import type { Message } from '../src/messages.ts';
 import { Hand, of } from './support/hand.ts';
 
 const data = (given: object = {}): Message => ({

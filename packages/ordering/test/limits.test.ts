@@ -1,6 +1,6 @@
 import type { Address } from '@grp/core';
 import { expect, test } from 'vitest';
-import type { Message } from '../src/index.ts';
+import type { Message } from '../src/messages.ts';
 import { Hand, of } from './support/hand.ts';
 
 const digits = Array.from('0123456789');

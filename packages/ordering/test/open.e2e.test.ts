@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeAddress } from '@grp/testkit/free-ports';
-import { openOrdering, type OpenOrderingOptions } from '../src/nodejs/index.ts';
+import { openOrdering, type OpenOrderingOptions } from '../src/nodejs/open.ts';
 
 async function open(options: Partial<OpenOrderingOptions> = {}) {
   const member = await openOrdering({ bind: '127.0.0.1:0', ...options });

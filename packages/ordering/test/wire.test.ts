@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeMessage, encodeMessage, type Message } from '../src/index.ts';
+import { decodeMessage, encodeMessage, type Message } from '../src/messages.ts';
 
 const number = fc.integer({ min: 0, max: 2 ** 40 });
 const positive = fc.integer({ min: 1, max: 2 ** 40 });

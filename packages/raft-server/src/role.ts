@@ -3,9 +3,15 @@
 import type { Router, RunningRole } from '@grp/host';
 import { httpError } from '@grp/host/api';
 import { servePerRequest, type InternalRoleContext, type OfflineState, type Recorder } from '@grp/host/internal';
-import { lifecycleOf, memoryCapacity, type HostedGroup } from '@grp/host/raft';
-import { decodeMapAnswer, encodeMapCommand, MapStateMachine, type MapCommand } from '@grp/raft/portable';
-import { digestsOfMap, sizedMap } from '@grp/raft/protocol';
+import { lifecycleOf, memoryCapacity, type HostedGroup } from '@grp/host/internal/raft';
+import {
+  decodeMapAnswer,
+  encodeMapCommand,
+  MapStateMachine,
+  type MapCommand,
+  digestsOfMap,
+  sizedMap,
+} from '@grp/raft/internal';
 import { mapApi, type MapRequest, type MapResult } from './api.ts';
 
 /** The name of the role's Raft group. It must match `replicated.group` in index.ts. */

@@ -1,6 +1,6 @@
 // The errors of the raft package. The table defines each code with its kind, message and hint. A `$name` in a text is
 // filled in from the error's context, and `traits` tell retry loops whether another attempt is useful and safe (see
-// `mayRetry` in @grp/core/edge).
+// `mayRetry` in core/src/edge/retry.ts).
 //
 // The functions below the table build the errors whose text depends on the situation.
 import { defineErrors, GrpError, type LogFields } from '@grp/core';

@@ -1,6 +1,5 @@
 /**
- * The parts of a server, for your own drivers, simulators and tools, and for other packages of grp. Applications use
- * `createRaft`.
+ * The parts of a server, for your own drivers, simulators and tools. Applications use `createRaft`.
  *
  * @module
  */

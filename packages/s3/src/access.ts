@@ -20,8 +20,8 @@
 // (one of S3's predefined access control lists) on the bucket or the object. The empty user name stands for an
 // anonymous request.
 import { randomBytes } from 'node:crypto';
-import { defineErrors, defined, isGranted, type Clock, type Right } from '@grp/core';
-import { callNow, checkOptions, checkValue, is } from '@grp/core/edge';
+import { defineErrors, type Clock, type Right } from '@grp/core';
+import { defined, isGranted, callNow, checkOptions, checkValue, is } from '@grp/core/internal';
 import { bucketChecks, isBucket, isClock, isRight, isRightOrList, isStore, limitChecks } from './checks.ts';
 import { isConflict, S3Error } from './errors.ts';
 import { parseInfo, type CannedAcl } from './attributes.ts';

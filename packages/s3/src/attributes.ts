@@ -3,7 +3,7 @@
 //
 // Every node keeps all attributes in memory, so the stored field names are only a letter or two long. Other files work
 // with the readable `ObjectInfo`, and do not know the stored names.
-import { isRecord } from '@grp/core';
+import { isRecord } from '@grp/core/internal';
 import type { ChecksumAlgorithm } from './checksums.ts';
 import type { StoredVersion } from './ports.ts';
 

@@ -9,7 +9,7 @@
 // `S3` holds the dependencies that all requests share, and a `Call` is one authenticated request. Its `user` is empty
 // if the request is anonymous. `bucketFor` returns the request's bucket, or throws if the user lacks the given right. A
 // bucket's `versioning` is undefined if versioning has never been enabled.
-import { defined } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import { bucketNameRule, isBucketName, hasRight, orConflict, type Bucket } from './access.ts';
 import { parseInfo, type CannedAcl } from './attributes.ts';
 import { parseAcl, bucketFor } from './authorization.ts';

@@ -1,6 +1,6 @@
 // Run-time checks for the arguments of the public API, mainly `S3Server` and `Access`. They matter most for buckets,
 // because an invalid setting would be stored and would then make later requests to that bucket fail.
-import { is, required } from '@grp/core/edge';
+import { is, required } from '@grp/core/internal';
 import { cannedAcls } from './attributes.ts';
 
 export const isClock = is.objectWith('wallMs');

@@ -1,6 +1,6 @@
 // Range requests and conditional requests (`If-Match` and its relatives) for reads, writes, copies and deletions. The
 // general HTTP rules are in core/src/edge/http-conditions.ts. This file adds S3's special cases and error codes.
-import { evaluateConditions, ifRangeHolds, parseByteRange, wholeSeconds, type Validators } from '@grp/core/edge';
+import { evaluateConditions, ifRangeHolds, parseByteRange, wholeSeconds, type Validators } from '@grp/core/internal';
 import { header, nameOf, type Call, type S3 } from './calls.ts';
 import { isConflict, S3Error } from './errors.ts';
 import { etagOf } from './object-info.ts';

@@ -4,7 +4,7 @@
 // Like S3, the server then sends status 200 early and keeps the connection alive until the body is ready. That body
 // holds either the result or an error.
 import { randomBytes } from 'node:crypto';
-import { defined, sleep } from '@grp/core';
+import { defined, sleep } from '@grp/core/internal';
 import { parseInfo, type ObjectInfo } from './attributes.ts';
 import { parseAcl, requireBucket, checkListable, checkReadable } from './authorization.ts';
 import { parseChoice, header, nameOf, type S3Response, type Call, type S3 } from './calls.ts';

@@ -2,7 +2,7 @@
 // S3 operations that manage a bucket's rules. server.ts calls `corsHeaders` to apply these rules to each request from a
 // browser, before it checks the signature. The rules only instruct the browser, and grant no rights to the bucket.
 import type { IncomingHttpHeaders } from 'node:http';
-import { defined } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { Bucket, CorsRule } from './access.ts';
 import { bucketFor } from './authorization.ts';
 import type { S3Response, Call, S3 } from './calls.ts';

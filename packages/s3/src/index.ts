@@ -6,10 +6,8 @@
  *
  * @module
  */
-export { Access, hasRight, s3Error } from './access.ts';
+export { Access } from './access.ts';
 export type { AccessKey, Bucket, KeyLimits } from './access.ts';
 export type { Browse, Browsed, ByteRange, ObjectStore, StoreCondition, StoredParts } from './ports.ts';
 export type { BucketSpace, StoredVersion, StorePut, StoreRemoval } from './ports.ts';
-export { versionIdOf } from './object-info.ts';
-export { restoredAttributes, type BackedUpVersion } from './restore.ts';
 export { S3Server, s3Config, type S3Event, type S3ServerOptions, type S3Status } from './server.ts';

@@ -2,7 +2,7 @@
 // be large on a worker thread with `Md5Thread`, and all other content on the main thread with `md5Here`.
 import { createHash } from 'node:crypto';
 import type { Worker } from 'node:worker_threads';
-import { withResolvers, type Resolvers } from '@grp/core/compat';
+import { withResolvers, type Resolvers } from '@grp/core/internal';
 
 /** An incremental MD5 computation. */
 export interface Md5 {

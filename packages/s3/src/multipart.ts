@@ -13,8 +13,7 @@
 // `S3` holds the dependencies that all requests share, and a `Call` is one authenticated request. A file's "attributes"
 // are its S3 metadata, encoded as a string. `parseInfo` decodes them into an `ObjectInfo`.
 import { createHash, randomBytes } from 'node:crypto';
-import { defined } from '@grp/core';
-import { wholeSeconds } from '@grp/core/edge';
+import { defined, wholeSeconds } from '@grp/core/internal';
 import { uploadPrefix, type Bucket } from './access.ts';
 import {
   encodeAttributes,

@@ -4,8 +4,7 @@
 // A bucket can also contain "plain files", which were stored without S3, for example by `grp dfs put`. They have no S3
 // metadata, so their ETag and version id are derived from what the store knows about them.
 import type { IncomingHttpHeaders } from 'node:http';
-import { defined, isRecord } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
+import { defined, isRecord, checkValue, is } from '@grp/core/internal';
 import { parseInfo, type ObjectChecksum, type ObjectInfo, type Tags } from './attributes.ts';
 import { isVersion } from './checks.ts';
 import type { ChecksumAlgorithm } from './checksums.ts';

@@ -16,7 +16,8 @@
 // `S3` holds the dependencies that all requests share, and a `Call` is one authenticated request, whose body is its
 // `payload`. The attributes are a string, which `parseInfo` decodes into an `ObjectInfo`.
 import { Readable } from 'node:stream';
-import { defined, GrpError } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { Bucket } from './access.ts';
 import { encodeAttributes, parseInfo, type CannedAcl, type ObjectChecksum, type ObjectInfo } from './attributes.ts';
 import { parseAcl, bucketFor, requireBucket, checkListable, checkReadable, onlyCanned } from './authorization.ts';

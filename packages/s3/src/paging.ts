@@ -1,5 +1,5 @@
 // Helpers for the operations that list buckets, objects, versions, uploads and parts.
-import { wholeSeconds } from '@grp/core/edge';
+import { wholeSeconds } from '@grp/core/internal';
 import type { Call, S3 } from './calls.ts';
 import { S3Error } from './errors.ts';
 import type { Browse, Browsed } from './ports.ts';

@@ -20,7 +20,7 @@
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { Readable } from 'node:stream';
-import { freeMemory } from '@grp/core';
+import { freeMemory } from '@grp/core/internal';
 import {
   algorithmNamed,
   checksumAlgorithms,

@@ -1,8 +1,7 @@
 // Computes the attributes for a version that @grp/dfs-server stores a second time, either from a backup or as a copy of
 // an earlier version.
 import { randomBytes } from 'node:crypto';
-import { defined } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
+import { defined, checkValue, is } from '@grp/core/internal';
 import { bucketPrefix } from './access.ts';
 import { encodeAttributes, parseInfo, parseAttributes } from './attributes.ts';
 import { isVersion } from './checks.ts';

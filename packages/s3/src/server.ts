@@ -19,10 +19,7 @@ import type { Socket } from 'node:net';
 import { finished } from 'node:stream/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import {
-  causeText,
   defineConfig,
-  Events,
-  freeMemory,
   GrpError,
   setting,
   systemClock,
@@ -33,8 +30,14 @@ import {
   type Listenable,
   type Logger,
   type OpenOptions,
+  type ClientListener,
+  type ClientPort,
+  type Report,
 } from '@grp/core';
 import {
+  causeText,
+  Events,
+  freeMemory,
   callbackError,
   checkOptions,
   checkValue,
@@ -45,11 +48,8 @@ import {
   reporterOf,
   required,
   secret,
-  type ClientListener,
-  type ClientPort,
   type OptionChecks,
-  type Report,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { Access, type AccessKey } from './access.ts';
 import { checkKey, type S3Response, type Call, type S3 } from './calls.ts';
 import { isClock, isStore } from './checks.ts';

@@ -11,8 +11,18 @@
 // A storm ends with `stop`, or with `world.calm()`, which also undoes all faults in progress. Seeds are only
 // reproducible as long as the storm draws its random numbers in the same order, so an additional draw changes the
 // faults of existing tests.
-import { below, chance, fraction, pick, sample, type Millis, type Random } from '@grp/core';
-import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
+import type { Millis, Random } from '@grp/core';
+import {
+  below,
+  chance,
+  fraction,
+  pick,
+  sample,
+  checkOptions,
+  checkValue,
+  is,
+  type OptionChecks,
+} from '@grp/core/internal';
 import { exponential, seededRandom } from './random.ts';
 import type { LinkSettings } from './links.ts';
 import { networkOf, type Network } from './network.ts';

@@ -1,6 +1,7 @@
 // Validates the options that a test passes to the simulator. Without these checks, an invalid value could silently
 // disable a fault, and the test would pass without having tested anything.
-import { is, type Check, type OptionChecks } from '@grp/core/edge';
+import type { Check } from '@grp/core';
+import { is, type OptionChecks } from '@grp/core/internal';
 import type { DiskSettings } from './disk.ts';
 import type { LinkSettings } from './links.ts';
 import type { StreamSettings } from './streams.ts';

@@ -12,9 +12,8 @@
 //
 // Time and random choices come from the world, the simulation that the host belongs to. Its `Engine` holds the virtual
 // time and the queue of scheduled events, and its "trace" is the record of what has happened.
-import { chance, below, type Disk, type Random, type Millis } from '@grp/core';
-import { checkOptions, is, type OptionChecks } from '@grp/core/edge';
-import { withResolvers } from '@grp/core/compat';
+import type { Disk, Random, Millis } from '@grp/core';
+import { chance, below, checkOptions, is, type OptionChecks, withResolvers } from '@grp/core/internal';
 import { drawDelay, type Delay } from './random.ts';
 import type { Engine } from './engine.ts';
 import { diskError } from './errors.ts';

@@ -5,8 +5,8 @@
 //   consistency checks such as `checkLinearizability`. Its terms (`process`, `f`, `ok`, `fail`, `info`) are Jepsen's.
 //
 // The ready-made checkers are in checkers/.
-import { defined, type Millis } from '@grp/core';
-import { checkOptions, is } from '@grp/core/edge';
+import type { Millis } from '@grp/core';
+import { defined, checkOptions, is } from '@grp/core/internal';
 import { warnOfNothingChecked } from './warnings.ts';
 
 /** A breach of a property, as reported by a checker. */

@@ -13,17 +13,8 @@
 // The `Engine` holds the virtual time and the queue of scheduled events, and the "trace" is its record of what has
 // happened. `proc.post` runs a callback in a simulated process. While the process is "blocked" (paused, busy, or still
 // working off earlier callbacks), it queues the callback instead.
-import {
-  chance,
-  fraction,
-  invariant,
-  InvariantError,
-  tryParseAddress,
-  type Address,
-  type Millis,
-  type Transport,
-} from '@grp/core';
-import { checkOptions, is } from '@grp/core/edge';
+import { invariant, type Address, type Millis, type Transport } from '@grp/core';
+import { chance, fraction, InvariantError, tryParseAddress, checkOptions, is } from '@grp/core/internal';
 import { drawDelay } from './random.ts';
 import type { Engine, Task } from './engine.ts';
 import { Links, type LinkSettings, type Pair } from './links.ts';

@@ -3,8 +3,8 @@
 // A seed must produce the same run on every JavaScript engine, so this file uses only arithmetic whose result is
 // exactly specified. Each part of a world draws from its own "fork", an independent sequence derived from the seed and
 // a label. An extra draw in one part therefore does not change the numbers of any other part.
-import { checkValue, is, required, type Check } from '@grp/core/edge';
-import { type Random, fraction, type Millis } from '@grp/core';
+import { checkValue, is, required, fraction } from '@grp/core/internal';
+import type { Check, Random, Millis } from '@grp/core';
 
 /** The 128 bits that identify a sequence: a hash of the seed and of the labels of the forks that led to it. */
 type Key = readonly [number, number, number, number];

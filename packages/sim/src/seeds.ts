@@ -3,7 +3,7 @@
 //
 // A seed fails if its run throws or reports a violation. By default each seed runs twice, and it also fails if the two
 // trace hashes differ: the scenario is then not deterministic, so its failures could not be replayed.
-import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/internal';
 import { warnOfNothingChecked } from './warnings.ts';
 import type { Violation } from './history.ts';
 import { simError } from './errors.ts';

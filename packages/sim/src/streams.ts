@@ -23,19 +23,8 @@
 //
 // During a "storm" (a call of `chaos`, which injects random faults), reads are split and merged at random. This exposes
 // code that expects each write to arrive as one read.
-import {
-  below,
-  chance,
-  type Address,
-  type ByteStream,
-  type Cancel,
-  type Millis,
-  type Random,
-  type StreamEnd,
-  type StreamHandlers,
-  type Streams,
-} from '@grp/core';
-import { joined } from '@grp/core/wire';
+import type { Address, ByteStream, Cancel, Millis, Random, StreamEnd, StreamHandlers, Streams } from '@grp/core';
+import { below, chance, joined } from '@grp/core/internal';
 import { simError } from './errors.ts';
 import type { Link } from './links.ts';
 import { Timer, type SimProcess, type CrashKind, type Job } from './process.ts';

@@ -8,7 +8,7 @@
 // "fold". After every 16 events the fold is appended to a buffer, and only full buffers go into SHA-256.
 import { sha256 } from '@noble/hashes/sha2.js';
 import type { LogFields, Millis } from '@grp/core';
-import { hexOf } from '@grp/core/wire';
+import { hexOf } from '@grp/core/internal';
 
 /** All kinds of events. A kind's index goes into the trace hash, so add new kinds only at the end. */
 export const traceKinds = [

@@ -1,5 +1,5 @@
 import type { Address, Cancel, Transport } from '@grp/core';
-import { checkOptions, is } from '@grp/core/edge';
+import { checkOptions, is } from '@grp/core/internal';
 
 /**
  * A transport for objects instead of bytes. The receiver gets the very same object, so do not change it after sending.

@@ -1,4 +1,4 @@
-import { warnOnce } from '@grp/core/edge';
+import { warnOnce } from '@grp/core/internal';
 import { simError } from './errors.ts';
 
 /**

@@ -15,8 +15,8 @@
 // - crashed, after `crash` or its own call of `Host.exit`. The old process never gets another callback.
 //
 // `calm` ends all faults and returns every node to the running state.
-import { chance, type Address, type LogFields, type Millis, type Random } from '@grp/core';
-import { callNow, checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
+import type { Address, LogFields, Millis, Random } from '@grp/core';
+import { chance, callNow, checkOptions, checkValue, is, type OptionChecks } from '@grp/core/internal';
 import { diskChecks, linkChecks, streamChecks, timeCheck } from './checks.ts';
 import { warnOfNothingChecked } from './warnings.ts';
 import { defaultDiskSettings, SimDisk, type DiskControl, type DiskSettings } from './disk.ts';

@@ -1,7 +1,6 @@
 import {
   assertSeeds,
   chaos,
-  checkEvents,
   createWorld,
   faultKinds,
   History,
@@ -16,6 +15,7 @@ import { boundedQueues, livenessAfterCalm } from '@grp/sim/checkers';
 import { isLong, scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
 import { addressOf, talker, type Talker } from './apps.ts';
+import { checkEvents } from '../src/history.ts';
 
 const nodes = ['a', 'b', 'c', 'd', 'e'];
 

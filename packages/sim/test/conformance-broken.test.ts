@@ -10,7 +10,7 @@ import {
   type Streams,
   type Transport,
 } from '@grp/core';
-import { createWorld, seededRandom, type World } from '@grp/sim';
+import { createWorld, type World } from '@grp/sim';
 import {
   clockConformance,
   diskConformance,
@@ -21,6 +21,7 @@ import {
   type TestFunction,
 } from '@grp/sim/conformance';
 import { describe, expect, test } from 'vitest';
+import { seededRandom } from '../src/random.ts';
 
 /** Runs a suite by itself; the titles of the cases that failed. */
 async function failing(suite: (test: TestFunction) => void): Promise<string> {

@@ -1,4 +1,4 @@
-import { createWorld, seededRandom, type World, type WorldOptions } from '@grp/sim';
+import { createWorld, type World, type WorldOptions } from '@grp/sim';
 import {
   clockConformance,
   diskConformance,
@@ -9,6 +9,7 @@ import {
 } from '@grp/sim/conformance';
 import { systemClock, systemRandom, type LogLevel } from '@grp/core';
 import { test } from 'vitest';
+import { seededRandom } from '../src/random.ts';
 
 function world(options: Partial<WorldOptions<unknown>> = {}): World<unknown> {
   return createWorld({ seed: 1, nodes: ['a', 'b', 'c'], ...options });

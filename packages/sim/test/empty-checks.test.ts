@@ -1,7 +1,7 @@
 // No check passes in silence because it had nothing to look at.
 import { spawnSync } from 'node:child_process';
 import type { GrpError } from '@grp/core';
-import { checkEvents, createWorld, History, runSeeds, TypedMessages } from '@grp/sim';
+import { createWorld, History, runSeeds, TypedMessages } from '@grp/sim';
 import {
   boundedQueues,
   checkLinearizability,
@@ -13,6 +13,7 @@ import {
 } from '@grp/sim/checkers';
 import { sourceFlags } from '@grp/testkit/examples';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { checkEvents } from '../src/history.ts';
 
 const world = () => createWorld({ seed: 1, nodes: ['a', 'b'], start: () => ({}) });
 

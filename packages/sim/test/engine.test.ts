@@ -1,9 +1,9 @@
-import { below } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import { below } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import { EventQueue } from '../src/engine.ts';
 import { digest32, Trace } from '../src/trace.ts';
 import { hostTurns, type Macrotasks } from '../src/runner.ts';
+import { seededRandom } from '../src/random.ts';
 
 test('the queue gives tasks by time, and at one time in the order of scheduling', () => {
   const random = seededRandom(1);

@@ -1,4 +1,4 @@
-import { checkEvents, OperationHistory, type Operation } from '@grp/sim';
+import { OperationHistory, type Operation } from '@grp/sim';
 import {
   checkLinearizability,
   electionSafety,
@@ -11,6 +11,7 @@ import {
   type RaftEvent,
 } from '@grp/sim/checkers';
 import { expect, test } from 'vitest';
+import { checkEvents } from '../src/history.ts';
 
 const place = { at: 1, node: 'a' };
 const entry = (index: number, term: number, payload: string) => ({ index, term, payload });

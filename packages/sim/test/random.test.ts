@@ -1,7 +1,6 @@
-import { fraction } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import { fraction } from '@grp/core/internal';
 import { expect, test } from 'vitest';
-import { drawDelay, exp, exponential, ln, normal, type Delay } from '../src/random.ts';
+import { seededRandom, drawDelay, exp, exponential, ln, normal, type Delay } from '../src/random.ts';
 
 const random = seededRandom(1);
 

@@ -1,6 +1,7 @@
 // Validates the arguments of the public calls. Without these checks, bad input would be stored silently as something
 // else: a fraction as a different number, and a string payload as zeros.
-import { checkValue, is, required, type Check } from '@grp/core/edge';
+import type { Check } from '@grp/core';
+import { checkValue, is, required } from '@grp/core/internal';
 import type { Entry, LogPoint } from './types.ts';
 
 export const wholeCheck: Check = is.whole();

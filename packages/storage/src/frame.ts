@@ -7,7 +7,7 @@
 // next batch overwrites.
 //
 // The helpers for 53-bit integers at the end of this file are shared with the package's other file formats.
-import { crc32 } from '@grp/core/wire';
+import { crc32 } from '@grp/core/internal';
 
 /** The types of frames. These numbers are stored on disk and must never change. */
 export const frameTypes = {

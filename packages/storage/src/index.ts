@@ -6,8 +6,8 @@
  *
  * @module
  */
-export { BackupDecoder, BackupEncoder, backupPartBytesMax, backupVersion, type BackupPart } from './backup-file.ts';
-export { hardStateBytesMax, logConfig, type LogConfig } from './config.ts';
+export { BackupDecoder, BackupEncoder, type BackupPart } from './backup-file.ts';
+export { logConfig, type LogConfig } from './config.ts';
 export type { Log, LogEntries } from './log.ts';
 export { inspectLog, openLog, type LogInspection, type OpenLogOptions } from './open-log.ts';
 export type { SnapshotReader, Snapshots, SnapshotWriter } from './snapshots.ts';
@@ -23,5 +23,3 @@ export type {
   SnapshotInfo,
   Ticket,
 } from './types.ts';
-export { isUnreadable } from './errors.ts';
-export { newestLevel } from './container.ts';

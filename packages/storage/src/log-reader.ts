@@ -3,7 +3,8 @@
 //
 // The reader also counts the reads in flight for each segment, so that the log can wait for them before it deletes or
 // reuses the file.
-import { freeMemory, type Disk } from '@grp/core';
+import type { Disk } from '@grp/core';
+import { freeMemory } from '@grp/core/internal';
 import { storageError } from './errors.ts';
 import { frameTypes, readFrame, viewOf } from './frame.ts';
 import type { LogImage } from './log-image.ts';

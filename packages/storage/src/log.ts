@@ -19,8 +19,6 @@
 // A log that recovery found corrupt still opens, and describes the problem in `recovered.damage`. Its user restores the
 // entries from other servers, with `repair`, `truncate` or `reset`, and then calls `settle`.
 import {
-  causeText,
-  Events,
   invariant,
   type Cancel,
   type Closable,
@@ -28,9 +26,18 @@ import {
   type GrpError,
   type IterateOptions,
   type Listenable,
+  type Report,
 } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
-import { callbackError, checkOptions, checkValue, is, type OptionChecks, type Report } from '@grp/core/edge';
+import {
+  causeText,
+  Events,
+  withResolvers,
+  callbackError,
+  checkOptions,
+  checkValue,
+  is,
+  type OptionChecks,
+} from '@grp/core/internal';
 import { checkEntries, checkPoint, checkThat, copyOfEntry, limitCheck, wholeCheck } from './checks.ts';
 import { hardStateBytesMax } from './config.ts';
 import { storageError } from './errors.ts';

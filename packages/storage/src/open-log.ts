@@ -13,7 +13,7 @@ import {
   reporterOf,
   required,
   type OptionChecks,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { diskCheck, folderCheck } from './checks.ts';
 import { type LogConfig, logConfig } from './config.ts';
 import { LogReader } from './log-reader.ts';

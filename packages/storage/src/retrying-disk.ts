@@ -1,6 +1,7 @@
 // Lets an open log survive a temporary shortage of file descriptors. The log treats most disk errors as fatal, but a
 // call that failed with EMFILE or ENFILE has had no effect, so it is safe to retry.
-import { sleep, type Clock, type Disk, type Logger } from '@grp/core';
+import type { Clock, Disk, Logger } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { lacksDescriptor } from './errors.ts';
 
 const retryMs = 100;

@@ -11,7 +11,8 @@
 //
 // The pool prepares one file at a time, and `next` comes before the reserve. If the disk is full, it tells its owner
 // and retries every `fullRetryMs`. Any other error makes the log fail.
-import { GrpError, sleep, type Cancel, type Clock, type Disk, type Logger } from '@grp/core';
+import { GrpError, type Cancel, type Clock, type Disk, type Logger } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import type { LogConfig } from './config.ts';
 import { isLost, unlessGone } from './lost-files.ts';
 import { encodeSegmentHeader, segmentName, type SegmentFile } from './segment.ts';

@@ -3,7 +3,7 @@
 // A segment consists of a 64-byte header and a sequence of frames (frame.ts). The first of them is the "start frame".
 // It links the segment to its predecessor and repeats all of the log's state apart from the entries, so that older
 // segments can be deleted once their entries have been compacted.
-import { crc32 } from '@grp/core/wire';
+import { crc32 } from '@grp/core/internal';
 import { getUint53, numbers, viewOf } from './frame.ts';
 import type { LogPoint } from './types.ts';
 

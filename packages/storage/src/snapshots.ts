@@ -9,7 +9,7 @@
 // If `load` finds a corrupt snapshot when the log is opened, it falls back to an older one, if any. The corrupt file
 // stays on disk until a newer snapshot supersedes it, or the log's user declares the damage resolved (`Log.settle`).
 import { GrpError, type Disk, type Logger } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
+import { checkValue, is } from '@grp/core/internal';
 import { checkPoint, checkThat } from './checks.ts';
 import { decodeLevelMark, levelMarkName, ContainerWriter, openContainer } from './container.ts';
 import { isUnreadable, storageError } from './errors.ts';

@@ -6,7 +6,7 @@
 // generation number, and the valid slot with the higher generation wins. The file is preallocated, so that hard state
 // can still be stored when the disk is full. PROTOCOL.md has the byte layout.
 import type { Disk } from '@grp/core';
-import { crc32 } from '@grp/core/wire';
+import { crc32 } from '@grp/core/internal';
 import { getUint53, numbers, viewOf } from './frame.ts';
 import { formatVersion, type HardStateCopy } from './segment.ts';
 import type { LogPoint } from './types.ts';

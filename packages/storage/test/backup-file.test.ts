@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { BackupDecoder, BackupEncoder, backupPartBytesMax, type BackupPart } from '../src/index.ts';
+import { backupPartBytesMax } from '../src/backup-file.ts';
+import { BackupDecoder, BackupEncoder, type BackupPart } from '../src/index.ts';
 import { BackupFactsDecoder } from '../src/nodejs/backups.ts';
 
 const content = new TextEncoder().encode('the content of a file');

@@ -390,7 +390,7 @@ test('a newer format is refused, and nothing is touched', async () => {
   const damaged = copyOf(files);
   const content = damaged.get(first as string) as Uint8Array;
   new DataView(content.buffer).setUint32(4, 2, true);
-  const { crc32 } = await import('@grp/core/wire');
+  const { crc32 } = await import('@grp/core/internal');
   new DataView(content.buffer).setUint32(60, crc32(content, 0, 60), true);
   await expect(inspectLog({ disk: memoryDisk(damaged) })).rejects.toMatchObject({ code: 'STORAGE_NEWER' });
 });

@@ -1,5 +1,6 @@
 // A write and its sync as one request: what a disk leaves when it fails in the middle, and what is tried again.
-import { below, chance, GrpError, type Disk, type Random } from '@grp/core';
+import { GrpError, type Disk, type Random } from '@grp/core';
+import { below, chance } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import { RandomRuns } from './random-runs.ts';
 import { bytes, durable, entries, eventsOf, oneHost, open, readAll, text } from './world.ts';

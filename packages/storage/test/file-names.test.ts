@@ -2,8 +2,8 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { afterEach, expect, test, vi } from 'vitest';
-import { whenReleased } from '../src/nodejs/file-names.ts';
-import { copyIfAbsent, nodeDisk } from '../src/nodejs/index.ts';
+import { whenReleased, copyIfAbsent } from '../src/nodejs/file-names.ts';
+import { nodeDisk } from '../src/nodejs/index.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 

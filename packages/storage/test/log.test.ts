@@ -1,4 +1,4 @@
-import { sleep } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { describe, expect, test } from 'vitest';
 import {
   bytes,

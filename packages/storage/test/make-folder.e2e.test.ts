@@ -3,7 +3,7 @@ import { stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
-import { makeFolder } from '../src/nodejs/index.ts';
+import { makeFolder } from '../src/nodejs/open-files.ts';
 
 test('a directory and its parents are private, also if several callers make them at once', async () => {
   const root = await temporaryFolder();

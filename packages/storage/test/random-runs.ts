@@ -1,5 +1,6 @@
 // One log through many runs of random work and random faults, checked against a model after each.
-import { below, chance, type Disk, type Random } from '@grp/core';
+import type { Disk, Random } from '@grp/core';
+import { below, chance } from '@grp/core/internal';
 import type { Host, World } from '@grp/sim';
 import type { Entry, Log, LogConfig } from '../src/index.ts';
 import { silentLosses, type Expected } from './model.ts';

@@ -1,9 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { crc32 as zlibCrc32 } from 'node:zlib';
-import { seededRandom } from '@grp/sim';
-import { below } from '@grp/core';
+import { seededRandom } from '@grp/sim/internal';
+import { below, crc32 } from '@grp/core/internal';
 import { logConfig } from '../src/index.ts';
-import { crc32 } from '@grp/core/wire';
 import { EntryIndex } from '../src/entry-index.ts';
 import { frameHeaderBytes, isPayloadWhole, readHeader, viewOf, writeFrame } from '../src/frame.ts';
 import { TailCache } from '../src/log.ts';

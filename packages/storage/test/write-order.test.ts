@@ -1,5 +1,5 @@
 // Rules whose violation a random power cut rarely shows, because it must hit one moment, or a second copy hides it.
-import { withResolvers } from '@grp/core/compat';
+import { withResolvers } from '@grp/core/internal';
 import { expect, onTestFinished, test } from 'vitest';
 import { inspectLog, openLog, type Entry, type Log } from '../src/index.ts';
 import { copyOf, memoryDisk } from './memory-disk.ts';

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { is } from '@grp/core/edge';
+import { is } from '@grp/core/internal';
 import { defineRole } from '@grp/host';
 import type { InternalRoleContext } from '@grp/host/internal';
 import type { Swim } from '@grp/swim';
@@ -19,7 +19,7 @@ export type { SwimRoleOptions } from './options.ts';
  */
 export const swim = defineRole<SwimRoleOptions, Swim>({
   ...swimHelp,
-  settings: { config: async () => (await import('@grp/swim/portable')).swimConfig },
+  settings: { config: async () => (await import('@grp/swim/internal')).swimConfig },
   // The values of the tags are validated later, when the member is created.
   options: { tags: is.recordOf(is.anything), create: is.function },
   port: { offset: 0, protectedBy: 'key', answersStatus: true },

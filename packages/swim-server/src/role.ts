@@ -8,7 +8,8 @@
 //
 // The member advertises the ports of the node's other roles in its tag `ports`. This is how those roles find their
 // counterparts on other nodes.
-import { causeText, defined, type GrpError } from '@grp/core';
+import type { GrpError } from '@grp/core';
+import { causeText, defined, callNow, settlesWithin } from '@grp/core/internal';
 import { serve, type Registry, type RoleStop, type RunningRole, type Unready } from '@grp/host';
 import { byLabel, nodeError, type Sample } from '@grp/host/api';
 import {
@@ -20,9 +21,7 @@ import {
   type Peer,
   type InternalRoleContext,
 } from '@grp/host/internal';
-import { createSwim, type Swim, type SwimEvent } from '@grp/swim/portable';
-import { Joiner } from '@grp/swim/internal';
-import { callNow, settlesWithin } from '@grp/core/edge';
+import { createSwim, type Swim, type SwimEvent, Joiner } from '@grp/swim/internal';
 import type { SwimRoleOptions } from './options.ts';
 import { portsTag } from './ports-tag.ts';
 import { noteMemberEvent, tapDatagrams } from './record.ts';

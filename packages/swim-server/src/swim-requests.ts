@@ -2,9 +2,8 @@
 // documents. It also converts swim's events for the node's event stream.
 //
 // The return types of these methods define the API's responses, so changing a field here changes what clients receive.
-import { asDocument } from '@grp/host';
 import { httpError, isoTime, payloadFields, type NodeEventBody } from '@grp/host/api';
-import { isSeed, keyFingerprint, parseKey } from '@grp/host/internal';
+import { asDocument, isSeed, keyFingerprint, parseKey } from '@grp/host/internal';
 import type { KeyReport, Member, QueryOptions, Swim, SwimEvent, Tags } from '@grp/swim';
 
 /** Response of `GET /v1/swim/members`. */

@@ -12,9 +12,7 @@
 // these end in `#shutDown`.
 import {
   BandwidthMeter,
-  causeText,
   drive,
-  Events,
   systemClock,
   systemRandom,
   type Driver,
@@ -23,8 +21,11 @@ import {
   type NodeId,
   type Transport,
   type WaitOptions,
+  type Report,
 } from '@grp/core';
 import {
+  causeText,
+  Events,
   callbackError,
   checkOptions,
   checkValue,
@@ -38,19 +39,15 @@ import {
   Stalls,
   waitChecks,
   within,
-  type Report,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
+import { openDatagram, sealDatagram, type Message, type Wrapping } from '@grp/memberlist-wire';
 import {
   compoundOverheadBytes,
   crcOverheadBytes,
   partOverheadBytes,
   datagramOverheadBytes,
-  openDatagram,
-  sealDatagram,
   typeNameOf,
-  type Message,
-  type Wrapping,
-} from '@grp/memberlist-wire';
+} from '@grp/memberlist-wire/internal';
 import type {
   JoinOptions,
   JoinResult,

@@ -8,14 +8,3 @@ export { swimConfig, swimPresets } from './config.ts';
 export type { ResolvedSeeds, SeedResolver, SwimConfig, SwimOptions, SwimPorts, SwimPreset } from './config.ts';
 export type { JoinResult, KeyReport, Member, MemberStatus, QueryOptions, QueryResult, RttReport, Swim } from './api.ts';
 export type { JoinOptions, OpenedSwim, SwimEvent, SwimHealth, Tags } from './api.ts';
-
-export {
-  /** @deprecated Import it from `@grp/swim/protocol`. */
-  SwimMachine,
-  /** @deprecated Import it from `@grp/swim/protocol`. */
-  type Effect,
-  /** @deprecated Import it from `@grp/swim/protocol`. */
-  type Input,
-  /** @deprecated Import it from `@grp/swim/protocol`. */
-  type MachineOptions,
-} from './protocol.ts';

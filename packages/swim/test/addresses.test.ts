@@ -1,5 +1,6 @@
 import type { Address, Clock, Transport } from '@grp/core';
-import { seededRandom, type Host } from '@grp/sim';
+import type { Host } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { describe, expect, test } from 'vitest';
 import { createSwim, type Swim, type SwimPorts } from '../src/index.ts';
 import { MemberList } from '../src/membership/members.ts';

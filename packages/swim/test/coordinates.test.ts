@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Random } from '@grp/core';
-import type { Coordinate } from '@grp/memberlist-wire';
-import { seededRandom } from '@grp/sim';
+import type { Coordinate } from '@grp/memberlist-wire/internal';
+import { seededRandom } from '@grp/sim/internal';
 import * as fc from 'fast-check';
 import { CoordinateClient } from '../src/detection/coordinates.ts';
 

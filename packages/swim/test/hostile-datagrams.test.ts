@@ -1,4 +1,5 @@
-import { below, chance, pick, type Address, type Random } from '@grp/core';
+import type { Address, Random } from '@grp/core';
+import { below, chance, pick } from '@grp/core/internal';
 import { encodeMessage, sealDatagram } from '@grp/memberlist-wire';
 import { expect, test } from 'vitest';
 import { Cluster, liveThrough } from './support/cluster.ts';

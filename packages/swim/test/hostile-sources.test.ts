@@ -1,6 +1,6 @@
 import { Keyring, type Address } from '@grp/core';
 import { encodeMessage, encodeSerf, sealDatagram, type Message, type SerfMessage } from '@grp/memberlist-wire';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { nodeAead } from '@grp/transport-udp';
 import { describe, expect, test } from 'vitest';
 import { Cluster, port, type ClusterOptions } from './support/cluster.ts';

@@ -1,4 +1,5 @@
-import { below, pick, type Address, type ByteStream, type Random } from '@grp/core';
+import type { Address, ByteStream, Random } from '@grp/core';
+import { below, pick } from '@grp/core/internal';
 import { encodeMessage, encodeStream } from '@grp/memberlist-wire';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';

@@ -1,5 +1,5 @@
-import { below, chance } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import { below, chance } from '@grp/core/internal';
+import { seededRandom } from '@grp/sim/internal';
 import { expect, test } from 'vitest';
 import { SwimMachine } from '../src/protocol.ts';
 import { machineOptions, RandomInputs } from './support/random-inputs.ts';

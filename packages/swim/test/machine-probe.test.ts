@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Address } from '@grp/core';
 import type { Message } from '@grp/memberlist-wire';
-import type { Effect } from '../src/index.ts';
+import type { Effect } from '../src/protocol/effects.ts';
 import { encodeAckPayload } from '../src/detection/ack-payload.ts';
 import { accuse, addressOf, alive, node, ownDigest, Solo, type SoloOptions } from './support/solo.ts';
 

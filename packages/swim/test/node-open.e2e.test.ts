@@ -1,10 +1,10 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { randomBytes } from 'node:crypto';
-import { parseAddress } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { expect, test } from 'vitest';
-import { openSwim } from '../src/nodejs/index.ts';
+import { openSwim } from '../src/nodejs/open.ts';
 
 /** True when nobody holds this address any more. */
 async function isFree(address: string): Promise<boolean> {

@@ -1,4 +1,5 @@
-import { below, chance, sample, type Address } from '@grp/core';
+import type { Address } from '@grp/core';
+import { below, chance, sample } from '@grp/core/internal';
 import type { NodeState } from '@grp/memberlist-wire';
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';

@@ -1,6 +1,7 @@
-import { below, chance, type Address, type Keyring, type Millis, type Random } from '@grp/core';
+import type { Address, Keyring, Millis, Random } from '@grp/core';
+import { below, chance } from '@grp/core/internal';
 import { encodeTags, isMalformed, openDatagram } from '@grp/memberlist-wire';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import type { MemberStatus, Tags } from '../src/api.ts';
 import { swimConfig } from '../src/config.ts';
 import type { Effect, SerfOutput } from '../src/protocol/effects.ts';

@@ -1,5 +1,6 @@
 import type { Address } from '@grp/core';
-import { encodeFilter, encodeSerf, type SerfMessage } from '@grp/memberlist-wire';
+import { encodeSerf, type SerfMessage } from '@grp/memberlist-wire';
+import { encodeFilter } from '@grp/memberlist-wire/internal';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { sendEvent } from '../src/serf/events.ts';

@@ -1,6 +1,6 @@
 import { Keyring, type Address, type Aead } from '@grp/core';
 import { decodeSerf, encodeSerf, isMalformed } from '@grp/memberlist-wire';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { describe, expect, test } from 'vitest';
 import type { KeyReport } from '../src/api.ts';
 import type { KeyAction } from '../src/serf/keys.ts';

@@ -1,5 +1,6 @@
 import type { Address } from '@grp/core';
-import { decodeSerf, encodeFilter, encodeSerf, isMalformed, type SerfMessage } from '@grp/memberlist-wire';
+import { decodeSerf, encodeSerf, isMalformed, type SerfMessage } from '@grp/memberlist-wire';
+import { encodeFilter } from '@grp/memberlist-wire/internal';
 import { describe, expect, test } from 'vitest';
 import { responseBytes } from '../src/serf/limits.ts';
 import { sendEvent } from '../src/serf/events.ts';

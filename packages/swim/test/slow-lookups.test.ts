@@ -1,4 +1,5 @@
-import { sleep, type Address } from '@grp/core';
+import type { Address } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { createSwim, type OpenedSwim, type SeedResolver } from '../src/index.ts';

@@ -3,7 +3,7 @@
 //
 // Tests import the client functions from this file, and run the same file as the server: `echo-raft.ts ID DIR SERVERS`.
 // SERVERS is a JSON object that maps each server's id to its address.
-import { connectRaft, openRaft } from '@grp/raft/node';
+import { connectRaft, openRaft } from '@grp/raft';
 
 const codec = { encode: (value: unknown) => value as Uint8Array, decode: (bytes: Uint8Array) => bytes };
 

@@ -1,7 +1,8 @@
 // A stub of the `Swim` interface, for testing code that uses SWIM membership, such as the HTTP API. It runs no protocol
 // and opens no sockets. A test sets the public fields to choose what the methods return, calls `emit` to raise events,
 // and inspects `calls` afterwards.
-import { Events, type Address, type BandwidthReport, type IterateOptions, type NodeId } from '@grp/core';
+import type { Address, BandwidthReport, IterateOptions, NodeId } from '@grp/core';
+import { Events } from '@grp/core/internal';
 import type { JoinResult, KeyReport, Member, QueryOptions, QueryResult, Swim, SwimEvent, Tags } from '@grp/swim';
 
 /** Returns a member that is alive and has fixed values in its other fields. `change` overrides any of them. */

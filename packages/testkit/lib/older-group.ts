@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { levelMark } from '@grp/storage/node';
+import { levelMark } from '@grp/storage/internal/node';
 
 /**
  * Rewrites the files of a stopped Raft server so that its group appears to have been founded by release 0.3.0 or

@@ -6,21 +6,20 @@
 // - `ManagedServer` runs Raft and manages the server's membership in the group.
 //
 // Only the encodings are simplified: the server's JSON files have no checksum, and messages are not validated.
-import { GrpError, parseRecord, type Clock, type Disk, type Logger, type Random, type Streams } from '@grp/core';
+import { GrpError, type Clock, type Disk, type Logger, type Random, type Streams } from '@grp/core';
+import { parseRecord } from '@grp/core/internal';
 import { RaftNetwork } from '@grp/raft';
+import { encodeJson, type GroupRequest, type FoundingMemory, type FoundingQuestion } from '@grp/raft/internal';
 import {
-  encodeJson,
   finishSwap,
   Founder,
   ManagedServer,
   ServerFolder,
   type FolderFormat,
   type FounderOptions,
-  type GroupRequest,
   type Identity,
   type PromiseFile,
-} from '@grp/raft/internal';
-import type { FoundingMemory, FoundingQuestion } from '@grp/raft/protocol';
+} from '@grp/raft/internal/node';
 import { simulatedSystem, type LevelMarks } from './simulated-system.ts';
 
 type ServerPorts = ConstructorParameters<typeof ManagedServer>[0];

@@ -1,9 +1,9 @@
 // Lets a service, such as dfs, run on a simulated Raft server (see simulated-raft.ts). On a real node, `@grp/host`
 // connects a service to its Raft group. This file reuses that code without needing a whole node.
 import type { Clock } from '@grp/core';
-import { replicatedLog, type HostedGroup } from '@grp/host/raft';
+import { replicatedLog, type HostedGroup } from '@grp/host/internal/raft';
 import type { StateMachine } from '@grp/raft';
-import { continueAlone, type Identity, type ManagedServer, type ServerFolder } from '@grp/raft/internal';
+import { continueAlone, type Identity, type ManagedServer, type ServerFolder } from '@grp/raft/internal/node';
 
 interface ServicePorts {
   /** The replicated log, through which the service uses its Raft group. */

@@ -5,7 +5,7 @@
 // `/a/b/file`. A directory is merely a prefix of such names. So there are no empty directories, links or mounts, and
 // renaming a directory is not atomic, because its files are renamed one by one.
 import { GrpError, type Disk, type Random } from '@grp/core';
-import type { OpenDisk, ServerSystem } from '@grp/raft/internal';
+import type { OpenDisk, ServerSystem } from '@grp/raft/internal/node';
 
 /**
  * The format level of each log on one disk, by the log's name. The level says which features the log's entries use.

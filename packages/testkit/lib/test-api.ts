@@ -7,7 +7,7 @@ import type { Address } from '@grp/core';
 import { hostConfig, serve, type HostConfig, type HostStatus } from '@grp/host';
 import { EventHub } from '@grp/host/api';
 import { createMetrics, FaultSet, Tokens } from '@grp/host/internal';
-import { Departure } from '@grp/host/raft';
+import { Departure } from '@grp/host/internal/raft';
 import { eventRoutes, nodeRoutes, createServer, guardApi, sentToken } from '@grp/http-server/internal';
 import { swimApi } from '@grp/swim-server/api';
 import { swimMetrics, SwimRequests } from '@grp/swim-server/internal';

@@ -21,7 +21,7 @@ export interface TrackerRoleOptions {
 export const tracker = defineRole<TrackerRoleOptions, Tracker>({
   name: 'tracker',
   summary: 'Keeps the channels of messengers',
-  settings: { config: async () => (await import('@grp/tracker/portable')).trackerConfig },
+  settings: { config: async () => (await import('@grp/tracker/internal')).trackerConfig },
   options: {},
   // The port allows at least as many streams as the tracker does by default, so clients meet the tracker's limits
   // first.

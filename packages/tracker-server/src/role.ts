@@ -4,13 +4,14 @@
 //
 // The tracker saves its channels in a journal in the data directory. Without a data directory, a restart loses them.
 import { join } from 'node:path';
-import { defined, parseAddress, type Streams } from '@grp/core';
+import type { Streams } from '@grp/core';
+import { defined, parseAddress } from '@grp/core/internal';
 import { serve, type Registry, type RoleContext, type RunningRole } from '@grp/host';
 import { byLabel, type Sample } from '@grp/host/api';
 import { isLoopback } from '@grp/host/internal';
 import { nodeDisk } from '@grp/storage/node';
-import { createTracker, type Tracker, type TrackerConfig, type TrackerMetrics } from '@grp/tracker/portable';
-import { nodeCrypto, tlsStreams, type RenewableStreams } from '@grp/tracker/node';
+import { createTracker, type Tracker, type TrackerConfig, type TrackerMetrics } from '@grp/tracker/internal';
+import { nodeCrypto, tlsStreams, type RenewableStreams } from '@grp/tracker/internal/node';
 import type { Network } from '@grp/transport-udp';
 import { trackerApi } from './routes.ts';
 import { TrackerRequests } from './tracker-requests.ts';

@@ -1,6 +1,7 @@
-import { defined } from '@grp/core';
-import { asDocument } from '@grp/host';
-import type { Command, CommandName, GroupInfo, ListedMember, ResultOf, Tracker } from '@grp/tracker';
+import { defined } from '@grp/core/internal';
+import { asDocument } from '@grp/host/internal';
+import type { Command, CommandName, GroupInfo, ResultOf, Tracker } from '@grp/tracker';
+import type { ListedMember } from '@grp/tracker/internal';
 
 /** The most pages of a member list that one request reads. */
 const pagesMax = 1_000;

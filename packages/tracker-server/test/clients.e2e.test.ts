@@ -4,7 +4,7 @@ import type { Address, Streams } from '@grp/core';
 import { createHost, type Host, type HostOptions } from '@grp/host';
 import { httpApi } from '@grp/http-server';
 import { createTrackerClient, type TrackerClient } from '@grp/tracker';
-import { nodeCrypto, tlsStreams } from '@grp/tracker/node';
+import { nodeCrypto, tlsStreams } from '@grp/tracker/internal/node';
 import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
 import { testCertificate, testKey } from '@grp/testkit/certificate';

@@ -1,6 +1,7 @@
 // Validates the options and commands that an application passes to a tracker or a client. Commands are checked against
 // the same shapes as on the wire (wire/messages.ts), so an invalid command fails before it is sent.
-import { checkOptions, checkValue, is, openChecks, secret, type Check } from '@grp/core/edge';
+import type { Check } from '@grp/core';
+import { checkOptions, checkValue, is, openChecks, secret } from '@grp/core/internal';
 import { trackerError } from './errors.ts';
 import { isWrong, readShape, type Shape } from './wire/fields.ts';
 import { commandShapes, type Command, type CommandName } from './wire/messages.ts';

@@ -1,9 +1,10 @@
 // Byte-level helpers for the tokens and signatures that the tracker and its clients exchange.
 import type { Random } from '@grp/core';
-import { ByteWriter, fromBase64, utf8 } from '@grp/core/wire';
+import { fromBase64, utf8 } from '@grp/core/internal';
+import { ByteWriter } from '@grp/core/wire';
 import type { TrackerCrypto } from './ports.ts';
 
-export { fromBase64, toBase64 } from '@grp/core/wire';
+export { fromBase64, toBase64 } from '@grp/core/internal';
 
 /** Returns `count` random bytes. For secrets, pass a cryptographically secure source, such as `systemRandom`. */
 export function randomBytes(random: Random, count: number): Uint8Array {

@@ -8,7 +8,8 @@
 // continues with `resume` after a reconnect. Each protocol message is one "line" of JSON. The "journal" is the file in
 // which the tracker stores its state. A "key" is a channel's password in TRACKER_GROUP_KEY, and otherwise a signing key
 // of a member or the tracker.
-import { causeText, defineErrors, exitCodes, GrpError, sanitizeText, type ErrorKind, type LogFields } from '@grp/core';
+import { defineErrors, GrpError, sanitizeText, type ErrorKind, type LogFields } from '@grp/core';
+import { causeText, exitCodes } from '@grp/core/internal';
 
 const table = {
   TRACKER_ADDRESS_FOREIGN: {

@@ -1,7 +1,7 @@
 // Classifies IP addresses: which host an address belongs to for rate limits and bans, and which addresses a client may
 // advertise to other members.
-import { tryParseAddress, type Address } from '@grp/core';
-import { isLoopback } from '@grp/core/edge';
+import type { Address } from '@grp/core';
+import { tryParseAddress, isLoopback } from '@grp/core/internal';
 
 /**
  * Returns the host that limits and bans apply to. For IPv4, this is the IP address. For IPv6, it is the /64 prefix,

@@ -9,7 +9,7 @@ export interface Signer {
   sign(message: Uint8Array): Uint8Array;
 }
 
-/** A synchronous implementation of Ed25519 and SHA-256, such as `nodeCrypto` from `@grp/tracker/node`. */
+/** A synchronous implementation of Ed25519 and SHA-256, such as `nodeCrypto` from `@grp/tracker`. */
 export interface TrackerCrypto {
   /** Derives a key pair from a secret seed of 32 bytes. The same seed always gives the same pair. */
   signer(seed: Uint8Array): Signer;

@@ -1,8 +1,3 @@
-/**
- * For programs whose members continue without a tracker, such as `@grp/messenger`.
- *
- * @module
- */
 // Lets the members of a group remove failed members while the tracker is unreachable.
 //
 // Normally the tracker issues each view, the numbered list of a group's members. Without it, the members of view b run
@@ -23,16 +18,8 @@
 //
 // The machine does no I/O. Its host, such as group-session.ts in the messenger, supplies the views and the suspected
 // members, and carries the messages. See also "Views without the tracker" in PROTOCOL.md.
-import {
-  Deadlines,
-  fraction,
-  parseRecord,
-  type Machine,
-  type Millis,
-  type NodeId,
-  type Random,
-  type Wake,
-} from '@grp/core';
+import { Deadlines, type Machine, type Millis, type NodeId, type Random, type Wake } from '@grp/core';
+import { fraction, parseRecord, utf8 } from '@grp/core/internal';
 import type { Signer, TrackerCrypto } from './ports.ts';
 import { isSigned } from './encoding.ts';
 import {
@@ -44,16 +31,10 @@ import {
   type SuccessionStatement,
   type SuccessionView,
 } from './succession.ts';
-import { utf8 } from '@grp/core/wire';
 import { isWrong, listOf, nested, optional, pair, readShape, whole, type Shape, type ValueOf } from './wire/fields.ts';
 import { commandShapes, idField, signatureField } from './wire/messages.ts';
 
 // Other parts of this package that such programs need.
-export { relayBytesMax } from './client/client.ts';
-export { fromBase64, randomBytes } from './encoding.ts';
-export { LatencyHistogram, type LatencyBuckets } from './histogram.ts';
-export { checkName, foldName, type Name, type NameProblem } from './names.ts';
-export type { Succession, SuccessionStatement, SuccessionView } from './succession.ts';
 
 /** An input of `AgreementMachine`. */
 export type AgreementInput =

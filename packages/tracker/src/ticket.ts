@@ -3,9 +3,7 @@
 // The tracker gives each member a short-lived, signed ticket for each of its groups (server/views.ts). The member shows
 // the ticket to its peers, which verify it with the tracker's public key and need not contact the tracker. A ticket
 // cannot be revoked, so the verifier also compares it with its own view, the numbered list of the group's members.
-import { isRecord, parseRecord } from '@grp/core';
-import { checkOptions, is, required, type OptionChecks } from '@grp/core/edge';
-import { utf8 } from '@grp/core/wire';
+import { isRecord, parseRecord, checkOptions, is, required, type OptionChecks, utf8 } from '@grp/core/internal';
 import { cryptoCheck } from './checks.ts';
 import { fromBase64, statement, toBase64 } from './encoding.ts';
 import type { Signer, TrackerCrypto } from './ports.ts';

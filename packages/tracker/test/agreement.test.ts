@@ -1,5 +1,6 @@
-import { chance, fraction, pick, sample, type NodeId, type Random } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import type { NodeId, Random } from '@grp/core';
+import { chance, fraction, pick, sample } from '@grp/core/internal';
+import { seededRandom } from '@grp/sim/internal';
 import { describe, expect, test } from 'vitest';
 import {
   AgreementMachine,
@@ -8,7 +9,7 @@ import {
   type AgreementEffect,
   type AgreementInput,
   type AgreementMessage,
-} from '../src/index.ts';
+} from '../src/protocol.ts';
 import { toBase64 } from '../src/encoding.ts';
 import { checkSuccession, signSuccession, type Succession, type SuccessionView } from '../src/succession.ts';
 import { crypto, signerOf } from './support/world.ts';

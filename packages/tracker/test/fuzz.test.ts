@@ -1,5 +1,6 @@
-import { fraction, pick, type Address, type Random } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import type { Address, Random } from '@grp/core';
+import { fraction, pick } from '@grp/core/internal';
+import { seededRandom } from '@grp/sim/internal';
 import { expect, test } from 'vitest';
 import { trackerClientConfig, trackerConfig } from '../src/index.ts';
 import { ClientMachine } from '../src/client/machine.ts';

@@ -1,6 +1,6 @@
 // Names that are none, and names that look the same.
 import { describe, expect, test } from 'vitest';
-import { checkName, foldName } from '../src/index.ts';
+import { checkName, foldName } from '../src/names.ts';
 
 describe('names', () => {
   test.each([

@@ -9,7 +9,7 @@ import {
   openTrackerClient,
   type OpenTrackerClientOptions,
   type OpenTrackerOptions,
-} from '../src/nodejs/index.ts';
+} from '../src/nodejs/open.ts';
 
 async function serve(options: Partial<OpenTrackerOptions> = {}) {
   const tracker = await openTracker({ bind: '127.0.0.1:0', ...options });

@@ -1,4 +1,4 @@
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { expect, test } from 'vitest';
 import { heldLinesMax } from '../src/client/lease.ts';
 import { ClientMachine, type ClientInput, type TrackerClientOptions } from '../src/client/machine.ts';

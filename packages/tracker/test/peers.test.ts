@@ -1,14 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '@grp/core';
-import {
-  AgreementMachine,
-  LatencyHistogram,
-  relayBytesMax,
-  verifyTicket,
-  type GroupReport,
-  type Succession,
-} from '../src/index.ts';
-import { signSuccession } from '../src/succession.ts';
+import { relayBytesMax } from '../src/client/client.ts';
+import { LatencyHistogram } from '../src/histogram.ts';
+import { verifyTicket, type GroupReport } from '../src/index.ts';
+import { AgreementMachine } from '../src/protocol.ts';
+import { type Succession, signSuccession } from '../src/succession.ts';
 import { openTicket, signTicket } from '../src/ticket.ts';
 import { teaParty } from './support/attacker.ts';
 import { crypto, nicks, signerOf, story, type Chatter, type TrackerWorld } from './support/world.ts';

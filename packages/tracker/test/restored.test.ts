@@ -1,7 +1,7 @@
 // A tracker that starts from the records of another one continues as that one.
-import { pick, type Address, type Random } from '@grp/core';
-import { utf8 } from '@grp/core/wire';
-import { seededRandom } from '@grp/sim';
+import type { Address, Random } from '@grp/core';
+import { pick, utf8 } from '@grp/core/internal';
+import { seededRandom } from '@grp/sim/internal';
 import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { fromBase64, statement, toBase64 } from '../src/encoding.ts';

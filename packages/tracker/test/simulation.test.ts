@@ -1,5 +1,6 @@
 // A tracker and its clients in bad weather: everything that a view promises, from seeds.
-import { chance, pick, type Address } from '@grp/core';
+import type { Address } from '@grp/core';
+import { chance, pick } from '@grp/core/internal';
 import { assertSeeds, chaos, createWorld, runSeeds, type Host, type SeedOutcome, type World } from '@grp/sim';
 import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';

@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises';
-import { streamsConformance } from '@grp/sim';
+import { streamsConformance } from '@grp/sim/conformance';
 import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
-import { tlsStreams } from '../src/nodejs/index.ts';
+import { tlsStreams } from '../src/nodejs/tls-streams.ts';
 
 const cert = await readFile(new URL('fixtures/cert.pem', import.meta.url), 'utf8');
 const key = await readFile(new URL('fixtures/key.pem', import.meta.url), 'utf8');

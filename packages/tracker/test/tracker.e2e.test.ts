@@ -8,7 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { parseAddress, type Address, type Streams } from '@grp/core';
+import type { Address, Streams } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { msUntil, until } from '@grp/testkit/until';
 import { openNetwork, type Network } from '@grp/transport-udp';
@@ -21,7 +22,8 @@ import {
   type TrackerClient,
   type TrackerClientOptions,
 } from '../src/index.ts';
-import { nodeCrypto, tlsStreams, type TlsStreamsOptions } from '../src/nodejs/index.ts';
+import { nodeCrypto } from '../src/nodejs/crypto.ts';
+import { tlsStreams, type TlsStreamsOptions } from '../src/nodejs/tls-streams.ts';
 
 const crypto = nodeCrypto();
 const flags = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
@@ -172,7 +174,7 @@ test.runIf(isLong)(
 const trackerProgram = `
 import { openNetwork } from '@grp/transport-udp';
 import { createTracker } from '@grp/tracker';
-import { nodeCrypto } from '@grp/tracker/node';
+import { nodeCrypto } from '@grp/tracker';
 import { FileDisk } from './test/support/file-disk.ts';
 const [folder, bind] = process.argv.slice(1);
 const network = await openNetwork({ bind });

@@ -1,5 +1,5 @@
 import { createCipheriv, createDecipheriv, createSecretKey, type CipherGCMTypes, type KeyObject } from 'node:crypto';
-import { equalBytes } from '@grp/core/wire';
+import { equalBytes } from '@grp/core/internal';
 import { invariant, type Aead } from '@grp/core';
 
 interface CachedKey {

@@ -13,8 +13,8 @@
 // new socket can receive datagrams from any peer. Every socket therefore passes on all that it receives.
 /** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
 import type { RemoteInfo, Socket } from 'node:dgram';
-import type { Address, BandwidthMeter, Cancel, Clock, Logger, Millis, Transport } from '@grp/core';
-import { checkValue, is, warn, type Report } from '@grp/core/edge';
+import type { Address, BandwidthMeter, Cancel, Clock, Logger, Millis, Transport, Report } from '@grp/core';
+import { checkValue, is, warn } from '@grp/core/internal';
 import { guardedListener } from './edge.ts';
 import { Endpoints, type Endpoint, type Family, type Origins } from './endpoints.ts';
 import { systemCode } from './errors.ts';

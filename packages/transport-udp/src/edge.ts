@@ -5,8 +5,9 @@
 // All three kinds of streams (TCP, encrypted and fault-injecting) use these helpers. So do the "openers" of other
 // packages: functions such as `openSwim` and `openLinks`, which open a network and accept its options next to their
 // own.
-import { InvariantError, Keyring, systemRandom, type StreamHandlers, type Streams } from '@grp/core';
+import { Keyring, systemRandom, type StreamHandlers, type Streams, type Check, type Report } from '@grp/core';
 import {
+  InvariantError,
   callNow,
   checkOptions,
   checkValue,
@@ -18,10 +19,8 @@ import {
   openChecks,
   required,
   secret,
-  type Check,
   type OptionChecks,
-  type Report,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { nodeAead } from './aead.ts';
 import { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';
 

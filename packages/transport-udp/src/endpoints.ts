@@ -2,7 +2,8 @@
 // does this for destinations. `Origins` does it for the senders of incoming traffic, and also applies the allow-list
 // (the option `allow`). Both can run for every datagram, so they cache their results.
 import { isIP, SocketAddress, BlockList } from 'node:net';
-import { formatAddress, tryParseAddress, type Address } from '@grp/core';
+import { formatAddress, type Address } from '@grp/core';
+import { tryParseAddress } from '@grp/core/internal';
 import { networkError } from './errors.ts';
 
 /** Which Internet protocol an address belongs to. */

@@ -9,16 +9,12 @@
 // Except for `lossIncoming` and blocks, faults apply only to outgoing traffic. In this file, "inner" refers to the real
 // transport or stream that is being wrapped, and a stream's "owner" is the code that dialled or accepted it.
 import {
-  chance,
   defineConfig,
   formatAddress,
-  fraction,
-  parseAddress,
   type GrpError,
   fractional,
   systemClock,
   systemRandom,
-  tryParseAddress,
   type Address,
   type BandwidthMeter,
   type ByteStream,
@@ -31,8 +27,18 @@ import {
   type StreamHandlers,
   type Streams,
   type Transport,
+  type Report,
 } from '@grp/core';
-import { checkOptions, checkValue, is, warn, type Report } from '@grp/core/edge';
+import {
+  chance,
+  fraction,
+  parseAddress,
+  tryParseAddress,
+  checkOptions,
+  checkValue,
+  is,
+  warn,
+} from '@grp/core/internal';
 import { checkSend, type RefusingTransport } from './datagrams.ts';
 import { acceptedBy, checkDial, clockCheck, guardedListener, streamReports, writtenBytes } from './edge.ts';
 import { canonicalHost } from './endpoints.ts';

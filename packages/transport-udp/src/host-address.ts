@@ -10,7 +10,7 @@ import { readFile } from 'node:fs/promises';
 import { BlockList, isIP } from 'node:net';
 /** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
-import { isLoopback } from '@grp/core/edge';
+import { isLoopback } from '@grp/core/internal';
 import { canonicalHost, type Family } from './endpoints.ts';
 
 /** The queries about this host's interfaces and routes. Tests replace them. */

@@ -22,4 +22,3 @@ export { networkConfig, type NetworkOptions, type NetworkSettings } from './opti
 export { sealStreams, type SealStreamsOptions } from './sealed/port.ts';
 export { resolveSeeds } from './seeds.ts';
 export type { ResolveSeedsOptions, SeedFailure, SeedResolver, SeedsResult, SrvRecord } from './seeds.ts';
-export { dialStreams } from './streams.ts';

@@ -1,5 +1,5 @@
 // For other packages of grp. These names can change in any release.
-export { isLoopback } from '@grp/core/edge';
+export { isLoopback } from '@grp/core/internal';
 export { allowList, Endpoints, isWildcard } from './endpoints.ts';
 export {
   chooseHostAddress,
@@ -17,3 +17,4 @@ export { networkError } from './errors.ts';
 export type { SessionEvents } from './sealed/session.ts';
 export { SealedStream, type SealingPort } from './sealed/stream.ts';
 export { runtimeWithoutTls, TlsSession } from './sealed/tls.ts';
+export { dialStreams } from './streams.ts';

@@ -3,16 +3,18 @@
 // (datagrams.ts) and as `Streams` (streams.ts).
 //
 // Encryption of streams (sealed/port.ts) and fault injection (faults.ts) are separate layers that wrap the result.
+import { BandwidthMeter, formatAddress, systemClock, type Address, type Closable, type Streams } from '@grp/core';
 import {
-  BandwidthMeter,
-  formatAddress,
   parseAddress,
-  systemClock,
-  type Address,
-  type Closable,
-  type Streams,
-} from '@grp/core';
-import { checkOptions, checkValue, Ending, guardedLogger, is, isLoopback, opening, reporterOf } from '@grp/core/edge';
+  checkOptions,
+  checkValue,
+  Ending,
+  guardedLogger,
+  is,
+  isLoopback,
+  opening,
+  reporterOf,
+} from '@grp/core/internal';
 import { checkOpenOptions } from './edge.ts';
 import { allowList, Origins, canonicalHost, isWildcard, type Endpoint, type Family } from './endpoints.ts';
 import { chooseHostAddress, hostAddresses, type HostFacts } from './host-address.ts';

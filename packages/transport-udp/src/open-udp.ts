@@ -5,10 +5,8 @@
 // injector is always present, so that faults can be switched on at run time.
 import { isIP } from 'node:net';
 import {
-  Events,
   formatAddress,
   jsonCodec,
-  parseAddress,
   systemClock,
   type Address,
   type BandwidthMeter,
@@ -18,6 +16,8 @@ import {
   type WaitOptions,
 } from '@grp/core';
 import {
+  Events,
+  parseAddress,
   callbackError,
   callNow,
   checkOptions,
@@ -31,8 +31,8 @@ import {
   waitChecks,
   warnThrough,
   within,
-} from '@grp/core/edge';
-import { utf8 } from '@grp/core/wire';
+  utf8,
+} from '@grp/core/internal';
 import { checkOpenOptions, keyringOf, keysCheck } from './edge.ts';
 import { canonicalHost, type Family } from './endpoints.ts';
 import { networkError } from './errors.ts';

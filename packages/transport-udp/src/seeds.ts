@@ -5,8 +5,8 @@
 // causing an error, because the caller can usually join through the remaining seeds.
 import { resolveSrv } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import { defineErrors, formatAddress, sleep, systemClock, tryParseAddress, type Address, type Clock } from '@grp/core';
-import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
+import { defineErrors, formatAddress, systemClock, type Address, type Clock } from '@grp/core';
+import { sleep, tryParseAddress, checkOptions, checkValue, is, type OptionChecks } from '@grp/core/internal';
 import { clockCheck } from './edge.ts';
 import { canonicalHost, type Family } from './endpoints.ts';
 import { systemCode } from './errors.ts';

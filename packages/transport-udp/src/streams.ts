@@ -12,7 +12,6 @@ import {
   BandwidthMeter,
   formatAddress,
   systemClock,
-  tryParseAddress,
   type Address,
   type ByteStream,
   type Cancel,
@@ -21,8 +20,10 @@ import {
   type StreamEnd,
   type StreamHandlers,
   type Streams,
+  type Report,
 } from '@grp/core';
 import {
+  tryParseAddress,
   callbackError,
   checkOptions,
   checkValue,
@@ -31,8 +32,7 @@ import {
   is,
   openChecks,
   reporterOf,
-  type Report,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { acceptedBy, checkDial, clockCheck, guardedHandlers, meterCheck, streamReports, writtenBytes } from './edge.ts';
 import { allowList, Endpoints, Origins, type Endpoint, type Family } from './endpoints.ts';
 import { systemCode } from './errors.ts';

@@ -1,5 +1,6 @@
 // Run by network.e2e.test.ts: opens streams, one of them full and to a stopped process, closes, and must then end.
-import { formatAddress, parseAddress } from '@grp/core';
+import { formatAddress } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import { until } from '@grp/testkit/until';
 import { openNetwork } from '@grp/transport-udp';
 import { silentPeer } from '@grp/testkit/silent-peer';

@@ -1,5 +1,5 @@
 // The shared suites of both ports, over real sockets on loopback, bare, encrypted and behind the fault injector.
-import { streamsConformance, transportConformance } from '@grp/sim';
+import { streamsConformance, transportConformance } from '@grp/sim/conformance';
 import { systemClock, systemRandom } from '@grp/core';
 import {
   injectFaults,

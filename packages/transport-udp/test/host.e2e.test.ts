@@ -1,6 +1,6 @@
 // The host's clock, chance and silence, judged by the shared suites. They live in core, which may not import the
 // suites' package; this package brings them to real networks.
-import { clockConformance, loggerConformance, randomConformance } from '@grp/sim';
+import { clockConformance, loggerConformance, randomConformance } from '@grp/sim/conformance';
 import { silentLogger, systemClock, systemRandom } from '@grp/core';
 import { test } from 'vitest';
 

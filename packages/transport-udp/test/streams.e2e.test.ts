@@ -1,7 +1,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
-import { parseAddress, systemClock, type ByteStream } from '@grp/core';
+import { systemClock, type ByteStream } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { busyMs } from '@grp/testkit/long';
 import { until } from '@grp/testkit/until';

@@ -4,7 +4,8 @@
 // Routes call `as` to get a client that acts for a user, and `check` to find out whose session a token belongs to.
 import { isIP } from 'node:net';
 import { ChatClient, type ChatClientOptions } from '@grp/chat';
-import { silentLogger, tryParseAddress, type Clock } from '@grp/core';
+import { silentLogger, type Clock } from '@grp/core';
+import { tryParseAddress } from '@grp/core/internal';
 import { httpError } from '@grp/host/api';
 import type { PageSession } from './session.ts';
 

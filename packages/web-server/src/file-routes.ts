@@ -16,7 +16,8 @@
 // 2. `preHandler` checks access to the room and to the file. For an upload, it arranges a second check at the end.
 // 3. `preSerialization` removes from a listing whatever the user must not see.
 // 4. `onSend` sets the content type of pictures, so that the page can show them in messages.
-import { chatError, type ChatClient } from '@grp/chat';
+import type { ChatClient } from '@grp/chat';
+import { chatError } from '@grp/chat/internal';
 import type { Clock } from '@grp/core';
 import type { ListDocument } from '@grp/dfs-server/api';
 import { fileIn, type DfsClient } from '@grp/dfs-server/internal';

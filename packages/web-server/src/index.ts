@@ -5,8 +5,7 @@
  *
  * @module
  */
-import { tryParseAddress } from '@grp/core';
-import { is, required } from '@grp/core/edge';
+import { tryParseAddress, is, required } from '@grp/core/internal';
 import { defineRole } from '@grp/host';
 import { invalidOption, nodeError } from '@grp/host/api';
 import { isLoopback, type InternalRoleContext } from '@grp/host/internal';

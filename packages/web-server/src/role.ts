@@ -11,7 +11,8 @@
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { ChatClientOptions, LocalChat } from '@grp/chat';
-import { formatAddress, GrpError, parseAddress, tryParseAddress, type Logger } from '@grp/core';
+import { formatAddress, GrpError, type Logger } from '@grp/core';
+import { parseAddress, tryParseAddress } from '@grp/core/internal';
 import type { ClientListener, Membership, RunningRole } from '@grp/host';
 import { httpError, portOfRole } from '@grp/host/api';
 import {

@@ -1,5 +1,5 @@
 import type { ChatClient } from '@grp/chat';
-import { defined } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import { checkQuery, goneSignal, headerOf, parseWhole, type Query } from '@grp/host/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { changeOptions, type ChatAccess } from './chat-access.ts';

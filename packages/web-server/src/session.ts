@@ -1,7 +1,7 @@
 // The session cookie of the web page. These functions only read and write it. Whether its token is valid is for the
 // chat to decide (see chat-access.ts).
 import { createHash } from 'node:crypto';
-import { chatError } from '@grp/chat';
+import { chatError } from '@grp/chat/internal';
 import { headerOf } from '@grp/host/internal';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 

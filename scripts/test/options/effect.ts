@@ -4,7 +4,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { expect, vi } from 'vitest';
 import { recordingLogger } from '@grp/testkit/recording-logger';
-import { parseAddress, systemClock, systemRandom } from '../../../packages/core/src/index.ts';
+import { parseAddress } from '../../../packages/core/src/address.ts';
+import { systemClock, systemRandom } from '../../../packages/core/src/index.ts';
 import { nothing, type Scene } from '../sweep/subject.ts';
 import { arrivalsAt, ignored, unusualValues, type Table, type Values } from './settings.ts';
 

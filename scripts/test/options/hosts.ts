@@ -16,7 +16,7 @@ import { gms } from '../../../packages/gms-server/src/index.ts';
 import { createHost, defineRole, type Host, type RoleContext } from '../../../packages/host/src/index.ts';
 import { httpApi } from '../../../packages/http-server/src/index.ts';
 import { kv } from '../../../packages/kv-server/src/index.ts';
-import { keyFingerprint } from '../../../packages/node/src/index.ts';
+import { keyFingerprint } from '../../../packages/host/src/options/secrets.ts';
 import { raftMap } from '../../../packages/raft-server/src/index.ts';
 import { raftConfig, raftPresets } from '../../../packages/raft/src/index.ts';
 import { swim } from '../../../packages/swim-server/src/index.ts';

@@ -3,12 +3,12 @@ import { expect, onTestFinished, vi } from 'vitest';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { BandwidthMeter, jsonCodec, Keyring, systemClock } from '../../../packages/core/src/index.ts';
 import { gmsConfig, heartbeatConfig } from '../../../packages/gms/src/index.ts';
-import { openGroup } from '../../../packages/gms/src/nodejs/index.ts';
+import { openGroup } from '../../../packages/gms/src/nodejs/open.ts';
 import { linkConfig, type OpenedLinks } from '../../../packages/link/src/index.ts';
 import { orderingConfig } from '../../../packages/ordering/src/index.ts';
-import { openOrdering } from '../../../packages/ordering/src/nodejs/index.ts';
+import { openOrdering } from '../../../packages/ordering/src/nodejs/open.ts';
 import { swimConfig, swimPresets } from '../../../packages/swim/src/index.ts';
-import { openSwim } from '../../../packages/swim/src/nodejs/index.ts';
+import { openSwim } from '../../../packages/swim/src/nodejs/open.ts';
 import {
   faultConfig,
   networkConfig,

@@ -13,11 +13,11 @@ import { freePorts } from '@grp/testkit/free-ports';
 import { keptBytes } from '@grp/testkit/garbage';
 import { ChatClient } from '../../../packages/chat/src/index.ts';
 import { DfsClient } from '../../../packages/dfs/src/nodejs/index.ts';
-import { openGroup } from '../../../packages/gms/src/nodejs/index.ts';
+import { openGroup } from '../../../packages/gms/src/nodejs/open.ts';
 import { connectKv } from '../../../packages/kv/src/index.ts';
 import { createNode } from '../../../packages/node/src/index.ts';
-import { openOrdering, type OpenOrderingOptions } from '../../../packages/ordering/src/nodejs/index.ts';
-import { openRaft } from '../../../packages/raft/src/nodejs/index.ts';
+import { openOrdering, type OpenOrderingOptions } from '../../../packages/ordering/src/nodejs/open.ts';
+import { openRaft } from '../../../packages/raft/src/nodejs/open-raft.ts';
 
 /** The place of a process among the three. */
 interface Member {

@@ -1,20 +1,17 @@
 // Three simulated servers of the key-value store, with the real Raft, forwarding, service and client. Only the HTTP
 // connections are a model: a request can wait at a paused server or arrive late, and its response can get lost.
-import { below, chance, pick, silentLogger, sleep, type Millis } from '../../../packages/core/src/index.ts';
+import { sleep } from '../../../packages/core/src/deadlines.ts';
+import { silentLogger, type Millis } from '../../../packages/core/src/index.ts';
+import { below, chance, pick } from '../../../packages/core/src/random.ts';
 import { KvLog } from '../../../packages/kv-server/src/kv-log.ts';
-import {
-  answerKvRequest,
-  connectKv,
-  Kv,
-  KvMachine,
-  KvService,
-  type KvConfig,
-  type KvTransport,
-} from '../../../packages/kv/src/index.ts';
+import { answerKvRequest } from '../../../packages/kv/src/http/documents.ts';
+import { connectKv, Kv, type KvConfig, type KvTransport } from '../../../packages/kv/src/index.ts';
+import { KvMachine } from '../../../packages/kv/src/kv-machine.ts';
+import { KvService } from '../../../packages/kv/src/service.ts';
 import type { Raft } from '../../../packages/raft/src/index.ts';
 import { createManagedRaft } from '../../../packages/raft/src/server/node.ts';
 import { RaftNetwork } from '../../../packages/raft/src/network/network.ts';
-import { Budget } from '../../../packages/raft/src/protocol.ts';
+import { Budget } from '../../../packages/raft/src/managed/budget.ts';
 import { createWorld, type Host, type World } from '../../../packages/sim/src/index.ts';
 import { openLog } from '../../../packages/storage/src/index.ts';
 

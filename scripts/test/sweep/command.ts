@@ -6,7 +6,8 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import * as cli from '../../../packages/cli/src/index.ts';
-import { httpTransport, type KvTransport } from '../../../packages/kv/src/index.ts';
+import { httpTransport } from '../../../packages/kv/src/http/transport.ts';
+import type { KvTransport } from '../../../packages/kv/src/index.ts';
 import { drained } from './groups.ts';
 import { bytes, opaque, subject, type Args, type Scene, type Subject } from './subject.ts';
 

@@ -3,18 +3,15 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { systemClock } from '../../../packages/core/src/index.ts';
-import { openBlobStore, scrub, type BlobStore } from '../../../packages/dfs/src/nodejs/index.ts';
+import { openBlobStore, type BlobStore } from '../../../packages/dfs/src/nodejs/index.ts';
+import { scrub } from '../../../packages/dfs/src/nodejs/store/scrub.ts';
 import { store as storeBlob } from '../../../packages/dfs/test/nodejs/store-support.ts';
 import { inspectLog, openLog, type Log } from '../../../packages/storage/src/index.ts';
-import {
-  copyIfAbsent,
-  levelMark,
-  lockFolder,
-  makeFolder,
-  nodeDisk,
-  renameFile,
-  syncFolder,
-} from '../../../packages/storage/src/nodejs/index.ts';
+import { copyIfAbsent, renameFile } from '../../../packages/storage/src/nodejs/file-names.ts';
+import { lockFolder } from '../../../packages/storage/src/nodejs/folder-lock.ts';
+import { nodeDisk } from '../../../packages/storage/src/nodejs/index.ts';
+import { levelMark } from '../../../packages/storage/src/nodejs/level-mark.ts';
+import { makeFolder, syncFolder } from '../../../packages/storage/src/nodejs/open-files.ts';
 import {
   bytes,
   each,

@@ -6,14 +6,14 @@ import {
   valueState,
   type StateTransfer,
 } from '../../../packages/gms/src/index.ts';
-import { openGroup } from '../../../packages/gms/src/nodejs/index.ts';
+import { openGroup } from '../../../packages/gms/src/nodejs/open.ts';
 import { gmsAdapter } from '../../../packages/gms/src/nodejs/socket.io/index.ts';
 import { createLinks } from '../../../packages/link/src/index.ts';
 import { openLinks } from '../../../packages/link/src/nodejs/index.ts';
 import { createOrdering } from '../../../packages/ordering/src/index.ts';
-import { openOrdering } from '../../../packages/ordering/src/nodejs/index.ts';
+import { openOrdering } from '../../../packages/ordering/src/nodejs/open.ts';
 import { createSwim } from '../../../packages/swim/src/index.ts';
-import { openSwim } from '../../../packages/swim/src/nodejs/index.ts';
+import { openSwim } from '../../../packages/swim/src/nodejs/open.ts';
 import * as udp from '../../../packages/transport-udp/src/index.ts';
 import {
   bind,

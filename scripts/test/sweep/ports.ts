@@ -2,7 +2,8 @@
 import { testCertificate as cert, testKey as key } from '@grp/testkit/certificate';
 import type { ByteStream, Streams, Transport } from '../../../packages/core/src/index.ts';
 import { sealTransport } from '../../../packages/link/src/index.ts';
-import { followName, tlsStreams } from '../../../packages/tracker/src/nodejs/index.ts';
+import { followName } from '../../../packages/tracker/src/nodejs/open.ts';
+import { tlsStreams } from '../../../packages/tracker/src/nodejs/tls-streams.ts';
 import * as udp from '../../../packages/transport-udp/src/index.ts';
 import { keyring, network } from './groups.ts';
 import { bind, bytes, nothing, opaque, part, subject, without, type Scene, type Subject } from './subject.ts';

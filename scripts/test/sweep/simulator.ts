@@ -1,6 +1,8 @@
 // Valid calls of core, the simulator and the lab.
 import * as core from '../../../packages/core/src/index.ts';
-import { labScenarios, measureLevel, runLevel, runLevelSync } from '../../../packages/lab/src/index.ts';
+import { runLevel } from '../../../packages/lab/src/gms/levels/index.ts';
+import { measureLevel, runLevelSync } from '../../../packages/lab/src/index.ts';
+import { labScenarios } from '../../../packages/lab/src/scenarios.ts';
 import * as sim from '../../../packages/sim/src/index.ts';
 import { nodeAead } from '../../../packages/transport-udp/src/index.ts';
 import { bytes, each, fresh, nothing, opaque, plain, subject, without, type Subject } from './subject.ts';

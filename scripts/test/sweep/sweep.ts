@@ -1,7 +1,8 @@
 // Derives wrong calls from a valid one, and returns a sentence for each that grp handles badly.
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
-import { GrpError, systemErrorCode } from '../../../packages/core/src/index.ts';
+import { GrpError } from '../../../packages/core/src/index.ts';
+import { systemErrorCode } from '../../../packages/core/src/values.ts';
 import {
   begun,
   eventually,

@@ -1,10 +1,15 @@
 // Keeps a client's list of servers up to date. Every server can report the current addresses of all servers, so the
 // client asks for them regularly, even while it is idle. It can thus follow the chat when all addresses change over
 // time.
-import { FailoverServers, isSetback, type Clock, type Random, type Setback } from '@grp/core';
-import { sharedAbortController } from '@grp/core/compat';
-import { detached } from '@grp/core/edge';
-import { isBareHost } from '@grp/core/internal';
+import type { Clock, Random } from '@grp/core';
+import {
+  FailoverServers,
+  isSetback,
+  type Setback,
+  sharedAbortController,
+  detached,
+  isBareHost,
+} from '@grp/core/internal';
 import type { ResponseOf } from '../messages.ts';
 import type { Ways } from './local.ts';
 

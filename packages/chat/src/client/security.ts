@@ -1,7 +1,7 @@
 // Turns the client's option `tls` into the gRPC credentials for each server.
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
-import { tryParseAddress } from '@grp/core';
+import { tryParseAddress } from '@grp/core/internal';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { Security } from './channels.ts';
 

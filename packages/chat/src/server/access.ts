@@ -8,7 +8,8 @@
 //
 // Hashes in this file are strings with one character per byte, as `keyOf` returns them. Sessions and invitations are
 // looked up at time 0, which also finds expired ones, because the state checks expiry itself.
-import { GrpError, isGranted } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { isGranted } from '@grp/core/internal';
 import { chatError, specialErrors } from '../errors.ts';
 import { ByteRange, keyOf } from '../fields.ts';
 import type { Change, Command } from '../log-messages.ts';

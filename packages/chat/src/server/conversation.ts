@@ -13,9 +13,8 @@
 // Two paths write messages. `#onNewMessage` handles one room when it gets a message. `#pump` goes through all followed
 // rooms: after a `follow`, after backpressure, when a snapshot has replaced the replica, and periodically to check that
 // the client still has access.
-import { GrpError, isGranted, type Cancel } from '@grp/core';
-import { mayRetry } from '@grp/core/edge';
-import { encodeShape } from '@grp/core/wire';
+import { GrpError, type Cancel } from '@grp/core';
+import { isGranted, mayRetry, encodeShape } from '@grp/core/internal';
 import type { ChatMachine } from '../chat-machine.ts';
 import { chatError, specialErrors } from '../errors.ts';
 import { ByteRange, utf8 } from '../fields.ts';

@@ -15,8 +15,7 @@
 //
 // There must be no `await` between the final check and the proposal, or another command could slip in between.
 import type { GrpError } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
-import { encodeShape } from '@grp/core/wire';
+import { checkValue, is, encodeShape } from '@grp/core/internal';
 import { Command, decodeCommand } from '../log-messages.ts';
 import type { ReplicatedLog } from '../ports.ts';
 import type { ChatView } from '../view.ts';

@@ -1,7 +1,7 @@
 // Translates between the names of rooms in the state and their "labels", the names that one account sees. The two
 // differ only for a conversation between two accounts. The state names it after their indexes, such as `@3:17`, while
 // each side knows it by the other's name, such as `@bob`.
-import { isGranted } from '@grp/core';
+import { isGranted } from '@grp/core/internal';
 import { grantsIn, type Account, type Room } from '../model.ts';
 import { formerName } from '../deleted-accounts.ts';
 import { foldName, sidesOf } from '../names.ts';

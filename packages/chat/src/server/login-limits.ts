@@ -1,7 +1,7 @@
 // Rate limits that slow down password guessing. `LoginLimits` counts wrong passwords by name and by client address. It
 // is built on `AttemptWindows`, a fixed-window counter that server.ts also uses to limit registrations. The counts are
 // kept in memory, and are not shared between servers.
-import { checkOptions, is, required } from '@grp/core/edge';
+import { checkOptions, is, required } from '@grp/core/internal';
 import { chatError } from '../errors.ts';
 import { isIP } from 'node:net';
 

@@ -17,7 +17,7 @@
 // - A private room is "abandoned" if it has neither members nor unexpired invitations. `upkeep` deletes such rooms.
 // - A room's "incarnation" is a string that distinguishes it from earlier and later rooms with the same name.
 // - A "deleted" message has lost its text, but keeps its sequence number. A "forgotten" message is gone completely.
-import { isGranted } from '@grp/core';
+import { isGranted } from '@grp/core/internal';
 import { randomBytes } from 'node:crypto';
 import { isDeleted } from '../deleted-accounts.ts';
 import { nameProblem, parseRoom } from '../names.ts';

@@ -7,7 +7,7 @@
 // `argon2` is read from the default export, because a named import would fail to load before Node.js 24.7.
 import crypto, { randomBytes, timingSafeEqual } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import { checkOptions, is } from '@grp/core/edge';
+import { checkOptions, is } from '@grp/core/internal';
 import { argon2id } from 'hash-wasm';
 import { chatError } from '../errors.ts';
 import type { PasswordHasher } from '../ports.ts';

@@ -7,7 +7,7 @@
 //
 // The file also has the helpers for session tokens, of which the log and the state only ever contain the hashes.
 import { GrpError } from '@grp/core';
-import { encodeShape } from '@grp/core/wire';
+import { encodeShape } from '@grp/core/internal';
 import { createHash, randomBytes } from 'node:crypto';
 import type { ServerConfig } from '../config.ts';
 import { chatError, outcomeCodes, specialErrors, specialHint } from '../errors.ts';

@@ -17,8 +17,9 @@
 // - The "store name" is the id by which clients tell this chat from other chats.
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { GrpError, type Address, type Cancel, type Clock, type Logger, causeText } from '@grp/core';
+import { GrpError, type Address, type Cancel, type Clock, type Logger, type ClientListener } from '@grp/core';
 import {
+  causeText,
   callbackError,
   callNow,
   checkOptions,
@@ -29,11 +30,12 @@ import {
   required,
   secret,
   warn,
-  type ClientListener,
   type OptionChecks,
-} from '@grp/core/edge';
-import { isExpectedStore } from '@grp/core/internal';
-import { decodeShape, encodeShape, type Shape } from '@grp/core/wire';
+  isExpectedStore,
+  decodeShape,
+  encodeShape,
+} from '@grp/core/internal';
+import type { Shape } from '@grp/core/wire';
 import {
   GrpcServer,
   Health,

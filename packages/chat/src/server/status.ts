@@ -1,6 +1,6 @@
 // Converts the server's errors to gRPC statuses, and names the metadata that the chat adds to gRPC calls.
 import { GrpError, type ErrorKind } from '@grp/core';
-import { mayRetry } from '@grp/core/edge';
+import { mayRetry } from '@grp/core/internal';
 import { status, type GrpcStatus } from '@grp/grpc';
 
 /** The names of the trailers that accompany an error: its grp code, and where or when the client should retry. */

@@ -12,8 +12,8 @@
 //   used where a jump of the clock would otherwise destroy data: to clean up expired invitations and abandoned rooms,
 //   and to start the "retention clock" when the first retention period is set. That clock is the part of the replicated
 //   state against which the age of messages is measured (../retention.ts).
-import { causeText, GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
-import { encodeShape } from '@grp/core/wire';
+import { GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
+import { causeText, encodeShape } from '@grp/core/internal';
 import { randomBytes } from 'node:crypto';
 import { Command, type ChangeOf } from '../log-messages.ts';
 import { parseRoom } from '../names.ts';

@@ -17,10 +17,18 @@ import { open, readFile, rm, readdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isRecord, formatAddress, parseAddress, parseRecord, shellWord, unlessMissing } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
-import { checkValue, is } from '@grp/core/edge';
-import { groupOfRole } from '@grp/core/judgement';
+import { formatAddress } from '@grp/core';
+import {
+  isRecord,
+  parseAddress,
+  parseRecord,
+  shellWord,
+  unlessMissing,
+  withResolvers,
+  checkValue,
+  is,
+  groupOfRole,
+} from '@grp/core/internal';
 import { cliError, invocation } from '../frame/errors.ts';
 import { parseNodeUrl, portOffsets } from '../frame/values.ts';
 
@@ -243,12 +251,12 @@ export async function updateNode(dir: string, id: string, change: Partial<Cluste
  * new directory is private to its owner and synced to disk, unless `isPlain` is set.
  */
 export async function makeFolder(folder: string, options?: { readonly isPlain: boolean }): Promise<void> {
-  await (await import('@grp/storage/node')).makeFolder(folder, options);
+  await (await import('@grp/storage/internal/node')).makeFolder(folder, options);
 }
 
 /** Writes `value` as JSON. Readers never see a partly written file. */
 export async function writeJsonFile(file: string, value: unknown, mode = 0o666): Promise<void> {
-  const { replaceFile } = await import('@grp/storage/internal');
+  const { replaceFile } = await import('@grp/storage/internal/node');
   await replaceFile(file, `${JSON.stringify(value, null, 2)}\n`, mode);
 }
 

@@ -5,8 +5,8 @@
 // port. So after a failure, `explainFailure` probes the address: it connects again, sends a harmless request, and
 // recognizes the server by the first bytes of its response. locate.ts uses the same probe to find a node's ports.
 import { connect } from 'node:net';
-import { GrpError, parseAddress, sanitizeText, systemErrorCode, type HostPort } from '@grp/core';
-import { bindHint } from '@grp/core/internal';
+import { GrpError, sanitizeText, type HostPort } from '@grp/core';
+import { parseAddress, systemErrorCode, bindHint } from '@grp/core/internal';
 import { healthTraits, httpOffset } from '@grp/host/api';
 import type { NodeStatus } from '@grp/node';
 import { cliError, startCommandOf } from '../frame/errors.ts';

@@ -5,19 +5,16 @@
 //
 // An address is "given" if the command started with it, and "learnt" if a node reported it later. A "group id"
 // distinguishes Raft groups of the same name, so it reveals a learnt address that leads to a different cluster.
+import { GrpError, systemClock, systemRandom, type Clock } from '@grp/core';
 import {
   callServers,
   failoverDefaults,
   FailoverServers,
-  GrpError,
-  systemClock,
-  systemRandom,
-  type Clock,
   type Setback,
-} from '@grp/core';
-import { anySignal } from '@grp/core/compat';
-import { mayRetry } from '@grp/core/edge';
-import { otherStoreProblem } from '@grp/core/internal';
+  anySignal,
+  mayRetry,
+  otherStoreProblem,
+} from '@grp/core/internal';
 import { raftApi, type RaftStatusDocument } from '@grp/host/api';
 import { cliError } from '../frame/errors.ts';
 import { probeMs, reworded } from './failure.ts';

@@ -8,8 +8,19 @@
 import type { IncomingMessage, ClientRequest } from 'node:http';
 import { isIP } from 'node:net';
 import type { Readable } from 'node:stream';
-import { isRecord, failoverDefaults, GrpError, parseRecord } from '@grp/core';
-import { checkOptions, checkValue, is, required, secret, type OptionChecks, type TokenFile } from '@grp/core/edge';
+import { GrpError } from '@grp/core';
+import {
+  isRecord,
+  failoverDefaults,
+  parseRecord,
+  checkOptions,
+  checkValue,
+  is,
+  required,
+  secret,
+  type OptionChecks,
+} from '@grp/core/internal';
+import type { TokenFile } from '@grp/core/internal/text';
 import { httpModule, readWhole, type Fields, type Given, type Route } from '@grp/host/api';
 import { cliError, errorFromResponse } from '../frame/errors.ts';
 import { openTokenFile } from '../frame/input.ts';

@@ -9,9 +9,8 @@
 // not go to a program that is not a grp node. `hasBasePort` and `isNode` guard against these.
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatAddress, GrpError, systemErrorCode, tryParseAddress } from '@grp/core';
-import { bindHint } from '@grp/core/internal';
-import { isLoopback } from '@grp/core/edge';
+import { formatAddress, GrpError } from '@grp/core';
+import { systemErrorCode, tryParseAddress, bindHint, isLoopback } from '@grp/core/internal';
 import { resolveNode } from './cluster-state.ts';
 import { cliError } from '../frame/errors.ts';
 import { defaultBasePort, portOffsets } from '../frame/values.ts';

@@ -1,6 +1,7 @@
 // Tells the user what a command is waiting for. The clients of the chat, the tracker and the key-value store retry
 // until their timeout, so without a note, a command whose servers are all down would seem to hang.
-import { GrpError, systemErrorCode } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { systemErrorCode } from '@grp/core/internal';
 import type { KvTransport } from '@grp/kv';
 import { tableWidth, wrapAdvice } from '../frame/output.ts';
 import { listenerAt, parsePlace, reasonOf } from './failure.ts';

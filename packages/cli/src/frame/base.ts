@@ -18,8 +18,8 @@
 //   that a node runs, such as kv, and a custom role is one that a user has written.
 // - `oneNode`: the command concerns one particular node, so it must not fail over to another.
 // - `onlyPrints`: the command does nothing but print, so the process may exit as soon as stdout is closed.
-import { sanitizeText, systemErrorCode, type GrpError } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
+import { sanitizeText, type GrpError } from '@grp/core';
+import { systemErrorCode, anySignal } from '@grp/core/internal';
 import type { Fields, Given, Route, Terminal } from '@grp/host/api';
 import type { Interfaces, Config } from '@oclif/core';
 import {

@@ -4,8 +4,8 @@
 // `GrpCommand.parse` (base.ts) uses this file in two steps. `readConfigFile` only parses the YAML or JSON. Then
 // `parseSettings` checks the keys, and separates flags from sections. The steps are separate because the file may name
 // custom roles, which have to be loaded before their flags and sections are known.
-import { isRecord, type GrpError } from '@grp/core';
-import { nearestName } from '@grp/core/edge';
+import type { GrpError } from '@grp/core';
+import { isRecord, nearestName } from '@grp/core/internal';
 import { cliError, clusterFileHint } from './errors.ts';
 import { globalFlags } from './flags.ts';
 import { readTextFile } from './input.ts';

@@ -7,7 +7,8 @@
 //
 // The kind `violated` means that a check has found a broken guarantee, such as corrupt content, and `failure` is for
 // errors that fit no other kind. A "role" is a service that a node runs, such as kv or dfs.
-import { defineErrors, GrpError, sanitizeText, type ErrorKind, isRecord, problemOf } from '@grp/core';
+import { defineErrors, GrpError, sanitizeText, type ErrorKind } from '@grp/core';
+import { isRecord, problemOf } from '@grp/core/internal';
 
 /**
  * Returns what the user types to run grp, for use in hints: `grp`, or `npm run grp --` in a clone of the repository.

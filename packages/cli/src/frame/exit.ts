@@ -8,9 +8,8 @@
 import { once } from 'node:events';
 import { constants } from 'node:os';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { exitCodes, GrpError } from '@grp/core';
-import { sharedAbortController } from '@grp/core/compat';
-import { nearestName } from '@grp/core/edge';
+import { GrpError } from '@grp/core';
+import { exitCodes, sharedAbortController, nearestName } from '@grp/core/internal';
 import { cliError, clusterFileHint, usageError } from './errors.ts';
 
 /** Tells a command whether it has received SIGINT or SIGTERM, and helps it to end with the right exit code. */

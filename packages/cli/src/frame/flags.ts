@@ -3,7 +3,7 @@
 // These functions wrap those of oclif, the CLI framework, so that each kind of value (a duration, a name, a path) is
 // parsed the same way and looks the same in the help of every command. The parsers themselves are in values.ts and
 // paths.ts. A `helpValue` is the placeholder that the help shows after a flag, as in `--dir DIR`.
-import { defined } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { Field } from '@grp/host/api';
 import type { Interfaces } from '@oclif/core';
 import { Args, Flags } from './oclif.ts';

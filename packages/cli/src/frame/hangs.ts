@@ -1,6 +1,6 @@
 // Prevents two kinds of hang: a long-running command that blocks because nobody reads its log, and an exit that is
 // delayed by a DNS server that does not respond.
-import { exitWithoutThreads } from '@grp/core/edge';
+import { exitWithoutThreads } from '@grp/core/internal';
 
 /** Other processes depend on these commands staying responsive, so their writes to stderr must not block. */
 const servingCommands = /^(?:node[ :]start|job[ :]once|kv[ :](?:lock|elect)|messenger)(?: |$)/;

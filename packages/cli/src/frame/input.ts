@@ -6,9 +6,8 @@
 import { createReadStream } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stat } from 'node:fs/promises';
-import { decodeText, TextLines, type TextLine } from '@grp/core';
+import { decodeText, TextLines, type TextLine, TokenFile } from '@grp/core/internal/text';
 import type { ClusterServer } from '@grp/host/internal/cluster-file';
-import { TokenFile } from '@grp/core/edge';
 import { readWhole, tooOpenMode } from '@grp/host/api';
 import { cliError, unreadable } from './errors.ts';
 import { pendingSignals } from './exit.ts';

@@ -6,8 +6,7 @@
 // Other commands carry on, so that their work is not left half done.
 import { writeFileSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { exitCodes, problemOf } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
+import { exitCodes, problemOf, withResolvers } from '@grp/core/internal';
 
 const closing = withResolvers<void>();
 let isOnlyPrinting = false;

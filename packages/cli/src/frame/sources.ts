@@ -4,8 +4,7 @@
 // - `sourcesOf` and `withSources` record where each value came from, so that an error can tell the user.
 // - `misspeltVariables` warns of variables whose names look like typos.
 import { GrpError } from '@grp/core';
-import { nearestName } from '@grp/core/edge';
-import { groupOfRole, roleOfGroup } from '@grp/core/judgement';
+import { nearestName, groupOfRole, roleOfGroup } from '@grp/core/internal';
 import type { NodeFileUse, StartCommand } from './traits.ts';
 import { envName, type FileValues } from './values.ts';
 

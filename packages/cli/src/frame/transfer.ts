@@ -10,7 +10,8 @@ import { constants, createReadStream, createWriteStream, rmSync, type Stats } fr
 import { access, chmod, lstat, open, readlink, realpath, rm, stat, type FileHandle } from 'node:fs/promises';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { GrpError, systemErrorCode, sanitizeText, unlessMissing, problemOf } from '@grp/core';
+import { GrpError, sanitizeText } from '@grp/core';
+import { systemErrorCode, unlessMissing, problemOf } from '@grp/core/internal';
 import { bytesText, timeText } from '@grp/host/api';
 import { cliError } from './errors.ts';
 import { type Progress, openProgress } from './output.ts';
@@ -194,7 +195,7 @@ function fileTarget(replacement: Replacement): Target {
 /** Renames the draft over the file. Returns false if the file is busy, so that the caller has to copy instead. */
 async function tryRename(draft: string, file: string): Promise<boolean> {
   try {
-    await (await import('@grp/storage/node')).renameFile(draft, file);
+    await (await import('@grp/storage/internal/node')).renameFile(draft, file);
     return true;
   } catch (cause) {
     if (systemErrorCode(cause) !== 'EBUSY') throw cause;

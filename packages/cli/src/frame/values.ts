@@ -5,7 +5,8 @@
 // - The `parse…` functions convert single values, such as durations and addresses.
 import { isIPv6 } from 'node:net';
 import type { Interfaces } from '@oclif/core';
-import { formatAddress, parseAddress } from '@grp/core';
+import { formatAddress } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import { beforeSeparator } from './argv.ts';
 import { cliError, valueError } from './errors.ts';
 import { expandPath, isPathFlag } from './paths.ts';

@@ -1,5 +1,5 @@
 // Parses handwritten YAML, for config files and job files.
-import { isRecord } from '@grp/core';
+import { isRecord } from '@grp/core/internal';
 
 /** The spellings of null in YAML. The failsafe schema, which keeps every value a string, does not recognize them. */
 const plainNull = /^(?:null|Null|NULL|~|)$/;

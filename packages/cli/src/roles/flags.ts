@@ -4,7 +4,7 @@
 // flag, with a help text and a schema for the value. This works alike for grp's built-in roles and for custom roles,
 // which users write themselves and which the code calls "own" roles. The fields of a custom role are also checked for
 // mistakes, and for names that clash with other flags.
-import { isRecord } from '@grp/core';
+import { isRecord } from '@grp/core/internal';
 import { type Field, roleFlags, type RoleFlags } from '@grp/node/api';
 import type { Interfaces } from '@oclif/core';
 import type { SectionFlags } from '../frame/config-file.ts';

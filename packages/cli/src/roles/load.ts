@@ -7,7 +7,8 @@ import { existsSync, statSync } from 'node:fs';
 import module from 'node:module';
 import { isAbsolute, resolve as resolvePath, sep } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { causeText, GrpError, systemErrorCode } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { causeText, systemErrorCode } from '@grp/core/internal';
 import type { RoleFactory } from '@grp/host';
 import { hooksUrl } from '../entry.ts';
 import { cliError } from '../frame/errors.ts';
@@ -77,7 +78,7 @@ export async function importRole(url: string, given: string): Promise<AnyRoleFac
   if (!existsSync(file)) throw notFound(given, `there is no file ${file}`);
   if (statSync(file).isDirectory()) throw notFound(given, `${file} is a directory`);
   installHooks();
-  const { isRoleFactory } = await import('@grp/host');
+  const { isRoleFactory } = await import('@grp/host/internal');
   const exported = (await import(url).catch((cause: unknown) => {
     throw brokenRole(given, cause);
   })) as Readonly<Record<string, unknown>>;

@@ -10,8 +10,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
-import { shellWord } from '@grp/core';
-import { parseSchedule } from '@grp/jobs';
+import { shellWord } from '@grp/core/internal';
+import { parseSchedule } from '@grp/jobs/internal';
 import { createNode } from '@grp/node';
 
 const run = promisify(execFile);

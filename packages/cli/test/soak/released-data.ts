@@ -22,7 +22,7 @@ import type { Readable, Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { parseArgs } from 'node:util';
 import { ChatClient } from '@grp/chat';
-import { httpOffset } from '@grp/node';
+import { httpOffset } from '@grp/node/internal';
 import { killClusterNow } from '../../src/commands/cluster/control.ts';
 import { portStep } from '../../src/commands/cluster/up.ts';
 import { waitFor } from '../../src/frame/wait.ts';

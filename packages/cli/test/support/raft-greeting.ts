@@ -1,6 +1,7 @@
 // A caller of Raft's port that speaks for a server, with or without the cluster key.
 import { Keyring, systemRandom, type Address } from '@grp/core';
-import { ByteWriter, frameOf } from '@grp/core/wire';
+import { frameOf } from '@grp/core/internal';
+import { ByteWriter } from '@grp/core/wire';
 import { nodeAead, openNetwork, sealStreams } from '@grp/transport-udp';
 
 interface Greeting {

@@ -6,7 +6,7 @@
 //
 // The console takes this text apart so that it can show the problem and the advice separately. It also knows more than
 // the member does, and drops the advice to declare a node dead if that node is known to be running.
-import { listText } from '@grp/core';
+import { listText } from '@grp/core/internal';
 
 /** What a member says about its blocked group. */
 export interface BlockedGroup {

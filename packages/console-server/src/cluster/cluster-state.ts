@@ -20,9 +20,9 @@
 //
 // A "role" is a service that a node runs, such as swim, gms (group multicast) or dfs (the file store). Only in a Raft
 // server's status does `role` mean leader, follower and so on.
-import { defined } from '@grp/core';
-import { groupBy } from '@grp/core/compat';
 import {
+  defined,
+  groupBy,
   bestInformed,
   builtInGroups,
   currentNodeOf,
@@ -31,7 +31,7 @@ import {
   type ServerId,
   type ServerOnNode,
   type ServerReport,
-} from '@grp/core/judgement';
+} from '@grp/core/internal';
 import { healthTraits } from '@grp/host/api';
 import { withSides, type Side } from './partition.ts';
 import { number, record, records, text, texts, type Json } from './read.ts';

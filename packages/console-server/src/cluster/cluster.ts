@@ -5,7 +5,8 @@
 //
 // Both reach the other nodes over the peer channel (peer-channel.ts).
 import type { IncomingMessage } from 'node:http';
-import { parseRecord, type Cancel, type Clock } from '@grp/core';
+import type { Cancel, Clock } from '@grp/core';
+import { parseRecord } from '@grp/core/internal';
 import type { HostConfig } from '@grp/host';
 import { EventHub, httpModule, readWhole, type EventSink, type Subscription } from '@grp/host/api';
 import { isLoopback } from '@grp/host/internal';

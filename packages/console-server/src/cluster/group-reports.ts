@@ -1,7 +1,7 @@
 // Converts what the console knows about all nodes into the input of `judgeGroup` (@grp/core/judgement), the health
 // check of a Raft group. The console's findings and the host's stop check both use the result. See
 // docs/adr/0027-one-judgement.md.
-import { builtInGroups, filesGroup, roleOfGroup, type GroupReports, type ServerReport } from '@grp/core/judgement';
+import { builtInGroups, filesGroup, roleOfGroup, type GroupReports, type ServerReport } from '@grp/core/internal';
 import type { DiskContents } from '@grp/host/internal';
 import { nodeIn, isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
 import type { ClusterNode } from './cluster.ts';

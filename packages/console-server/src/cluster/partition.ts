@@ -6,7 +6,7 @@
 //
 // Sides are named from the viewpoint of the node that was asked for the cluster's state. A node is "near" if it is
 // listed there as alive or suspect, and "across" if it is considered down although it is running.
-import { roleOfGroup } from '@grp/core/judgement';
+import { roleOfGroup } from '@grp/core/internal';
 import { parseBlockedGroup } from './blocked-group.ts';
 
 /** How a partition affects a node. */

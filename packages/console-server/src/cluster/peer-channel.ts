@@ -15,19 +15,18 @@
 //
 // With a cluster key (a secret that all nodes share), the stream is encrypted, and knowing the key is sufficient
 // permission, so no proof is sent. For clusters without a key, see `refusalOf`.
-import {
-  parseAddress,
-  parseRecord,
-  type Address,
-  type ByteStream,
-  type Cancel,
-  type Clock,
-  type Keyring,
-  type StreamEnd,
-  type StreamHandlers,
-  type Streams,
+import type {
+  Address,
+  ByteStream,
+  Cancel,
+  Clock,
+  Keyring,
+  StreamEnd,
+  StreamHandlers,
+  Streams,
+  TokenCheck,
 } from '@grp/core';
-import type { TokenCheck } from '@grp/core/edge';
+import { parseAddress, parseRecord } from '@grp/core/internal';
 import type { EventHub, Subscription } from '@grp/host/api';
 import { sealStreams } from '@grp/transport-udp';
 import { isLoopback } from '@grp/transport-udp/internal';

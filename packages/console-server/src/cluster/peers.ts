@@ -7,12 +7,12 @@
 //   token could hand the token to an attacker. A node sends a "proof" instead, which is an HMAC of the request and the
 //   time, keyed with the token.
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { formatAddress, parseAddress, tryParseAddress, type Address } from '@grp/core';
-import { checkValue, is, secret } from '@grp/core/edge';
+import { formatAddress, type Address } from '@grp/core';
+import { parseAddress, tryParseAddress, checkValue, is, secret } from '@grp/core/internal';
 import type { ClusterMember } from '@grp/host';
 import { portOfRole } from '@grp/host/api';
 import { httpOffset, raftPort, type Peer } from '@grp/host/internal';
-import type { HostedGroup, ServerAddresses } from '@grp/host/raft';
+import type { HostedGroup, ServerAddresses } from '@grp/host/internal/raft';
 
 /** Another node, and the expected address of its HTTP API. */
 export interface PeerAddress {

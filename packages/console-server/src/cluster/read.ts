@@ -1,7 +1,7 @@
 // Reads values from untrusted JSON. A node's responses include data from other nodes, which may run another release or
 // send anything at all. These functions therefore never throw: for a value of the wrong type, they return an empty
 // value or a fallback.
-import { isRecord } from '@grp/core';
+import { isRecord } from '@grp/core/internal';
 
 /** A JSON object. */
 export type Json = Readonly<Record<string, unknown>>;

@@ -4,7 +4,7 @@
 // Commands are meant to be run on the host of "the asked node", which is the node that was asked for the cluster's
 // state and has `isSelf` in its row, unless the sentence names another host. The functions here return bare commands.
 // `completeCommand` later adds the flags that this host needs.
-import { listText } from '@grp/core';
+import { listText } from '@grp/core/internal';
 import type { ClusterModel, NodeRow } from '../cluster/cluster-state.ts';
 
 type Rows = readonly NodeRow[];

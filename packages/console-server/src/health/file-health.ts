@@ -4,8 +4,7 @@
 // The store keeps several replicas of each version of a file. There are two sources of information about them:
 // - `model.repair` is the repair status of the master, which runs on the leader of the store's Raft group.
 // - `row.replication` has the counts that each file server computes from its own copy of the metadata.
-import { plural } from '@grp/core';
-import { filesGroup } from '@grp/core/judgement';
+import { plural, filesGroup } from '@grp/core/internal';
 import { isThere, type ClusterModel, type Replication } from '../cluster/cluster-state.ts';
 import type { Finding, Traced } from './finding.ts';
 import { number } from '../cluster/read.ts';

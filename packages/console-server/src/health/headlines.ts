@@ -16,8 +16,7 @@
 // Each node of the cluster has a "row". "The asked node" is the node from whose point of view the cluster is described,
 // and its row has `isSelf`. In a partition, the nodes on the smaller side have `isCutOff`. A node has `isAcross` if the
 // asked node considers it down although it is known to be running.
-import { listText } from '@grp/core';
-import { groupBy } from '@grp/core/compat';
+import { listText, groupBy } from '@grp/core/internal';
 import { completeCommand, hostCheckWords, namesOf, networkAdvice, startAdvice, type Advice } from './advice.ts';
 import { blockedGroupAdvice, parseBlockedGroup, type BlockedGroup } from '../cluster/blocked-group.ts';
 import { hasEnded, respondingIn, shownState, type ClusterModel, type NodeRow } from '../cluster/cluster-state.ts';

@@ -21,9 +21,7 @@
 //   health/codes.ts in @grp/host).
 // - A reason is "brief" while it is recent enough to be normal, as during an election or just after the node's start.
 // - A node "is there" (`isThere`) if it is running and is not on the smaller side of a partition.
-import { listText, plural } from '@grp/core';
-import { groupBy } from '@grp/core/compat';
-import { builtInGroups, roleOfGroup, type Weakness } from '@grp/core/judgement';
+import { listText, plural, groupBy, builtInGroups, roleOfGroup, type Weakness } from '@grp/core/internal';
 import type { NotReadyCode, warningCodes } from '@grp/host/api';
 import {
   addAdvice,

@@ -1,8 +1,7 @@
 // Reports a leader that its followers reach over Raft, but not on the port that its role uses for requests, for example
 // because of a firewall. Raft sees a healthy leader, so no election ends the problem. The followers detect it and raise
 // the warning `leader-port` (see raft/leader-port.ts in @grp/host).
-import { listText } from '@grp/core';
-import { builtInGroups, roleOfGroup } from '@grp/core/judgement';
+import { listText, builtInGroups, roleOfGroup } from '@grp/core/internal';
 import { namesOf, networkAdvice } from './advice.ts';
 import { isThere, type ClusterModel, type NodeRow } from '../cluster/cluster-state.ts';
 import type { Finding } from './finding.ts';

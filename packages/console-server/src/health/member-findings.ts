@@ -6,7 +6,7 @@
 // - `suspect`: the membership's failure detector suspects the node.
 // - `unseen`: the node may be running, but its status cannot be read.
 // - `awaited`: the node was first asked only a moment ago, and has not responded yet.
-import { listText } from '@grp/core';
+import { listText } from '@grp/core/internal';
 import { namesOf, networkAdvice, startAdvice } from './advice.ts';
 import {
   hasEnded,

@@ -4,9 +4,8 @@
 // Instead, each node samples its own positions (`watchPositions`), and its status includes those of five seconds ago. A
 // follower is lagging if it has not reached the position that its leader had back then. A single reading of the
 // cluster's state is therefore enough to tell.
-import { listText, type Cancel, type Clock } from '@grp/core';
-import { groupBy } from '@grp/core/compat';
-import { roleOfGroup } from '@grp/core/judgement';
+import type { Cancel, Clock } from '@grp/core';
+import { listText, groupBy, roleOfGroup } from '@grp/core/internal';
 import type { InternalRoleContext } from '@grp/host/internal';
 import { networkAdvice } from './advice.ts';
 import { isLagging, type ClusterModel, type NodeRow, type Position } from '../cluster/cluster-state.ts';

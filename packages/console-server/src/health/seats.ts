@@ -1,6 +1,6 @@
 // Describes the "seats" of a service for the console's list of services (see services.ts). There is one seat for each
 // server of a Raft group or member of a multicast group, which shows its part in the group and whether it is working.
-import { roleOfGroup } from '@grp/core/judgement';
+import { roleOfGroup } from '@grp/core/internal';
 import { hasEnded, nodeIn, isThere, type NodeRow, type RaftGroup } from '../cluster/cluster-state.ts';
 
 /** How a node takes part in a service. */

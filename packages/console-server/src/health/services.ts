@@ -5,9 +5,7 @@
 // A service is a Raft group (also called a "log"), a multicast group, the tracker, or any other role that publishes a
 // summary of itself. For a Raft group, the spare starts from the `tolerance` that `judgeGroup` computes, and is reduced
 // for voters that are cut off or lagging. For the file store, it also depends on the replicas of the files.
-import { plural } from '@grp/core';
-import { groupBy } from '@grp/core/compat';
-import { filesGroup, judgeGroup, type GroupJudgement } from '@grp/core/judgement';
+import { plural, groupBy, filesGroup, judgeGroup, type GroupJudgement } from '@grp/core/internal';
 import {
   nodeIn,
   isLagging,

@@ -24,9 +24,7 @@
 // itself. All times are in wall-clock milliseconds, and a period whose `to` is undefined is ongoing.
 //
 // The last part of the file, from `EventLine` on, is separate: it turns one node's events into readable lines.
-import { listText, plural } from '@grp/core';
-import { firstNodeOf } from '@grp/core/judgement';
-import { groupBy } from '@grp/core/compat';
+import { listText, plural, firstNodeOf, groupBy } from '@grp/core/internal';
 import { healthTraits } from '@grp/host/api';
 import { hasEnded, shownState, type ClusterModel, type NodeRow, type RaftGroup } from '../cluster/cluster-state.ts';
 import {

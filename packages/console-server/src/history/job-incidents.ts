@@ -1,6 +1,6 @@
 // Turns the failed runs of scheduled jobs into incidents and timeline lanes for the console's overview (overview.ts).
 // Reading a job's runs takes one request for each job, so the results are cached and refreshed a few at a time.
-import { plural } from '@grp/core';
+import { plural } from '@grp/core/internal';
 import type { ScheduledJob } from '../cluster/cluster-state.ts';
 import type { Incident } from './incidents.ts';
 import { number, records, text, type Json } from '../cluster/read.ts';

@@ -1,7 +1,7 @@
 // Defines the console's timeline, which shows when something did not work during the last hours. Each service, node or
 // job has a row, called a "lane", in which each period of trouble is a "span". incidents.ts and job-incidents.ts supply
 // the lanes.
-import { groupBy } from '@grp/core/compat';
+import { groupBy } from '@grp/core/internal';
 
 /** A period in which something did not work. Times are in wall-clock milliseconds. */
 export interface Span {

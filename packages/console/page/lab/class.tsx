@@ -11,10 +11,10 @@
 // - `chosen` and `right` are the indexes of the student's option and of the correct one.
 // - `level` (the variant of the protocol) and `seed` identify the run that the question was about.
 // - `words` is the student's own explanation, and `run` is a link to a run that the student has attached.
-import { defined, plural } from '@grp/core';
+import { defined, plural } from '@grp/core/internal';
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
-import { chapters } from '@grp/lab';
+import { chapters } from '@grp/lab/internal';
 import {
   type Answer,
   classMax,

@@ -3,7 +3,7 @@
 //
 // The run has its own cursor and viewport instead of those in `LabStore`, so playing it changes neither the URL nor the
 // state of a lesson.
-import { causeText } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import { useSignal, useSignalEffect } from '@preact/signals';
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';

@@ -13,7 +13,7 @@
 //
 // While a lesson waits for the user to guess the outcome (`store.isAsking`), the view hides whatever would give the
 // answer away: the diagram after the cursor, and most of the panels.
-import { plural } from '@grp/core';
+import { plural } from '@grp/core/internal';
 import { useComputed } from '@preact/signals';
 import type { JSX } from 'preact';
 import { coneOf, type Diagram, firstFrom, type MessageLine } from '../../src/lab/diagram.ts';

@@ -11,7 +11,7 @@
 // Both panels have two phases. While `store.isAsking` is set, the cursor can't move past the point of the question, and
 // the panel offers the possible answers. A click calls `store.reveal`, which records the guess and shows the rest of
 // the run. The panel then says whether the guess was right, and why.
-import { listText, plural } from '@grp/core';
+import { listText, plural } from '@grp/core/internal';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { playgroundName } from '../../src/lab/catalogue.ts';

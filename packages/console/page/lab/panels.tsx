@@ -8,7 +8,7 @@
 // A "run" is a simulation or a recording of real nodes, and is complete before it is shown (`shown`). A panel that
 // follows the time cursor (`store.at`) just looks up the state at that time, with the functions in ../../src/lab. Each
 // process has a "lane" in the diagram, and each guarantee has a "checker" that reports its violations.
-import { listText, plural } from '@grp/core';
+import { listText, plural } from '@grp/core/internal';
 import type { JSX } from 'preact';
 import type { LabRequest } from '../../src/lab/catalogue.ts';
 import { differenceOf, type Outcome, outcomeRows } from '../../src/lab/compare.ts';

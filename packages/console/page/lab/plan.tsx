@@ -8,7 +8,7 @@
 // `store.at` is the cursor, in virtual ms. `store.request` holds the run's inputs: the lesson (`scenario`), the variant
 // of its protocol (`level`), the seed and the plan. A lesson comes with its "own" plan, whereas the "playground" is a
 // Raft cluster whose plan starts out empty. `lanes` are the names of the processes, one for each row of the diagram.
-import type { Plan } from '@grp/lab';
+import type { Plan } from '@grp/lab/internal';
 import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { playgroundName } from '../../src/lab/catalogue.ts';

@@ -4,7 +4,7 @@
 // The simulator has already computed the whole run, including a snapshot for each change of a server's state. The
 // buttons therefore don't act on a running server. They add a step at the cursor to the run's "plan" (its script of
 // writes and faults), and the store simulates the run again.
-import type { ServerState } from '@grp/lab';
+import type { ServerState } from '@grp/lab/internal';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { firstFrom } from '../../src/lab/diagram.ts';

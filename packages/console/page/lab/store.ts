@@ -14,8 +14,8 @@
 // The request and the cursor are mirrored in the URL's fragment, so that a link reproduces what the user sees. `open`
 // applies a parsed URL (a "route") to the store, and `#writeUrl` does the reverse. One person's answers form a "sheet",
 // and sheets are kept in localStorage.
-import { causeText } from '@grp/core';
-import type { Plan } from '@grp/lab';
+import { causeText } from '@grp/core/internal';
+import type { Plan } from '@grp/lab/internal';
 import { batch, computed, effect, signal, type Signal } from '@preact/signals';
 import {
   parseBeside,

@@ -1,6 +1,6 @@
 // The web worker that runs the lab's simulations, so that a long run doesn't freeze the page. simulator.ts sends it
 // requests. Each reply carries the id of its request, and either the result or the text of an error.
-import { causeText } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import {
   makeCatalogue,
   readRecordings,

@@ -4,7 +4,7 @@
 //
 // uPlot draws the line charts. It manages its own DOM, so `ChartPlot` creates and updates it in effects. uPlot and
 // `Chart.times` measure time in seconds, whereas stretches and outages are in milliseconds.
-import { filesGroup } from '@grp/core/judgement';
+import { filesGroup } from '@grp/core/internal';
 import type { Span } from '@grp/node/api';
 import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';

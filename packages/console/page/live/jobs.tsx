@@ -3,7 +3,8 @@
 //
 // A job's state is part of the cluster overview that `LiveStore` polls. Its runs are not, so `Runs` fetches them
 // separately whenever that state suggests that they have changed.
-import { plural, sanitizeText } from '@grp/core';
+import { sanitizeText } from '@grp/core';
+import { plural } from '@grp/core/internal';
 import type { ClusterOverview } from '@grp/node/api';
 import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';

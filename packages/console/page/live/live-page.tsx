@@ -6,7 +6,7 @@
 // This file lays out the panels, shows the findings, and covers the cases in which there is no current overview: the
 // node requires a token, the node has stopped responding, or the page was not served by a node at all. If the
 // node stays unreachable, the store "fails over": it sends the browser to the console of another node.
-import { plural } from '@grp/core';
+import { plural } from '@grp/core/internal';
 import { useSignal } from '@preact/signals';
 import type { ClusterOverview, Headline } from '@grp/node/api';
 import type { JSX } from 'preact';

@@ -4,7 +4,7 @@
 //   visible time range is the "stretch".
 // - The incidents, which are failures together with their consequences.
 // - The events of the node that served the page.
-import { plural } from '@grp/core';
+import { plural } from '@grp/core/internal';
 import type { ClusterOverview, Lane, Span } from '@grp/node/api';
 import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';

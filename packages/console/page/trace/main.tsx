@@ -1,8 +1,8 @@
 // The entry point of the page that `grp lab export --format html` writes: a single file that shows the diagram of one
 // trace and opens without a server. The export embeds the trace as JSON in the element `#trace`. This script presents
 // it to the lab's components as if it were a recording.
-import { plural } from '@grp/core';
-import { unpackTrace, type PackedTrace } from '@grp/lab/trace';
+import { plural } from '@grp/core/internal';
+import { unpackTrace, type PackedTrace } from '@grp/lab/internal';
 import { render, type JSX } from 'preact';
 import type { Lesson } from '../../src/lab/catalogue.ts';
 import type { LabResult } from '../../src/lab/simulation.ts';

@@ -3,7 +3,7 @@
 //
 // The `FileStore` holds the data and makes the requests. The panel polls it to pick up changes by other users. The chat
 // reuses `useDrop` and `Progress` for attachments.
-import { plural } from '@grp/core';
+import { plural } from '@grp/core/internal';
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { timeText } from '../../src/web/messages.ts';

@@ -8,8 +8,8 @@
 //
 // Besides a lesson, a URL can name the playground or a step of the Raft course (course.ts). Both are runs of the lesson
 // `raft` with a different plan.
-import { defined, parseRecord } from '@grp/core';
-import { parsePlan, type Lesson as LabLesson, type Plan } from '@grp/lab';
+import { defined, parseRecord } from '@grp/core/internal';
+import { parsePlan, type Lesson as LabLesson, type Plan } from '@grp/lab/internal';
 import { course, stepOfName, type CourseStep } from './course.ts';
 import type { System } from './faults.ts';
 

@@ -9,7 +9,7 @@
 // the simulator's exact behaviour, so a change to either can make a text wrong. test/course.test.ts checks the runs.
 //
 // Times are in ms of simulated time. Servers are named n1, n2, …, and writes are named w1, w2, ….
-import type { Plan, Step } from '@grp/lab';
+import type { Plan, Step } from '@grp/lab/internal';
 
 /** One step of the course: a run that stops for a question. */
 export interface CourseStep {

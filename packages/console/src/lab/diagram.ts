@@ -15,8 +15,10 @@
 //
 // Lanes are identified by their index in `Diagram.lanes`, and times are in ms since the start of the run. Nothing here
 // deals with pixels: viewport.ts converts times to positions, and page/lab/paint.ts draws.
-import { defined, type Millis } from '@grp/core';
-import { lanesOf, type SpaceTimeEvent } from '@grp/lab/trace';
+import type { Millis } from '@grp/core';
+import { defined } from '@grp/core/internal';
+import { lanesOf } from '@grp/lab/internal';
+import type { SpaceTimeEvent } from '@grp/lab/trace';
 
 type Mark = SpaceTimeEvent & { readonly type: 'mark' };
 

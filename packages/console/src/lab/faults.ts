@@ -5,9 +5,8 @@
 // start. The simulator is deterministic, so the run stays the same up to the new steps.
 //
 // Times are in ms of simulated time. A plan's `founders` is the number of processes at the start, named n1, n2, ….
-import { listText } from '@grp/core';
-import { groupBy } from '@grp/core/compat';
-import type { Plan, Step } from '@grp/lab';
+import { listText, groupBy } from '@grp/core/internal';
+import type { Plan, Step } from '@grp/lab/internal';
 
 /**
  * The kind of system that a lesson simulates:

@@ -11,7 +11,7 @@
 // The first two are computed from the run's events. A message has a `departure` and an `arrival` with the same
 // `serial`, and everything else is a `mark`, such as a delivery or a crash. An event's `lane` is the name of its
 // process, or empty if it affects the whole system. A change is identified by its `label`.
-import type { ServerState } from '@grp/lab';
+import type { ServerState } from '@grp/lab/internal';
 import type { SpaceTimeEvent } from '@grp/lab/trace';
 import { firstFrom } from './diagram.ts';
 

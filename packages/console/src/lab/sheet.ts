@@ -3,8 +3,7 @@
 // No server is involved. A student's browser stores a `Sheet`, and the student hands it in as a JSON file or as a link
 // that contains the compressed sheet. The teacher's browser stores the sheets that it has opened, which are called the
 // "class". Sheets come from other people, so the parser validates each field and limits its size.
-import { fromBase64, toBase64 } from '@grp/core/wire';
-import { isRecord, parseRecord } from '@grp/core';
+import { fromBase64, toBase64, isRecord, parseRecord } from '@grp/core/internal';
 
 /** A student's answer to one question. */
 export interface Answer {

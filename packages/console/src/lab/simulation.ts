@@ -11,8 +11,8 @@
 // - A "plan" is the script of a run: how many nodes there are, and which writes and faults happen when.
 // - A "checker" verifies one guarantee, such as total order, and reports its violations. A lesson's `expect` lists, for
 //   each level, the checkers that are meant to fail.
-import { defined } from '@grp/core';
-import { labLessons, type Lesson, type Plan, type ServerState } from '@grp/lab';
+import { defined } from '@grp/core/internal';
+import { labLessons, type Lesson, type Plan, type ServerState } from '@grp/lab/internal';
 import { mergeRecordings, parseRecordingFile, type NodeRecording, type SpaceTimeEvent } from '@grp/lab/trace';
 import { groupCheckers } from '@grp/sim/checkers';
 import { isOwnPlan, type Catalogue, type LabRequest } from './catalogue.ts';

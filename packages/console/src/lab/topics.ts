@@ -1,7 +1,7 @@
 // Looks things up in the lab's table of contents, which consists of chapters of "topics". A topic is a lesson, or the
 // whole Raft course (course.ts). The page uses this to navigate between lessons and to show the questions on answer
 // sheets (sheet.ts).
-import { chapters, type Topic } from '@grp/lab';
+import { chapters, type Topic } from '@grp/lab/internal';
 import { lessonOf, type Catalogue, type Lesson } from './catalogue.ts';
 import { course, nameOfStep } from './course.ts';
 import type { Answer } from './sheet.ts';

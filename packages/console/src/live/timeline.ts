@@ -1,6 +1,6 @@
 // Calculations for the live console's timeline of failures. The timeline has a row, called a "lane", for a service,
 // node or job. Each "span" in a lane is a period in which that service, node or job did not work.
-import { plural } from '@grp/core';
+import { plural } from '@grp/core/internal';
 import type { Lane, Span } from '@grp/node/api';
 
 /** The period that the timeline and the charts show, in Unix ms. */

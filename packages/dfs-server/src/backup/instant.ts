@@ -14,11 +14,20 @@
 // an S3 multipart upload has its content in "parts", which are internal files with a blob each.
 import { createHash, hash, randomBytes } from 'node:crypto';
 import { setImmediate as turn } from 'node:timers/promises';
-import { parseRecord, sleep, type Clock } from '@grp/core';
-import { settlesWithin } from '@grp/core/edge';
-import { dfsError, type DfsMeta, type MetaReply } from '@grp/dfs/portable';
-import { keptMs, type BlobRecord, type FileRecord, type StoreFacts, type VersionRecord } from '@grp/dfs/internal';
-import { ownPrefix, type FoundReply } from '@grp/dfs/protocol';
+import type { Clock } from '@grp/core';
+import { parseRecord, sleep, settlesWithin } from '@grp/core/internal';
+import {
+  dfsError,
+  type DfsMeta,
+  type MetaReply,
+  type BlobRecord,
+  type FileRecord,
+  type StoreFacts,
+  type VersionRecord,
+  ownPrefix,
+  type FoundReply,
+} from '@grp/dfs/internal';
+import { keptMs } from '@grp/dfs/internal/node';
 import type { Bucket } from '@grp/s3';
 import { readCurrent } from '../asked.ts';
 import type { DfsPart } from '../dfs-part.ts';

@@ -9,17 +9,18 @@
 // metadata. A version from an S3 multipart upload has its content in "parts", each with a separate blob.
 import { hash } from 'node:crypto';
 import { GrpError, type Clock } from '@grp/core';
-import { dfsError, type FileServerInfo } from '@grp/dfs/portable';
 import {
+  dfsError,
+  type FileServerInfo,
   contentOfParts,
   Discarded,
-  putReplica,
   savedVersions,
   type BlobRecord,
   type SavedVersion,
+  placeReplicas,
 } from '@grp/dfs/internal';
-import { placeReplicas } from '@grp/dfs/protocol';
-import { backupParts } from '@grp/host/recovery';
+import { putReplica } from '@grp/dfs/internal/node';
+import { backupParts } from '@grp/host/internal/recovery';
 import { asked, readCurrent } from '../asked.ts';
 import type { DfsPart } from '../dfs-part.ts';
 import { hasContent, partsOf } from '../version-facts.ts';

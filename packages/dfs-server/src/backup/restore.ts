@@ -14,20 +14,23 @@
 // which are internal files. `DfsPart` is unrelated to those: it holds this node's components of the store.
 import { hash, randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { defined, GrpError, sleep, type Clock } from '@grp/core';
-import { dfsError, type DfsMeta } from '@grp/dfs/portable';
+import { GrpError, type Clock } from '@grp/core';
+import { defined, sleep } from '@grp/core/internal';
 import {
+  dfsError,
+  type DfsMeta,
   contentOfParts,
   Discarded,
   savedVersions,
   versionsKept,
   type RestoreLookup,
   type SavedVersion,
+  ownPrefix,
+  unansweredError,
 } from '@grp/dfs/internal';
 import type { PutFileOptions } from '@grp/dfs/node';
-import { ownPrefix, unansweredError } from '@grp/dfs/protocol';
-import { backupParts } from '@grp/host/recovery';
-import { restoredAttributes, versionIdOf } from '@grp/s3';
+import { backupParts } from '@grp/host/internal/recovery';
+import { restoredAttributes, versionIdOf } from '@grp/s3/internal';
 import { readCurrent } from '../asked.ts';
 import type { DfsPart } from '../dfs-part.ts';
 import { bucketNameOf, factsOf, isRestorable, parseTime } from '../version-facts.ts';

@@ -2,10 +2,10 @@
 // captures the store at one point in time, and save.ts streams it. A restore is a series of requests, which restore.ts
 // and repair.ts handle.
 import { PassThrough } from 'node:stream';
-import { causeText, type Clock, type Logger } from '@grp/core';
-import { sharedAbortController } from '@grp/core/compat';
-import { asDocument, type HttpReply } from '@grp/host';
-import { inQuery, servePerRequest } from '@grp/host/internal';
+import type { Clock, Logger } from '@grp/core';
+import { causeText, sharedAbortController } from '@grp/core/internal';
+import type { HttpReply } from '@grp/host';
+import { asDocument, inQuery, servePerRequest } from '@grp/host/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { readCurrent } from '../asked.ts';
 import type { DfsServerConfig } from '../config.ts';

@@ -10,11 +10,10 @@
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
-import { defined, GrpError, sleep, type Clock } from '@grp/core';
-import { settlesWithin } from '@grp/core/edge';
-import { dfsError } from '@grp/dfs/portable';
+import { GrpError, type Clock } from '@grp/core';
+import { defined, sleep, settlesWithin } from '@grp/core/internal';
 import {
-  BackupEncoder,
+  dfsError,
   backupPartBytesMax,
   recordsBefore,
   type BlobRecord,
@@ -24,6 +23,7 @@ import {
   type StoreRecord,
   type VersionFacts,
 } from '@grp/dfs/internal';
+import { BackupEncoder } from '@grp/dfs/internal/node';
 import { readCurrent } from '../asked.ts';
 import type { DfsPart } from '../dfs-part.ts';
 import { bucketNameOf, factsWithParts, hasContent } from '../version-facts.ts';

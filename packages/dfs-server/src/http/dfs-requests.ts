@@ -8,12 +8,20 @@
 // A file is a name with a list of versions. The content of a version is a "blob", and the file servers that store a
 // replica of it are its "holders". A version without a blob is a deletion marker. An S3 object can be stored in
 // "parts", each of which is an internal file with its own blob.
-import { defined, type Clock } from '@grp/core';
-import { assertName, type MetaReply, type MetaRequest } from '@grp/dfs/portable';
-import { isRemovalFinal, listRemoved } from '@grp/dfs/internal';
+import type { Clock } from '@grp/core';
+import { defined } from '@grp/core/internal';
+import {
+  assertName,
+  type MetaReply,
+  type MetaRequest,
+  isRemovalFinal,
+  listRemoved,
+  assertStoredName,
+  replicationOf,
+  writeQuorumOf,
+} from '@grp/dfs/internal';
 import type { PutFileResult } from '@grp/dfs/node';
-import { assertStoredName, replicationOf, writeQuorumOf } from '@grp/dfs/protocol';
-import { asDocument } from '@grp/host';
+import { asDocument } from '@grp/host/internal';
 import { isoTime } from '@grp/host/api';
 import { copiedAttributes } from '@grp/s3/internal';
 import { asked, readCurrent } from '../asked.ts';

@@ -18,12 +18,17 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { causeText, defined, GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
-import { diskFullText } from '@grp/core/internal';
-import { withResolvers } from '@grp/core/compat';
-import type { ByteRange, ConditionalRequest, Validators } from '@grp/core/edge';
-import { dfsError, type Manifest } from '@grp/dfs/portable';
-import { inlineBytesMax, keepsAll, nameFromBytes, type FoundReply } from '@grp/dfs/protocol';
+import { GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
+import {
+  causeText,
+  defined,
+  diskFullText,
+  withResolvers,
+  type ByteRange,
+  type ConditionalRequest,
+  type Validators,
+} from '@grp/core/internal';
+import { dfsError, type Manifest, inlineBytesMax, keepsAll, nameFromBytes, type FoundReply } from '@grp/dfs/internal';
 import { asDocument, bytesText, type Input } from '@grp/host/api';
 import {
   headerOf,

@@ -8,7 +8,7 @@ import {
   type ByteRange,
   type ConditionalRequest,
   type Validators,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { httpError } from '@grp/host/api';
 import { invalid } from '@grp/host/internal';
 

@@ -11,7 +11,8 @@
 // The second half of the file builds the report of `grp dfs repair`. It distinguishes three kinds of trouble. A version
 // is "lost" if the repair knows of no good replica, which may just mean that a server is down. It is "gone" if all
 // servers have confirmed that they do not have it, and "corrupt" if only corrupt replicas are left.
-import { plural, sanitizeText, shellWord } from '@grp/core';
+import { sanitizeText } from '@grp/core';
+import { plural, shellWord } from '@grp/core/internal';
 import { anyText, bytesText, get, optional, post, text, toggle, whole, type Terminal } from '@grp/host/api';
 import type { CheckReach, DfsRequests, RepairDocument } from './dfs-requests.ts';
 import type { GoneVersion } from '../replicas/gone.ts';

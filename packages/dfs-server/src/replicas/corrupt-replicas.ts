@@ -9,9 +9,10 @@
 // replicas on the disk (see scrubber.ts).
 import { readFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { causeText, type Logger } from '@grp/core';
+import type { Logger } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import type { BlobStore } from '@grp/dfs/node';
-import { replaceFile } from '@grp/storage/internal';
+import { replaceFile } from '@grp/storage/internal/node';
 
 /** The size limit of the list. A new master learns of any further replicas when a scrub or a read finds them again. */
 const replicasMax = 1_000;

@@ -5,9 +5,10 @@
 // empty list does not prove a loss, because the replica may be on a server that is down, or that has just restarted and
 // not reported it yet. A false alarm is dangerous, because operators are advised to erase such versions. So a version
 // is declared gone only if all file servers are running and none of them has a good replica. They are asked directly.
-import { GrpError, sleep, type Clock } from '@grp/core';
+import { GrpError, type Clock } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import type { DfsMeta } from '@grp/dfs';
-import { ownPrefix } from '@grp/dfs/protocol';
+import { ownPrefix } from '@grp/dfs/internal';
 import type { DfsPeers } from '../servers/peers.ts';
 
 /** A version of which no file server has a good replica, although all of them are running. */

@@ -6,7 +6,7 @@
 import { Readable } from 'node:stream';
 import { GrpError, type Clock, type Millis } from '@grp/core';
 import type { BlobStore } from '@grp/dfs/node';
-import type { FoundReply } from '@grp/dfs/protocol';
+import type { FoundReply } from '@grp/dfs/internal';
 
 /** The size limit for the fast path. It is the size of one frame, the unit in which content is checksummed. */
 const bytesMax = 1_048_576;

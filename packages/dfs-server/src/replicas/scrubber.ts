@@ -8,9 +8,10 @@
 //   speed. If the request has an id, the result is kept under that id, so that the command can poll for it.
 // - `watchFiles` looks for "lost files": files that the blob store has open, but that somebody has removed or replaced.
 //   The store writes their content again.
-import { causeText, sleep, type Clock, type Logger, type Millis } from '@grp/core';
-import type { Registration } from '@grp/dfs/internal';
-import { scrub, type BlobStore } from '@grp/dfs/node';
+import type { Clock, Logger, Millis } from '@grp/core';
+import { causeText, sleep } from '@grp/core/internal';
+import { type Registration, scrub } from '@grp/dfs/internal/node';
+import type { BlobStore } from '@grp/dfs/node';
 
 interface ScrubberOptions {
   readonly store: BlobStore;

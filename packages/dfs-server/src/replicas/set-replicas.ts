@@ -1,7 +1,7 @@
 // Implements `grp dfs setrep`, which changes the replication factor of stored versions. Each request handles one page
 // of versions, and the client repeats it for the next page. Only the metadata changes here. The master (the metadata's
 // leader) then adds or drops replicas in the background.
-import { dfsError, type Manifest, type MetaReply, type MetaRequest } from '@grp/dfs/portable';
+import { dfsError, type Manifest, type MetaReply, type MetaRequest } from '@grp/dfs/internal';
 
 /** Sends a request to the metadata, and retries until it gets a reply of the given kind. @throws GrpError */
 export type Ask = <Kind extends MetaReply['kind']>(

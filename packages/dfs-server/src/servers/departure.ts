@@ -5,11 +5,12 @@
 //
 // The master (the leader of the metadata's Raft group) works out which versions would have too few replicas without the
 // server, in dfs/src/master/departure.ts. This file asks it, and turns its answer into messages for operators.
-import { plural, sanitizeText } from '@grp/core';
+import { sanitizeText } from '@grp/core';
+import { plural } from '@grp/core/internal';
 import type { DfsMeta } from '@grp/dfs';
-import type { Registration } from '@grp/dfs/internal';
+import type { Registration } from '@grp/dfs/internal/node';
 import type { DfsClient } from '@grp/dfs/node';
-import type { Departure, Intent } from '@grp/dfs/protocol';
+import type { Departure, Intent } from '@grp/dfs/internal';
 import { bytesText } from '@grp/host/api';
 import type { Forgetting, Obstacle, RetireProgress } from '@grp/host/internal';
 

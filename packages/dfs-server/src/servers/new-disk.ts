@@ -10,11 +10,12 @@
 // only for a limited time.
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { causeText, plural, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
+import type { Cancel, Clock, Logger, Millis } from '@grp/core';
+import { causeText, plural } from '@grp/core/internal';
 import type { RepairStatus } from '@grp/dfs';
-import type { MissingCopies } from '@grp/dfs/protocol';
+import type { MissingCopies } from '@grp/dfs/internal';
 import type { Unready } from '@grp/host';
-import { replaceFile } from '@grp/storage/internal';
+import { replaceFile } from '@grp/storage/internal/node';
 
 const checkIntervalMs: Millis = 100;
 /** The minimum time between two requests for the repair status. */

@@ -2,7 +2,7 @@ import type { Cancel } from '@grp/core';
 import type { Membership as DfsMembership } from '@grp/dfs';
 import type { ClusterMember } from '@grp/host';
 import { addressOfRole, livingMembers } from '@grp/host/internal';
-import type { RunningServer } from '@grp/raft/protocol';
+import type { RunningServer } from '@grp/raft/internal';
 import type { Swim } from '@grp/swim';
 
 /** The SWIM tag in which a node announces its server id in the metadata's Raft group. */

@@ -1,6 +1,7 @@
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { dfsError, type Manifest, type MetaReply, type MetaRequest } from '@grp/dfs';
+import type { Manifest, MetaReply, MetaRequest } from '@grp/dfs';
+import { dfsError } from '@grp/dfs/internal';
 import type { DfsClient, PutFileOptions } from '@grp/dfs/node';
 import { hostConfig } from '@grp/host';
 import { createServer } from '@grp/http-server/internal';

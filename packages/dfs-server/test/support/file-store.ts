@@ -7,12 +7,13 @@ import { createFileServer, DfsClient, fileServerOrders, openBlobStore, Peers, tr
 import { hostConfig } from '@grp/host';
 import { createServer } from '@grp/http-server/internal';
 import { recordingLogger } from '@grp/testkit/recording-logger';
-import { dialStreams, openNetwork } from '@grp/transport-udp';
+import { openNetwork } from '@grp/transport-udp';
+import { dialStreams } from '@grp/transport-udp/internal';
 import { onTestFinished } from 'vitest';
 import { dfsServerConfig } from '../../src/config.ts';
 import type { DfsPart } from '../../src/dfs-part.ts';
 import { dfsRoutes } from '../../src/role.ts';
-import type { LocalClientOptions } from '@grp/dfs/internal';
+import type { LocalClientOptions } from '@grp/dfs/internal/node';
 
 const ids = ['n1', 'n2', 'n3'];
 

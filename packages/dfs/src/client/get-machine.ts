@@ -24,7 +24,8 @@
 //
 // A version can be deleted while it is being read. The caller may therefore send `keep-blobs` to the holders, which
 // makes them keep the content for a while. The get can then finish although a lookup no longer finds the version.
-import { FailoverBackoff, type Machine, type Millis, type Wake } from '@grp/core';
+import type { Machine, Millis, Wake } from '@grp/core';
+import { FailoverBackoff } from '@grp/core/internal';
 import type { FoundReply, MetaReply, MetaRequest } from '../messages.ts';
 import type { FileServer, Manifest, ServerId, BlobId } from '../model.ts';
 import { inlineBytesMax } from '../meta/inline-content.ts';

@@ -25,7 +25,8 @@
 // An "epoch" is a position in the metadata log, taken when servers are chosen. It lets the log tell how old a put is.
 // The log remembers the outcomes of recent requests only. If it may have forgotten that of an earlier attempt to
 // commit, the put fails with an unknown outcome, because a retry could store the version twice.
-import { FailoverBackoff, invariant, type Machine, type Millis, type Random, type Wake } from '@grp/core';
+import { invariant, type Machine, type Millis, type Random, type Wake } from '@grp/core';
+import { FailoverBackoff } from '@grp/core/internal';
 import {
   blobIdFrom,
   type Ack,

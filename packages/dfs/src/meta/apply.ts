@@ -17,7 +17,7 @@
 // `state.rules` has safety checks that are always on in production. The simulator turns them off to test its checkers.
 // `fencesLives` ignores acknowledgements from earlier incarnations, `fencesDrops` ignores replicas that a deletion
 // order could still remove, and `keepsInline` keeps the content of a small file that came inside the log entry.
-import { defined } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { Conditions, RequestOf } from '../messages.ts';
 import type { ServerId } from '../model.ts';
 import type { Command, CommandOf, Result } from './commands.ts';

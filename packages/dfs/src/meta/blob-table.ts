@@ -12,7 +12,8 @@
 //
 // In a record, `replicas` is the replication factor, `at` is the time of the version, and `changedAt` is the log
 // position (the number of the command) at which its holders last changed.
-import { defined, invariant } from '@grp/core';
+import { invariant } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { BlobId, Details, ServerId } from '../model.ts';
 import { canonicalOrder, decodeOrder, encodeOrder, orderedMax } from './holder-order.ts';
 import type { BlobRecord, PlainFile } from './records.ts';

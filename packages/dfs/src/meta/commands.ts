@@ -23,9 +23,8 @@ import {
   texts,
   uint,
   union,
-  type Field,
-  type ValueOf,
-} from '@grp/core/wire';
+} from '@grp/core/internal';
+import type { Field, ValueOf } from '@grp/core/wire';
 import { encodeAround, ackShape, partsShape } from '../messages.ts';
 
 /** An order to delete a server's replica of a blob. */

@@ -1,7 +1,7 @@
 // Estimates how much memory the metadata uses, so that it never outgrows the servers that replicate it. Before the
 // leader of the log proposes an entry, it calls `admit`, which replaces the commands that do not fit with harmless ones
 // and makes their result `full`. The estimates play no part in applying an entry.
-import type { SizedState } from '@grp/core/edge';
+import type { SizedState } from '@grp/core';
 import { decodeCommands, decodeResults, encodeCommands, encodeResults, type Command, type Result } from './commands.ts';
 import type { MetaState } from './state.ts';
 

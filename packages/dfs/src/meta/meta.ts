@@ -9,9 +9,8 @@
 // - snapshot.ts writes and reads snapshots.
 //
 // An entry has one or more commands. Each command gets a sequence number, its "position".
-import { invariant } from '@grp/core';
-import { checkValue, guarded, is, warn, type SizedState } from '@grp/core/edge';
-import { joined } from '@grp/core/wire';
+import { invariant, type SizedState } from '@grp/core';
+import { checkValue, guarded, is, warn, joined } from '@grp/core/internal';
 import { metaConfig, type MetaConfig } from '../config.ts';
 import { isSettings } from '../port-checks.ts';
 import { applyCommand } from './apply.ts';

@@ -7,7 +7,7 @@
 import type { ServerId } from '../model.ts';
 import { chunkSlots, hexAt, SlotIndex, wordsOf } from './tables.ts';
 import type { Remembered } from './records.ts';
-import { fnv1a } from '@grp/core/wire';
+import { fnv1a } from '@grp/core/internal';
 
 const idWords = 4;
 /** An id of this form is packed into four words. Any other id is kept as a string in `#texts`. */

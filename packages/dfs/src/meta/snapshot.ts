@@ -12,13 +12,11 @@
 //   a deletion marker, which says that the file was removed.
 // - A "position" is the sequence number of a command in the log.
 // - A "tombstone" records the position at which a blob was abandoned or deleted, so that a late put cannot commit it.
-import { defined } from '@grp/core';
-import { dfsError } from '../errors.ts';
 import {
+  defined,
   blob,
   blobs,
   bool,
-  ByteReader,
   create,
   decodeShape,
   encodeShape,
@@ -32,8 +30,9 @@ import {
   texts,
   uint,
   wholeFieldsBytes,
-  type ValueOf,
-} from '@grp/core/wire';
+} from '@grp/core/internal';
+import { dfsError } from '../errors.ts';
+import { ByteReader, type ValueOf } from '@grp/core/wire';
 import { partsShape } from '../messages.ts';
 import { deletionShape, type Deletion } from './commands.ts';
 import type { FileRecord, PlainFile, Remembered, VersionRecord } from './records.ts';

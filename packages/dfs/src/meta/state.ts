@@ -34,7 +34,8 @@ import type {
   ServerRecord,
   VersionRecord,
 } from './records.ts';
-import { defined, invariant } from '@grp/core';
+import { invariant } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import { compareNames, ownPrefix } from '../names.ts';
 import { RequestTable } from './request-table.ts';
 import { FileTable, versionsPerCommand } from './file-table.ts';

@@ -10,7 +10,7 @@
 // - `SlotIndex` is a hash index that finds a slot by its key.
 // - `Rings` links slots into circular lists.
 import { invariant } from '@grp/core';
-import { fnv1a, textIn, hexIn, utf8 } from '@grp/core/wire';
+import { fnv1a, textIn, hexIn, utf8 } from '@grp/core/internal';
 
 /** The index of an entry in its table. It stays the same until the entry is deleted. */
 export type Slot = number;

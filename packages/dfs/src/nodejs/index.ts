@@ -7,8 +7,6 @@
  */
 export { openBlobStore, type BlobStore, type OpenBlobStoreOptions } from './store/blob-store.ts';
 export type { BlobStoreEvent, StoredBlob, StoreStatus } from './store/blob-store.ts';
-export { scrub, type ScrubOptions, type ScrubReport } from './store/scrub.ts';
-export { InlineWriter, type InlineWriterOptions } from './store/inline-writer.ts';
 export { storeConfig, type StoreConfig } from './store/config.ts';
 export { createFileServer, type FileServer, type FileServerOptions, type FileServerStatus } from './net/file-server.ts';
 export type { FileServerEvent } from './net/file-server.ts';

@@ -12,14 +12,16 @@
 import {
   drive,
   GrpError,
-  isRecord,
   type Clock,
   type Closable,
   type Driver,
   type OpenOptions,
   type Random,
+  type Check,
+  type Report,
 } from '@grp/core';
 import {
+  isRecord,
   callbackError,
   checkOptions,
   Ending,
@@ -30,10 +32,8 @@ import {
   PendingMap,
   reporterOf,
   required,
-  type Check,
   type OptionChecks,
-  type Report,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { masterConfig, serviceConfig, type MasterConfig, type ServiceConfig } from '../config.ts';
 import { MasterMachine } from '../master/machine.ts';
 import type {

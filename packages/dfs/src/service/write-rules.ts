@@ -7,7 +7,7 @@
 //
 // A decision is valid only if what it has read does not change before the command is applied. So request-machine.ts
 // holds a write back while a command with a conflicting `WriteLock` is in flight.
-import { parseRecord } from '@grp/core';
+import { parseRecord } from '@grp/core/internal';
 import { attributesMax } from '../codec.ts';
 import type { BucketCondition, MetaRequest } from '../messages.ts';
 import type { Command, CommandOf } from '../meta/commands.ts';

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { sleep } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import type { BlobStore } from '../../src/nodejs/index.ts';
 import { keptMs, Readers } from '../../src/nodejs/net/readers.ts';

@@ -7,7 +7,7 @@ import { isLong } from '@grp/testkit/long';
 import { until } from '@grp/testkit/until';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { MetaReply } from '../../src/index.ts';
-import { scrub } from '../../src/nodejs/index.ts';
+import { scrub } from '../../src/nodejs/store/scrub.ts';
 import { startCluster, type Cluster, type Node } from './cluster.ts';
 import { sha256Of, tempFolder } from './store-support.ts';
 

@@ -1,7 +1,8 @@
 // A whole store in one process: file servers on loopback, and one copy of the metadata whose log is memory.
 import { join } from 'node:path';
 import { GrpError, systemClock, systemRandom, type Keyring, type Streams } from '@grp/core';
-import { dialStreams, openNetwork, sealStreams, type Network } from '@grp/transport-udp';
+import { openNetwork, sealStreams, type Network } from '@grp/transport-udp';
+import { dialStreams } from '@grp/transport-udp/internal';
 import {
   createMetaService,
   DfsMeta,
@@ -19,7 +20,7 @@ import {
   type BlobStore,
   type FileServer,
 } from '../../src/nodejs/index.ts';
-import type { LocalClientOptions } from '../../src/internal.ts';
+import type { LocalClientOptions } from '../../src/nodejs/client/options.ts';
 
 export interface Node {
   readonly id: string;

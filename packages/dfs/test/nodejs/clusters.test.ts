@@ -1,16 +1,16 @@
 // Connections between clusters, and the warning of a client that waits.
-import { causeText, silentLogger, sleep, type Clock, type Logger, type Streams } from '@grp/core';
-import { noStore } from '@grp/core/internal';
+import { silentLogger, type Clock, type Logger, type Streams } from '@grp/core';
+import { causeText, sleep, noStore } from '@grp/core/internal';
 import { createWorld, type Host } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { createMetaService, DfsMeta } from '../../src/index.ts';
 import { createFileServer, DfsClient, fileServerOrders, Peers, transferConfig } from '../../src/nodejs/index.ts';
 import { stayingInStore, withGate, type ClusterName } from '../../src/nodejs/net/cluster.ts';
-import { encodeRequest } from '../../src/protocol.ts';
+import { encodeRequest } from '../../src/codec.ts';
 import { memoryLog } from './cluster.ts';
 import { openSimulated } from './simulated-folder.ts';
 import { startFileServer } from './simulated-server.ts';
-import type { LocalClientOptions } from '../../src/internal.ts';
+import type { LocalClientOptions } from '../../src/nodejs/client/options.ts';
 
 const port = 7_952;
 const production: ClusterName = { label: '', lineage: '', isFork: false };

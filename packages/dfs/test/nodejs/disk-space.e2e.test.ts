@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { sleep, systemClock } from '@grp/core';
-import { dialStreams } from '@grp/transport-udp';
+import { systemClock } from '@grp/core';
+import { sleep } from '@grp/core/internal';
+import { dialStreams } from '@grp/transport-udp/internal';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Peers, transferConfig, type BlobStore } from '../../src/nodejs/index.ts';
 import { startCluster, type Cluster, type Node } from './cluster.ts';

@@ -2,7 +2,8 @@
 import { hash, randomBytes } from 'node:crypto';
 import { PassThrough, Readable, Writable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { sleep, type GrpError } from '@grp/core';
+import type { GrpError } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { describe, expect, test, vi } from 'vitest';
 import type { MetaReply, MetaRequest } from '../../src/index.ts';
 import { DfsClient, type DfsClientEvent } from '../../src/nodejs/index.ts';

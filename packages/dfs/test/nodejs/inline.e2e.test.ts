@@ -2,7 +2,7 @@ import { setTimeout } from 'node:timers/promises';
 import { until } from '@grp/testkit/until';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { silentLogger, systemClock } from '@grp/core';
-import { InlineWriter } from '../../src/nodejs/index.ts';
+import { InlineWriter } from '../../src/nodejs/store/inline-writer.ts';
 import { blobId, Log } from '../support.ts';
 import { startCluster, type Cluster } from './cluster.ts';
 import { sha256Of, tempFolder } from './store-support.ts';

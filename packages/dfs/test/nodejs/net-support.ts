@@ -1,6 +1,7 @@
 // File servers on loopback, with a metadata service that knows nothing.
 import { join } from 'node:path';
-import { dialStreams, openNetwork, type Network } from '@grp/transport-udp';
+import { openNetwork, type Network } from '@grp/transport-udp';
+import { dialStreams } from '@grp/transport-udp/internal';
 import type { Ack } from '../../src/index.ts';
 import { createFileServer, type FileServer } from '../../src/nodejs/net/file-server.ts';
 import { IncomingGet } from '../../src/nodejs/net/incoming-get.ts';

@@ -1,5 +1,6 @@
 // Which attempts of the real client count as possibly executed. `../once.test.ts` has the rules that follow from that.
-import { causeText, silentLogger } from '@grp/core';
+import { silentLogger } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import { createWorld, type Host } from '@grp/sim';
 import { expect, test } from 'vitest';
 import type { MetaReply, MetaRequest } from '../../src/messages.ts';

@@ -1,10 +1,13 @@
 // The parts of a server, with functions of a program that fail.
 import { Readable } from 'node:stream';
-import { sleep, type GrpError } from '@grp/core';
+import type { GrpError } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { createWorld, type Host } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { createMetaService, DfsMeta, type MetaServiceOptions } from '../../src/index.ts';
-import { createFileServer, InlineWriter, openBlobStore, Peers, scrub } from '../../src/nodejs/index.ts';
+import { createFileServer, openBlobStore, Peers } from '../../src/nodejs/index.ts';
+import { InlineWriter } from '../../src/nodejs/store/inline-writer.ts';
+import { scrub } from '../../src/nodejs/store/scrub.ts';
 import { blobId, sha256 } from '../support.ts';
 import { memoryLog } from './cluster.ts';
 import { openSimulated } from './simulated-folder.ts';

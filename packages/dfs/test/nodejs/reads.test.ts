@@ -1,6 +1,7 @@
 // Reads that take one request, and reads of content that is gone.
 import { randomBytes } from 'node:crypto';
-import { sleep, type Streams } from '@grp/core';
+import type { Streams } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import type { DfsClient } from '../../src/nodejs/index.ts';
 import { headerBytes, kinds } from '../../src/nodejs/net/frames.ts';

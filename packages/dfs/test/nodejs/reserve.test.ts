@@ -1,6 +1,7 @@
 // Puts and repair copies on simulated disks that have only a few megabytes beside their reserve.
 import { Readable } from 'node:stream';
-import { sleep, type Clock } from '@grp/core';
+import type { Clock } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { createWorld } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';

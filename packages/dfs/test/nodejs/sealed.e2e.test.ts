@@ -3,7 +3,8 @@ import { buffer } from 'node:stream/consumers';
 import { randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { Keyring, systemRandom } from '@grp/core';
-import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
+import { nodeAead, sealStreams } from '@grp/transport-udp';
+import { dialStreams } from '@grp/transport-udp/internal';
 import { startCluster } from './cluster.ts';
 import { tempFolder } from './store-support.ts';
 

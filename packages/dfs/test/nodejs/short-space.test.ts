@@ -1,5 +1,5 @@
 // The real blob store on a simulated disk that is nearly full.
-import { sleep } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';

@@ -1,7 +1,8 @@
 // One large put over a slow network in the simulator, with the real client, file servers and blob stores.
 import { hash } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { below, chance, pick, type ByteStream, type Streams } from '@grp/core';
+import type { ByteStream, Streams } from '@grp/core';
+import { below, chance, pick } from '@grp/core/internal';
 import { createWorld, type Host, type SeedOutcome } from '@grp/sim';
 import { createMetaService, DfsMeta, type MetaService } from '../../src/index.ts';
 import { DfsClient } from '../../src/nodejs/index.ts';

@@ -1,11 +1,13 @@
 // A whole file store in the simulator: the real blob store, file server, registration and client on simulated disks and streams.
 // The metadata has a log that never fails, because the simulated runs of @grp/lab judge the log.
-import { below, chance, pick, silentLogger, sleep } from '@grp/core';
+import { silentLogger } from '@grp/core';
+import { below, chance, pick, sleep } from '@grp/core/internal';
 import { createWorld, OperationHistory, type DiskFaults, type Host, type SeedOutcome } from '@grp/sim';
 import { checkLinearizability, registerModel } from '@grp/sim/checkers';
-import type { MetaReply, MetaRequest } from '../../src/protocol.ts';
+import type { MetaReply, MetaRequest } from '../../src/messages.ts';
 import { createMetaService, DfsMeta, type MetaService } from '../../src/index.ts';
-import { DfsClient, fileServerOrders, InlineWriter, Peers, transferConfig } from '../../src/nodejs/index.ts';
+import { DfsClient, fileServerOrders, Peers, transferConfig } from '../../src/nodejs/index.ts';
+import { InlineWriter } from '../../src/nodejs/store/inline-writer.ts';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import { memoryLog } from './cluster.ts';
 import { openSimulated } from './simulated-folder.ts';

@@ -1,19 +1,21 @@
 // One node of a file store on a simulated host, connected as the role dfs connects it: the real Raft server with its founding,
 // the metadata service, the file server with its registration and record, and the node's own client.
-import { silentLogger, sleep } from '@grp/core';
+import { silentLogger } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import type { Host } from '@grp/sim';
 import { simulatedFolder, simulatedServer } from '@grp/testkit/simulated-raft';
 import { recoverFolder, servicePorts } from '@grp/testkit/simulated-service';
 import { simulatedSystem, type LevelMarks } from '@grp/testkit/simulated-system';
 import { createMetaService, DfsMeta } from '../../src/index.ts';
-import { DfsClient, fileServerOrders, InlineWriter, Peers, transferConfig } from '../../src/nodejs/index.ts';
+import { DfsClient, fileServerOrders, Peers, transferConfig } from '../../src/nodejs/index.ts';
+import { InlineWriter } from '../../src/nodejs/store/inline-writer.ts';
 import { withGate } from '../../src/nodejs/net/cluster.ts';
 import { NodeGate } from '../../src/nodejs/server/node-gate.ts';
 import { UnnamedContent, type SmallFile } from '../../src/nodejs/server/unnamed-content.ts';
-import { declareAllDown } from '../../src/protocol.ts';
+import { declareAllDown } from '../../src/meta/meta.ts';
 import { openSimulated } from './simulated-folder.ts';
 import { startFileServer } from './simulated-server.ts';
-import type { LocalClientOptions } from '../../src/internal.ts';
+import type { LocalClientOptions } from '../../src/nodejs/client/options.ts';
 
 const ports = { raft: 7_950, dfs: 7_952 } as const;
 /** The parts of a data directory. */

@@ -1,5 +1,5 @@
 // One of three real file servers is slow, in one or both directions. A client must be served as if that server were dead.
-import { chance, pick, sleep } from '@grp/core';
+import { chance, pick, sleep } from '@grp/core/internal';
 import { inStore, type Scene } from './simulated-store.ts';
 
 const servers = ['n1', 'n2', 'n3'];

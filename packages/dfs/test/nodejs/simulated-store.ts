@@ -4,7 +4,7 @@ import { createWorld, type World } from '@grp/sim';
 import { expect } from 'vitest';
 import { createMetaService, DfsMeta, type MetaService } from '../../src/index.ts';
 import { DfsClient, fileServerOrders, Peers, transferConfig, type BlobStore } from '../../src/nodejs/index.ts';
-import type { LocalClientOptions } from '../../src/internal.ts';
+import type { LocalClientOptions } from '../../src/nodejs/client/options.ts';
 import { memoryLog } from './cluster.ts';
 import { openSimulated } from './simulated-folder.ts';
 import { startFileServer, type SimulatedServer } from './simulated-server.ts';

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { sleep, type Clock, type Streams } from '@grp/core';
+import type { Clock, Streams } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import type { BlobStore, DfsClient } from '../../src/nodejs/index.ts';
 import { keptMs, Readers } from '../../src/nodejs/net/readers.ts';

@@ -1,7 +1,7 @@
 // On a slow line, content arrives about once, and a server that has failed is still given up.
 import { randomBytes } from 'node:crypto';
-import { sleep, systemClock, type Streams } from '@grp/core';
-import { Arrival } from '@grp/core/internal';
+import { systemClock, type Streams } from '@grp/core';
+import { sleep, Arrival } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import { encodeFrameHeader, encodeHello, kinds, protocolVersion } from '../../src/nodejs/net/frames.ts';
 import { frameProgress, graceOf } from '../../src/nodejs/net/progress.ts';

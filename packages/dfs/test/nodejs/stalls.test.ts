@@ -1,11 +1,11 @@
-import { sleep } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
 import type { Manifest, MetaReply, MetaRequest } from '../../src/index.ts';
 import { DfsClient } from '../../src/nodejs/index.ts';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import { blobId, sha256 } from '../support.ts';
-import type { LocalClientOptions } from '../../src/internal.ts';
+import type { LocalClientOptions } from '../../src/nodejs/client/options.ts';
 
 /** A client beside the file server n1, which responds after `pauseMs`. The servers n2 and n3 close all connections. */
 async function client() {

@@ -1,5 +1,6 @@
 // Several runs of one blob store on a simulated disk: work, a fault, the next start, and a check of what must be there.
-import { below, chance, pick, type Random } from '@grp/core';
+import type { Random } from '@grp/core';
+import { below, chance, pick } from '@grp/core/internal';
 import { createWorld, type DiskFaults, type SeedOutcome } from '@grp/sim';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import { scrub } from '../../src/nodejs/store/scrub.ts';

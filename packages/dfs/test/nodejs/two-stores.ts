@@ -1,8 +1,8 @@
 // Two file stores with the same server names, and without labels or keys, under a seeded operator. The nodes' own clients write
 // all the time. No acknowledged file may be lost or stored by the other deployment, unless a recovery has given it up.
-import { below, causeText, chance, pick, shuffle, sleep } from '@grp/core';
+import { below, causeText, chance, pick, shuffle, sleep } from '@grp/core/internal';
 import type { Host, SeedOutcome } from '@grp/sim';
-import { missingCopies } from '../../src/protocol.ts';
+import { missingCopies } from '../../src/master/departure.ts';
 import { Machines, noFiles, type Image, type Placement } from './simulated-machines.ts';
 import { paths, recoverNode, renewRecord, type SimulatedNode } from './simulated-node.ts';
 

@@ -12,18 +12,22 @@
 //
 // This file also has `valueState`, which builds the two callbacks for a state that is a single value. A `valueState`
 // also calculates its own digest, the hash by which `group.verify()` compares the members' states.
-import { jsonCodec, type Codec, causeText, type Cancel, type GrpError } from '@grp/core';
+import { jsonCodec, type Codec, type Cancel, type GrpError, type Check, type Report } from '@grp/core';
 import {
+  causeText,
   callbackError,
   callNow,
   checkOptions,
   checkValue,
   is,
   isThenable,
-  type Check,
-  type Report,
-} from '@grp/core/edge';
-import { decodeState, digestOf, encodeOlderState, encodeState, joined, stateDigest } from '@grp/core/wire';
+  decodeState,
+  digestOf,
+  encodeOlderState,
+  encodeState,
+  joined,
+  stateDigest,
+} from '@grp/core/internal';
 import type { StateTransfer } from '../api.ts';
 import { codecCheck } from './checks.ts';
 import { gmsError } from '../errors.ts';

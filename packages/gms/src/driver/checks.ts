@@ -1,7 +1,7 @@
 // Validates what an application passes to a member: the options of `createGroup`, `openGroup` and `join`, and the
 // messages that it sends. This file also creates the default member id, which must obey the same length limit as a
 // given id.
-import type { Address, Clock, Codec } from '@grp/core';
+import type { Address, Clock, Codec, Check } from '@grp/core';
 import {
   callNow,
   checkValue,
@@ -10,9 +10,8 @@ import {
   required,
   secret,
   waitChecks,
-  type Check,
   type OptionChecks,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import type { GroupPorts, JoinOptions, TypedGroupOptions } from '../api.ts';
 import { gmsError } from '../errors.ts';
 import type { GroupMachine } from '../protocol/machine.ts';

@@ -12,10 +12,17 @@
 //
 // The messages are sent by transfer/marks.ts. This file has the asker's bookkeeping and the calculation of the digest,
 // which needs the application's `capture`.
-import { causeText, sleep, type Cancel, type Clock, type GrpError, type Millis, type NodeId } from '@grp/core';
-import { withResolvers, type Resolvers } from '@grp/core/compat';
-import { checkValue, within } from '@grp/core/edge';
-import { crc32, stateDigest } from '@grp/core/wire';
+import type { Cancel, Clock, GrpError, Millis, NodeId } from '@grp/core';
+import {
+  causeText,
+  sleep,
+  withResolvers,
+  type Resolvers,
+  checkValue,
+  within,
+  crc32,
+  stateDigest,
+} from '@grp/core/internal';
 import type { GroupVerification, MulticastOptions, View } from '../api.ts';
 import {
   capturedChunks,

@@ -16,8 +16,7 @@
 // At most one join is pending, but it can begin while earlier ones are still failing. A member that the group has
 // excluded rejoins by itself, so a call of `join()` during that time only waits for the result (`#rejoinWaiters`).
 import type { Address, Clock, GrpError, Millis } from '@grp/core';
-import { withResolvers, type Resolvers } from '@grp/core/compat';
-import { resolveEarly } from '@grp/core/edge';
+import { withResolvers, type Resolvers, resolveEarly } from '@grp/core/internal';
 import type { GroupStatus, JoinOptions, MulticastOptions, SeedResolver, View } from '../api.ts';
 import type { GmsConfig } from '../config.ts';
 import type { Founding, Input, JoinFailure } from '../protocol/state.ts';

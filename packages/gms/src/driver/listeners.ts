@@ -10,8 +10,8 @@
 //
 // An iterator that the application has abandoned would block a stop forever. `#dropIdleReaders` ends such a reader if
 // the state cannot depend on it. It never ends a "loop", which is a reader that is consumed by `for await`.
-import { Events, type Cancel, type Clock, type GrpError, type IterateOptions, type Millis } from '@grp/core';
-import { callbackError, checkOptions, checkValue, is, type Report, stoppable } from '@grp/core/edge';
+import type { Cancel, Clock, GrpError, IterateOptions, Millis, Report } from '@grp/core';
+import { Events, callbackError, checkOptions, checkValue, is, stoppable } from '@grp/core/internal';
 import type { DeliveredBatch, GroupEvent, GroupEvents } from '../api.ts';
 import { gmsError } from '../errors.ts';
 

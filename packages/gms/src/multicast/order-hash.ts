@@ -1,5 +1,5 @@
 import type { NodeId } from '@grp/core';
-import { fnv1a } from '@grp/core/wire';
+import { fnv1a } from '@grp/core/internal';
 
 /** The state of an `OrderHash`: two lanes of 32 bits. */
 export type HashState = readonly [high: number, low: number];

@@ -8,4 +8,4 @@
  * @module
  */
 export * from '../index.ts';
-export { openGroup, type OpenGroupOptions, type OpenTypedGroupOptions } from './index.ts';
+export { openGroup, type OpenGroupOptions, type OpenTypedGroupOptions } from './open.ts';

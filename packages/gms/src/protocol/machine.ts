@@ -22,7 +22,7 @@
 //   asks for them with `need`.
 // - It leaves through another flush. Until that is decided, it still counts towards the majority, so it has to vote.
 import type { Address, Machine, Millis, NodeId, Wake } from '@grp/core';
-import type { Stall } from '@grp/core/edge';
+import type { Stall } from '@grp/core/internal';
 import type { DeliveredMark, GroupMember, GroupStatus, View } from '../api.ts';
 import {
   askForGroup,

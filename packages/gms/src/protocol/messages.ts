@@ -15,12 +15,11 @@
 // - With the delivery level `agreed`, a member delivers a message as soon as it has delivered all earlier ones. With
 //   `safe`, it waits until all members have received the message.
 // - A kept state is one that a node still holds from an earlier view, for example from before it was excluded.
-import { tryParseAddress, type Address, type NodeId } from '@grp/core';
+import type { Address, NodeId } from '@grp/core';
 import {
+  tryParseAddress,
   blob,
   bool,
-  ByteReader,
-  ByteWriter,
   double,
   fixed32,
   list,
@@ -31,10 +30,8 @@ import {
   uint,
   uints,
   union,
-  type Field,
-  type Shape,
-  type ValueOf,
-} from '@grp/core/wire';
+} from '@grp/core/internal';
+import { ByteReader, ByteWriter, type Field, type Shape, type ValueOf } from '@grp/core/wire';
 import type { DeliveryLevel, GroupMember } from '../api.ts';
 import { decodeHot, encodeHot, tags, type HotMessage, type Stamp } from './frames.ts';
 

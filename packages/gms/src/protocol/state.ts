@@ -16,7 +16,8 @@
 // - A group is fenced when it ends in favour of another group of the same name, which its members then join.
 // - The links are the transport. A link delivers messages once and in order, or reports that it was reset.
 // - The driver (group.ts) is the code around the machine, which passes it inputs and performs its effects.
-import { Deadlines, type Address, type FoundingDecision, type Millis, type NodeId, type Random } from '@grp/core';
+import { Deadlines, type Address, type Millis, type NodeId, type Random } from '@grp/core';
+import type { FoundingDecision } from '@grp/core/internal';
 import type { DeliveryLevel, GroupMember, QuorumRule, View, ViewChange } from '../api.ts';
 import type { GmsConfig } from '../config.ts';
 import type {

@@ -16,7 +16,7 @@
 //   the ordered messages.
 // - `founding` is set if the node joins with the option `expect`, which lets it create the group if it finds none.
 import type { Millis } from '@grp/core';
-import type { Stall } from '@grp/core/edge';
+import type { Stall } from '@grp/core/internal';
 import type { GroupStatus } from '../api.ts';
 import { joinHint } from '../errors.ts';
 import { knownAddresses, missingMembers, whyJoining } from '../views/founding.ts';

@@ -31,7 +31,7 @@
 // into the list. An "old" member was in the previous view too. A member is "out" if it is suspected, marked as failed
 // or declared dead.
 import type { Address, Millis } from '@grp/core';
-import { typedArrayLevel } from '@grp/core/wire';
+import { typedArrayLevel } from '@grp/core/internal';
 import { giveWayToKept, hasNoStateFor, isBlank, keptUntil } from './kept-state.ts';
 import { isOut } from '../views/membership.ts';
 import type { ControlBody } from '../protocol/messages.ts';

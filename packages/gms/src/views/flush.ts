@@ -31,7 +31,8 @@
 //
 // machine.ts calls the `on…` handlers for messages and deadlines. They mostly record responses, and `continueFlush`
 // acts on those at the end of the step, which is one batch of inputs.
-import { below, invariant, type Address, type NodeId } from '@grp/core';
+import { invariant, type Address, type NodeId } from '@grp/core';
+import { below } from '@grp/core/internal';
 import { announceDead } from './founding.ts';
 import type { Stamp } from '../protocol/frames.ts';
 import { install } from './lifecycle.ts';

@@ -15,7 +15,8 @@
 // outgoing messages.
 //
 // machine.ts and lifecycle.ts call these functions. See "Joining" and "Creating a group" in PROTOCOL.md.
-import { decideFounding, defined, invariant, type Address, type Millis, type NodeId } from '@grp/core';
+import { invariant, type Address, type Millis, type NodeId } from '@grp/core';
+import { decideFounding, defined } from '@grp/core/internal';
 import { chooseFounder } from './history.ts';
 import type { ControlBody, JoinRefusal, StatePosition } from '../protocol/messages.ts';
 import type { Stamp } from '../protocol/frames.ts';

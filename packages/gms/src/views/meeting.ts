@@ -16,7 +16,8 @@
 // tells apart groups of the same name. A member is "out" if it is suspected, marked as failed or declared dead. A
 // "kept" state is one that the application still holds from an earlier view. In `presence`, the field `leader` is the
 // address of the sender's coordinator.
-import { defined, type Address, type Millis } from '@grp/core';
+import type { Address, Millis } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import { keptPosition, noteHeard, noteSending, onGroupFound } from './founding.ts';
 import { compareGroups, hasPriorMessages, losesTie, type GroupStrength } from './history.ts';
 import { hasState } from '../transfer/kept-state.ts';

@@ -1,4 +1,5 @@
-import { sleep, type Address, type Clock, type GrpError } from '@grp/core';
+import type { Address, Clock, GrpError } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import type { World } from '@grp/sim';
 import { valueState, type GroupHandle, type GroupOptions, type JoinOptions } from '../../src/index.ts';
 import { addressOf, groupWorld } from './world.ts';

@@ -1,5 +1,7 @@
-import { below, chance, pick, type Address, type NodeId, type Random, wake } from '@grp/core';
-import { seededRandom, type GroupEvent } from '@grp/sim';
+import { type Address, type NodeId, type Random, wake } from '@grp/core';
+import { below, chance, pick } from '@grp/core/internal';
+import type { GroupEvent } from '@grp/sim/checkers';
+import { seededRandom } from '@grp/sim/internal';
 import type { DeliveryLevel, GroupMember, QuorumRule } from '../../src/api.ts';
 import { gmsConfig, type GmsConfig } from '../../src/config.ts';
 import type { Effect, Founding, Input } from '../../src/protocol/state.ts';

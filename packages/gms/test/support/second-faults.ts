@@ -1,6 +1,7 @@
 // A second fault hits a group while it recovers from the first one. No member is spared.
-import { below, chance, pick, sample, type Random } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import type { Random } from '@grp/core';
+import { below, chance, pick, sample } from '@grp/core/internal';
+import { seededRandom } from '@grp/sim/internal';
 import { Lists, type ListProcess } from './lists.ts';
 
 export const recoveries = ['join', 'transfer', 'exclusion'] as const;

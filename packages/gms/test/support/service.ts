@@ -1,4 +1,5 @@
-import { defined, sleep, type Address } from '@grp/core';
+import type { Address } from '@grp/core';
+import { defined, sleep } from '@grp/core/internal';
 import { createLinks, type Links } from '@grp/link';
 import { createWorld, type Host, type World } from '@grp/sim';
 import {

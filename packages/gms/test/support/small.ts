@@ -1,5 +1,6 @@
 import type { NodeId } from '@grp/core';
-import { groupCheckers, History, type GroupEvent, type Violation } from '@grp/sim';
+import { History, type Violation } from '@grp/sim';
+import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import { Ring, type RingOptions } from './ring.ts';
 
 /** A whole group of members `n1` … `nN`, founded by the first. */

@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { GrpError } from '@grp/core';
 import { Server } from 'socket.io';
-import type * as Opener from '../../src/nodejs/index.ts';
+import type * as Opener from '../../src/nodejs/open.ts';
 import type * as Adapter from '../../src/nodejs/socket.io/index.ts';
 
 export type Order =
@@ -22,7 +22,7 @@ export interface Status {
 }
 
 const [sources, name = '', ...seeds] = process.argv.slice(2);
-const { openGroup } = (await import(`${sources}/nodejs/index.ts`)) as typeof Opener;
+const { openGroup } = (await import(`${sources}/nodejs/open.ts`)) as typeof Opener;
 const { gmsAdapter } = (await import(`${sources}/nodejs/socket.io/index.ts`)) as typeof Adapter;
 
 // A cut drops all datagrams of this process, which needs no root. With so little traffic, the group opens no streams.

@@ -1,5 +1,7 @@
-import { below, chance, defined, pick, sample, type NodeId } from '@grp/core';
-import { groupCheckers, History, type GroupEvent, type Violation } from '@grp/sim';
+import type { NodeId } from '@grp/core';
+import { below, chance, defined, pick, sample } from '@grp/core/internal';
+import { History, type Violation } from '@grp/sim';
+import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import { Ring, type RingOptions } from './ring.ts';
 
 export interface StormOptions extends RingOptions {

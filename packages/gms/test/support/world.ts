@@ -1,4 +1,5 @@
-import { defined, type Address, type Clock, type Logger, type NodeId } from '@grp/core';
+import type { Address, Clock, Logger, NodeId } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import { createLinks } from '@grp/link';
 import { createWorld, type World } from '@grp/sim';
 import {

@@ -1,6 +1,6 @@
 // Helpers for the JSON bodies of the HTTP API. A response is a "document": an object whose field `schema` names its
 // format and version, such as `grp.node.status/1`.
-import { checkValue, is, isThenable } from '@grp/core/edge';
+import { checkValue, is, isThenable } from '@grp/core/internal';
 
 const isBody = is.such(
   'an object',

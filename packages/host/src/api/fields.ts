@@ -2,7 +2,8 @@
 //
 // A "field" describes one parameter. The node validates requests against the field's JSON Schema, and the command line
 // builds an argument or a flag from it. A field with an empty help text exists only in the HTTP API.
-import { checkValue, is, type Check } from '@grp/core/edge';
+import type { Check } from '@grp/core';
+import { checkValue, is } from '@grp/core/internal';
 
 /** One parameter of a request. The node validates it, and the command line turns it into an argument or a flag. */
 export interface Field<Value> {

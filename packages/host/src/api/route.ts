@@ -4,15 +4,8 @@
 // sides of the connection. In the node, `serve` (http/serve.ts) registers it, so that requests are validated and passed
 // to `answer`. The command line builds a command from the same route, which sends the request and prints the response
 // with `text`.
-import {
-  checkOptions,
-  checkValue,
-  is,
-  required,
-  tokenRights,
-  type OptionChecks,
-  type TokenRight,
-} from '@grp/core/edge';
+import type { TokenRight } from '@grp/core';
+import { checkOptions, checkValue, is, required, tokenRights, type OptionChecks } from '@grp/core/internal';
 import { isField, type Fields, type Input } from './fields.ts';
 
 type Path = `/v1/${string}/${string}`;

@@ -11,12 +11,11 @@
 import { X509Certificate } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { isIP, type Socket } from 'node:net';
-import { formatAddress, tryParseAddress, type Clock } from '@grp/core';
-import { reporterOf, type ClientListener, type RefusalReason } from '@grp/core/edge';
+import { formatAddress, type Clock, type ClientListener, type RefusalReason } from '@grp/core';
+import { tryParseAddress, reporterOf, type Sample } from '@grp/core/internal';
 import { allowList } from '@grp/transport-udp/internal';
 import type { Impaired } from '../health/codes.ts';
 import { isLoopback } from '../http/sockets.ts';
-import type { Sample } from '@grp/core/metrics';
 import type { Clients, ResolvedOptions } from '../options/options.ts';
 import type { RolePort } from '../network/ports.ts';
 import { OpenPort } from './open-port.ts';

@@ -11,8 +11,8 @@ import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { createServer, isIP, type AddressInfo, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer, type TLSSocket } from 'node:tls';
-import { systemErrorCode, type HostPort, type Millis } from '@grp/core';
-import { guarded, type ClientListener, type ClientPort, type ClientService, type Report } from '@grp/core/edge';
+import type { HostPort, Millis, ClientListener, ClientPort, ClientService, Report } from '@grp/core';
+import { systemErrorCode, guarded } from '@grp/core/internal';
 import { authoritiesIn, contextOf, type TlsFiles } from './tls-files.ts';
 
 /** What a port needs from its node. */

@@ -1,7 +1,8 @@
 // Parses certificate and private key files, for both the node and the command line. For a file that it cannot use, it
 // says what is wrong in plain words.
 import type { X509Certificate } from 'node:crypto';
-import { causeText, decodeText } from '@grp/core';
+import { causeText } from '@grp/core/internal';
+import { decodeText } from '@grp/core/internal/text';
 
 /** Creates the error to throw for an unusable file. `problem` is a clause such as "it has none". */
 type Invalid = (problem: string) => Error;

@@ -1,9 +1,8 @@
 // Counts the clients that a node refuses, for its metrics, and logs them. The log is rate-limited, so that a port scan
 // or a misconfigured client cannot flood it.
-import type { Clock, Logger, Millis } from '@grp/core';
-import type { RefusalReason } from '@grp/core/edge';
+import type { Clock, Logger, Millis, RefusalReason } from '@grp/core';
 import { TokenBucket } from '@grp/core/wire';
-import type { Sample } from '@grp/core/metrics';
+import type { Sample } from '@grp/core/internal';
 
 /** A client that one port has refused. */
 export interface Refusal {

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
-import type { Cancel } from '@grp/core';
-import { includesRight, type Token, type TokenCheck, type TokenRefusal, type TokenRight } from '@grp/core/edge';
+import type { Cancel, Token, TokenCheck, TokenRefusal, TokenRight } from '@grp/core';
+import { includesRight } from '@grp/core/internal';
 
 /**
  * The access tokens that a node currently accepts from clients. A reload replaces them, but a node that was started

@@ -9,7 +9,9 @@
 import { createReadStream, lstatSync, realpathSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
-import { decodeText, GrpError, problemOf, shellWord, systemErrorCode, isRecord, type Logger } from '@grp/core';
+import { GrpError, type Logger } from '@grp/core';
+import { problemOf, shellWord, systemErrorCode, isRecord } from '@grp/core/internal';
+import { decodeText } from '@grp/core/internal/text';
 import { nodeError } from '../errors.ts';
 import { readWhole } from '../http/client.ts';
 import { listGroups, listOwnVolumes, listVolumes } from './layout.ts';
@@ -17,7 +19,7 @@ import { tooOpenMode } from './permissions.ts';
 
 /** Calls `replaceFile`, which is imported on demand, so that a node without a data directory does not load it. */
 export async function writeAtomically(file: string, text: string): Promise<void> {
-  await (await import('@grp/storage/internal')).replaceFile(file, text);
+  await (await import('@grp/storage/internal/node')).replaceFile(file, text);
 }
 
 /**
@@ -96,8 +98,8 @@ export async function openDataDir(
   logger?: Logger,
 ): Promise<DataDir> {
   const folder = resolve(path);
-  const { lockFolder } = await import('@grp/storage/node');
-  const { checkMounts, claimVolumes, finishMoves } = await import('@grp/storage/internal');
+  const { lockFolder } = await import('@grp/storage/internal/node');
+  const { checkMounts, claimVolumes, finishMoves } = await import('@grp/storage/internal/node');
   const unlock = await lockFolder(folder, 'lock').catch(unusable(folder));
 
   let unlockVolumes = async (): Promise<void> => {};

@@ -11,7 +11,8 @@
 // The state recovers by itself as soon as a later check has a better result.
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { problemOf, systemErrorCode, type Cancel, type Clock, type Logger } from '@grp/core';
+import type { Cancel, Clock, Logger } from '@grp/core';
+import { problemOf, systemErrorCode } from '@grp/core/internal';
 import type { HostConfig } from '../config.ts';
 import type { Impaired } from '../health/codes.ts';
 import { isFull, type DataDir } from './data-dir.ts';
@@ -202,7 +203,7 @@ export class DataDisk {
 }
 
 async function checkDisk(folder: string): Promise<Measured> {
-  const space = await (await import('@grp/storage/internal')).diskSpace(folder);
+  const space = await (await import('@grp/storage/internal/node')).diskSpace(folder);
   await writeFile(join(folder, checkFile), 'ok\n', { mode: 0o600, flush: true });
   return space;
 }

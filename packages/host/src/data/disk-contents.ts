@@ -4,7 +4,7 @@
 // may be the only copy.
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { unlessMissing } from '@grp/core';
+import { unlessMissing } from '@grp/core/internal';
 import { listGroups, listVolumes } from './layout.ts';
 
 /** A directory below `set-aside`. */
@@ -77,7 +77,7 @@ export async function diskContents(dataDir: string | undefined): Promise<DiskCon
  * @param linked the names of the entries in `set-aside`
  */
 async function leftOnVolumes(dataDir: string, linked: readonly string[]): Promise<readonly string[]> {
-  const { dataNames, keptName } = await import('@grp/storage/internal');
+  const { dataNames, keptName } = await import('@grp/storage/internal/node');
   const tops = (await dataNames(dataDir)).map((name) => join(dataDir, name));
   const left: string[] = [];
   for (const folder of new Set([dataDir, ...tops, ...(await listVolumes(dataDir, []))])) {

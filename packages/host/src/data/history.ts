@@ -84,7 +84,7 @@ export class History {
   static async open(parts: HistoryParts): Promise<History> {
     const history = new History(parts);
     if (parts.folder !== undefined) {
-      const { makeFolder } = await import('@grp/storage/node');
+      const { makeFolder } = await import('@grp/storage/internal/node');
       // If this fails, the history still works in memory.
       await makeFolder(parts.folder).catch(() => {});
       await Promise.all(Object.values(history.#buffers).map((buffer) => buffer.load()));
@@ -343,7 +343,7 @@ class LineBuffer {
     this.#unwritten = [];
     try {
       if (this.#fileBytes + text.length > this.#halfMax) {
-        await (await import('@grp/storage/node')).renameFile(file, `${file}.old`);
+        await (await import('@grp/storage/internal/node')).renameFile(file, `${file}.old`);
         this.#fileBytes = 0;
       }
       await appendFile(file, text, { mode: 0o600 });

@@ -5,8 +5,7 @@
 // content is no longer referenced, and is deleted as garbage. `keepContent` preserves it beforehand.
 import { copyFile, link, lstat, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { diskSpace, exists, isFolder, keptPlace, type Move } from '@grp/storage/internal';
-import { makeFolder, syncFolder } from '@grp/storage/node';
+import { diskSpace, exists, isFolder, keptPlace, type Move, makeFolder, syncFolder } from '@grp/storage/internal/node';
 import { recoveryError } from '../raft/backup.ts';
 import { listContent, storeRecordName } from './layout.ts';
 

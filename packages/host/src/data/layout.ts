@@ -8,7 +8,7 @@
 // of other programs.
 import { mkdtemp, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { systemErrorCode } from '@grp/core';
+import { systemErrorCode } from '@grp/core/internal';
 
 /** The part of a role that names its content directory. */
 interface RoleWithContent {
@@ -27,7 +27,7 @@ export function contentFoldersOf(roles: readonly RoleWithContent[]): readonly st
 
 /** Returns the paths of the volumes in a data directory. @throws GrpError DISK_LINK_DANGLING */
 export async function listVolumes(dataDir: string, contentFolders: readonly string[]): Promise<readonly string[]> {
-  const { isVolume } = await import('@grp/storage/internal');
+  const { isVolume } = await import('@grp/storage/internal/node');
   const groups = (await groupFolders(dataDir)).flatMap((group) => [join('raft', group), join('raft', group, 'log')]);
   const paths = ['raft', ...groups, ...contentFolders].map((name) => join(dataDir, name));
   return filterAsync(paths, (path) => isVolume(path).catch(unlessForbidden));
@@ -54,7 +54,7 @@ export async function listOwnVolumes(dataDir: string, contentFolders: readonly s
  * programs, so only the names that match `own` are returned, if that pattern is given.
  */
 export async function listContent(folder: string, own: RegExp | undefined): Promise<readonly string[]> {
-  const { dataNames, isVolume } = await import('@grp/storage/internal');
+  const { dataNames, isVolume } = await import('@grp/storage/internal/node');
   const names = await dataNames(folder);
   return own !== undefined && (await isVolume(folder)) ? names.filter((name) => name.search(own) >= 0) : names;
 }
@@ -79,13 +79,13 @@ export async function listGroups(dataDir: string): Promise<readonly string[]> {
 
 /** Whether the directory of a group cannot be renamed, because it or its log is a volume. */
 export async function staysInPlace(folder: string): Promise<boolean> {
-  const { isVolume } = await import('@grp/storage/internal');
+  const { isVolume } = await import('@grp/storage/internal/node');
   return (await isVolume(folder)) || isVolume(join(folder, 'log'));
 }
 
 /** Whether a group's directory has no data, and exists only because it or its log is a volume. */
 async function isVacant(folder: string): Promise<boolean> {
-  const { dataNames, logFiles } = await import('@grp/storage/internal');
+  const { dataNames, logFiles } = await import('@grp/storage/internal/node');
   if (!(await staysInPlace(folder).catch(unlessForbidden))) return false;
   return (
     (await dataNames(folder)).every((name) => name === 'log') && (await logFiles(join(folder, 'log'))).length === 0
@@ -94,7 +94,7 @@ async function isVacant(folder: string): Promise<boolean> {
 
 /** Lists the subdirectories of `raft`, except for the `GROUP.restoring` directories of unfinished restores. */
 async function groupFolders(dataDir: string): Promise<readonly string[]> {
-  const { dataNames, isFolder } = await import('@grp/storage/internal');
+  const { dataNames, isFolder } = await import('@grp/storage/internal/node');
   const raft = join(dataDir, 'raft');
   const names = (await isFolder(raft)) ? await dataNames(raft) : [];
   return filterAsync(names, async (name) => !name.endsWith('.restoring') && (await isFolder(join(raft, name))));

@@ -8,7 +8,8 @@
 // in reading or writing it are logged instead of thrown.
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { formatAddress, problemOf, silentLogger, tryParseAddress, type Cancel } from '@grp/core';
+import { formatAddress, silentLogger, type Cancel } from '@grp/core';
+import { problemOf, tryParseAddress } from '@grp/core/internal';
 import { readText, writeAtomically } from './data-dir.ts';
 import type { HostContext } from '../options/options.ts';
 import type { Peer } from '../roles/running-role.ts';

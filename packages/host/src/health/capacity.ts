@@ -3,8 +3,7 @@
 // The roles and the process describe each limited resource as a `Capacity`. The host exports these as metrics
 // (host-metrics.ts), and turns those that are at least 80% full into warnings and log lines (status.ts).
 import { readFileSync } from 'node:fs';
-import type { Logger, Millis } from '@grp/core';
-import type { BudgetStatus } from '@grp/core/edge';
+import type { Logger, Millis, BudgetStatus } from '@grp/core';
 import { bytesText } from '../api/text.ts';
 import type { Impaired } from './codes.ts';
 

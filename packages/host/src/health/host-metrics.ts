@@ -7,7 +7,7 @@
 import { performance } from 'node:perf_hooks';
 import type { RoleCapacity } from './capacity.ts';
 import type { DiskStatus } from '../data/data-disk.ts';
-import { Registry, type Sample } from '@grp/core/metrics';
+import { Registry, type Sample } from '@grp/core/internal';
 import { openDescriptors, processLimits } from './process-limits.ts';
 import type { NodeWarning, NotReady } from './status.ts';
 

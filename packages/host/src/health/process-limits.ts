@@ -3,7 +3,7 @@
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
-import { memoryLimits } from '@grp/storage/node';
+import { memoryLimits } from '@grp/storage/internal/node';
 import { descriptorsMax, type Capacity } from './capacity.ts';
 
 /** The limits are read once, when this module is loaded. */

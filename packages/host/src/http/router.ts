@@ -1,7 +1,7 @@
 // The types with which roles add routes to a node's HTTP API. They describe a small subset of Fastify's interface, so
 // that a role can have routes without depending on Fastify.
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
-import type { TokenRight } from '@grp/core/edge';
+import type { TokenRight } from '@grp/core';
 
 /** The types of a request's parts. */
 interface RequestTypes {

@@ -7,9 +7,8 @@
 //
 // The file also has helpers for handlers that are written by hand: parsers for query parameters, and abort signals that
 // fire when the client has disconnected or is about to time out.
-import { defined, type Clock } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
-import { checkValue, guarded, is, warn } from '@grp/core/edge';
+import type { Clock } from '@grp/core';
+import { defined, anySignal, checkValue, guarded, is, warn } from '@grp/core/internal';
 import type { Field, Fields } from '../api/fields.ts';
 import type { Route } from '../api/route.ts';
 import { httpError } from '../errors.ts';

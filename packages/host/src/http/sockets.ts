@@ -1,6 +1,7 @@
 // Error handling below the level of HTTP routes: ports that cannot be opened, and requests that cannot be read.
 import type { Socket } from 'node:net';
-import { formatAddress, problemOf, systemClock, systemErrorCode, type Clock, type HostPort } from '@grp/core';
+import { formatAddress, systemClock, type Clock, type HostPort } from '@grp/core';
+import { problemOf, systemErrorCode } from '@grp/core/internal';
 import { httpError, nodeError } from '../errors.ts';
 
 export { isLoopback } from '@grp/transport-udp/internal';

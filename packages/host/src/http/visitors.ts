@@ -4,7 +4,7 @@
 // The chat server counts wrong passwords per address, so it must not believe an address that an arbitrary client
 // claims. The web role therefore sends a proof with the address: an HMAC of it under the cluster key.
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { parseAddress } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import { portOfRole } from '../network/ports.ts';
 import type { RoleContext } from '../roles/role.ts';
 

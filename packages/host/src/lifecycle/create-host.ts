@@ -4,9 +4,8 @@
 // then hands them to `OpenHost` (open-host.ts), which opens the roles. Each resource is added to the list `opened`
 // together with a function that closes it. That list is run in reverse, either here if opening fails, or by `Lifecycle`
 // when the node stops.
-import { isRecord, parseAddress, systemClock, systemRandom } from '@grp/core';
-import { guardedLogger, opening, settlesWithin } from '@grp/core/edge';
-import { asPassed } from '@grp/core/internal';
+import { systemClock, systemRandom } from '@grp/core';
+import { isRecord, parseAddress, guardedLogger, opening, settlesWithin, asPassed } from '@grp/core/internal';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
 import { forbiddenIn, openDataDir } from '../data/data-dir.ts';
 import { DataDisk } from '../data/data-disk.ts';

@@ -1,7 +1,8 @@
 // Builds the `Host` object that `createHost` returns. The object checks the application's arguments, adds timeouts and
 // abort signals to the calls that wait, and leaves the rest to `Lifecycle` and `OpenHost`.
-import { Events, type Clock, type WaitOptions } from '@grp/core';
+import type { Clock, WaitOptions, Report } from '@grp/core';
 import {
+  Events,
   callbackError,
   checkOptions,
   checkValue,
@@ -9,8 +10,7 @@ import {
   namingCaller,
   waitChecks,
   within,
-  type Report,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { nodeError } from '../errors.ts';
 import type { Host, HostEvent } from '../host.ts';
 import type { Lifecycle } from './lifecycle.ts';

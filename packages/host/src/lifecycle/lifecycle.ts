@@ -12,9 +12,8 @@
 // - `stopped`: `closed` resolves, and calls that are still waiting in `start`, `joined` or `ready` reject.
 //
 // `RoleStops`, at the end of the file, makes sure that every role is told to stop even if one of them hangs.
-import { causeText, GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
-import { settlesWithin } from '@grp/core/edge';
+import { GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
+import { causeText, withResolvers, settlesWithin } from '@grp/core/internal';
 import { nodeError } from '../errors.ts';
 import type { StopOptions } from '../host.ts';
 import type { NodeState } from '../health/status.ts';

@@ -15,8 +15,8 @@
 //
 // A role is "replicated" if it keeps its state in a Raft group. The "membership" is the list of the cluster's nodes,
 // which one role, such as `swim`, provides to the others.
-import { defined, invariant, type Events, type NodeId } from '@grp/core';
-import { checkValue, is, reporterOf, settlesWithin, within, type Report } from '@grp/core/edge';
+import { invariant, type NodeId, type Report } from '@grp/core';
+import { defined, type Events, checkValue, is, reporterOf, settlesWithin, within, Registry } from '@grp/core/internal';
 import manifest from '../../package.json' with { type: 'json' };
 import { unprotectedPorts } from '../network/addresses.ts';
 import type { RoleCapacity } from '../health/capacity.ts';
@@ -33,7 +33,6 @@ import type { Host, HostEvent } from '../host.ts';
 import { EventHub, type NodeEventBody } from '../http/events.ts';
 import { Lifecycle, RoleStops } from './lifecycle.ts';
 import { announceTlsName, livingMembers, type Membership } from '../roles/membership.ts';
-import { Registry } from '@grp/core/metrics';
 import { encrypted } from '../network/encryption.ts';
 import type { Networks } from '../network/networks.ts';
 import type { HostContext, ResolvedOptions } from '../options/options.ts';

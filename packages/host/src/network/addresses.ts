@@ -6,7 +6,9 @@
 // addresses, which override the offsets: `peer` for Raft, and `client` for a role whose port has `isInClusterFile`.
 import { readFile } from 'node:fs/promises';
 import { createServer as createTcpServer } from 'node:net';
-import { decodeText, formatAddress, invariant, parseAddress, type HostPort } from '@grp/core';
+import { formatAddress, invariant, type HostPort } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
+import { decodeText } from '@grp/core/internal/text';
 import { isLoopback } from '@grp/transport-udp/internal';
 import { unreadable } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';

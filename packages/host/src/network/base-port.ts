@@ -7,7 +7,8 @@
 // A data directory may hold a `base-port.json` with another port, by which the cluster knows the server. That port then
 // applies. Nothing writes this file any more.
 import { join } from 'node:path';
-import { GrpError, parseAddress, parseRecord, type HostPort } from '@grp/core';
+import { GrpError, type HostPort } from '@grp/core';
+import { parseAddress, parseRecord } from '@grp/core/internal';
 import { readOwnText } from '../data/data-dir.ts';
 import { defaultPort } from '../roles/membership.ts';
 import type { ClusterServer } from './cluster-file.ts';

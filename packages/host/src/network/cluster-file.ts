@@ -1,7 +1,8 @@
 // Parses and validates the cluster file (`cluster_config.json`), a fixed list of the servers of a cluster and their
 // addresses. Both the CLI and nodes read it. The caller does the file I/O. This file loads a YAML parser, so import it
 // only when there is a cluster file.
-import { defineErrors, formatAddress, isRecord, tryParseAddress, type Address, type HostPort } from '@grp/core';
+import { defineErrors, formatAddress, type Address, type HostPort } from '@grp/core';
+import { isRecord, tryParseAddress } from '@grp/core/internal';
 import { parseDocument } from 'yaml';
 
 /** Creates the error for an invalid cluster file. */

@@ -1,6 +1,6 @@
 // Fault injection for the networks of a node: loss, delay, duplicates and blocked addresses.
-import { defined, formatAddress, parseAddress, type Address, type Random } from '@grp/core';
-import { fnv1a } from '@grp/core/wire';
+import { formatAddress, type Address, type Random } from '@grp/core';
+import { defined, parseAddress, fnv1a } from '@grp/core/internal';
 import type { Faults, FaultSettings, Network } from '@grp/transport-udp';
 import type { ResolvedOptions } from '../options/options.ts';
 import type { HostParts } from './ports.ts';

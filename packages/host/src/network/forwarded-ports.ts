@@ -13,7 +13,8 @@
 //   from the outside, with `PeerForwarding`.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { connect, type Socket } from 'node:net';
-import { causeText, formatAddress, sleep, tryParseAddress, type Clock, type HostPort, type Millis } from '@grp/core';
+import { formatAddress, type Clock, type HostPort, type Millis } from '@grp/core';
+import { causeText, sleep, tryParseAddress } from '@grp/core/internal';
 import type { HostContext } from '../options/options.ts';
 import type { Membership } from '../roles/membership.ts';
 import { advertisedPort } from './ports.ts';

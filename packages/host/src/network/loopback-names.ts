@@ -7,8 +7,8 @@
 // of the node's names resolves to loopback (a "looping" name), and some of its peers are on other hosts, the node
 // listens on all interfaces instead, and advertises a real address.
 import { isIP } from 'node:net';
-import { formatAddress, parseAddress, systemClock, systemErrorCode, tryParseAddress, type Logger } from '@grp/core';
-import { settlesWithin } from '@grp/core/edge';
+import { formatAddress, systemClock, type Logger } from '@grp/core';
+import { parseAddress, systemErrorCode, tryParseAddress, settlesWithin } from '@grp/core/internal';
 import { lookUp } from '@grp/transport-udp/internal';
 import { nodeError } from '../errors.ts';
 import { isLoopback } from '../http/sockets.ts';

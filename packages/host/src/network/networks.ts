@@ -2,8 +2,8 @@
 //
 // Every role that has a port gets a `Network`, which carries UDP datagrams and TCP streams on that port, unless the
 // role opens the port itself (`isOpenedByRole`). `createHost` opens the networks before it opens any role.
-import { defined, formatAddress, parseAddress, tryParseAddress, type Address, type Streams } from '@grp/core';
-import { lookupUsualMs, settlesWithin } from '@grp/core/edge';
+import { formatAddress, type Address, type Streams } from '@grp/core';
+import { defined, parseAddress, tryParseAddress, lookupUsualMs, settlesWithin } from '@grp/core/internal';
 import type { Faults, Network } from '@grp/transport-udp';
 import { isWildcard } from '@grp/transport-udp/internal';
 import type { ResolvedOptions } from '../options/options.ts';

@@ -12,15 +12,8 @@
 import { stat } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import {
-  parseRecord,
-  problemOf,
-  tryParseAddress,
-  type Cancel,
-  type Clock,
-  type GrpError,
-  type Logger,
-} from '@grp/core';
+import type { Cancel, Clock, GrpError, Logger } from '@grp/core';
+import { parseRecord, problemOf, tryParseAddress } from '@grp/core/internal';
 import {
   chooseHostAddress,
   hostAddresses,

@@ -1,6 +1,7 @@
 // Describes the ports of a node's roles, and works out the ports at which other nodes reach them. Each role listens at
 // a fixed offset from the node's base port.
-import { tryParseAddress, type Aead, type Clock, type HostPort, type Logger, type Random } from '@grp/core';
+import type { Aead, Clock, HostPort, Logger, Random } from '@grp/core';
+import { tryParseAddress } from '@grp/core/internal';
 import type { FaultOptions, Faults, Network, NetworkOptions, SeedsResult } from '@grp/transport-udp';
 
 /** Describes the port that a role listens on. */

@@ -5,8 +5,8 @@
 // - `PortWatch` probes the ports of other members while the node is not ready.
 //
 // The findings appear in the node's status. They are only diagnostics, and do not affect the join.
-import { formatAddress, parseAddress, sleep, type Address, type StreamEnd, type Streams } from '@grp/core';
-import { seedBindHint } from '@grp/core/internal';
+import { formatAddress, type Address, type StreamEnd, type Streams } from '@grp/core';
+import { parseAddress, sleep, seedBindHint } from '@grp/core/internal';
 import { addressOfRole, defaultPort, type Membership } from '../roles/membership.ts';
 import type { Networks } from './networks.ts';
 import type { HostContext } from '../options/options.ts';

@@ -3,8 +3,8 @@
 //
 // `createHost` uses `checkHostOptions`. An "opener", which is a function such as `openKv` that creates a host with one
 // main role, takes the options of the host and of the role in a single object, and uses `splitOptions`.
-import { isRecord } from '@grp/core';
 import {
+  isRecord,
   checkOptions,
   is,
   keyCheck,
@@ -12,10 +12,10 @@ import {
   openChecks,
   required,
   secret,
-  type Check,
   type OptionChecks,
   type OptionRules,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
+import type { Check } from '@grp/core';
 import { faultConfig, networkConfig } from '@grp/transport-udp';
 import { hostConfig } from '../config.ts';
 import type { HostOptions } from '../host.ts';
@@ -28,7 +28,7 @@ export const hostSettings = {
   settings: {
     config: hostConfig,
     network: networkConfig,
-    raft: async () => (await import('@grp/raft/portable')).raftConfig,
+    raft: async () => (await import('@grp/raft/internal')).raftConfig,
     raftLog: async () => (await import('@grp/storage')).logConfig,
     faults: faultConfig,
   },

@@ -7,8 +7,19 @@
 // A role is a service that a node runs, such as `swim`, `kv` or the HTTP API. "Host" in a name such as `HostContext`
 // means the node itself, which hosts the roles.
 import type { Socket } from 'node:net';
-import type { Clock, ConfigOf, HostPort, Keyring, Logger, NodeId, OpenOptions, Random } from '@grp/core';
-import type { ClientListener, Report, Token } from '@grp/core/edge';
+import type {
+  Clock,
+  ConfigOf,
+  HostPort,
+  Keyring,
+  Logger,
+  NodeId,
+  OpenOptions,
+  Random,
+  ClientListener,
+  Report,
+  Token,
+} from '@grp/core';
 import type { RaftConfig } from '@grp/raft';
 import type { LogConfig } from '@grp/storage';
 import type { FaultSettings, Network, NetworkSettings } from '@grp/transport-udp';

@@ -1,7 +1,7 @@
 // Implements `host.reload()`, which lets an operator rotate cluster keys, tokens and TLS certificates without a
 // restart.
 import type { Clock, Keyring } from '@grp/core';
-import { hexOf } from '@grp/core/wire';
+import { hexOf } from '@grp/core/internal';
 import type { ClientPorts } from '../clients/client-ports.ts';
 import { checkRenewal, readTls } from '../clients/tls-files.ts';
 import type { ResolvedOptions } from './options.ts';

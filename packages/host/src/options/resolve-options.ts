@@ -4,9 +4,8 @@
 // `createHost` does this before it locks the data directory or opens the node's ports, so that a mistake in the options
 // fails early. host-options.ts has already checked the names and types.
 import { isIP } from 'node:net';
-import { Keyring, tryParseAddress, type HostPort } from '@grp/core';
-import { guardedLogger, keyBytes } from '@grp/core/edge';
-import { asPassed } from '@grp/core/internal';
+import { Keyring, type HostPort } from '@grp/core';
+import { tryParseAddress, guardedLogger, keyBytes, asPassed } from '@grp/core/internal';
 import { allowList } from '@grp/transport-udp/internal';
 import { ownAddresses, readCluster, roleAddresses } from '../network/addresses.ts';
 import { readTls, readTrust } from '../clients/tls-files.ts';

@@ -1,6 +1,7 @@
 // Reads and parses the files with a node's secrets: the cluster keys, and the tokens of its clients.
 import { createHash } from 'node:crypto';
-import { checkValue, is, parseTokens, secret, type Token } from '@grp/core/edge';
+import type { Token } from '@grp/core';
+import { checkValue, is, parseTokens, secret } from '@grp/core/internal';
 import { readSecret } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 

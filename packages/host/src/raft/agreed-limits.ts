@@ -8,7 +8,8 @@
 // 3. If the limits still differ then, the server works with those in the log, and reports a warning.
 //
 // first-limits.ts handles stored logs whose entries were applied with limits that the log does not record.
-import { causeText, defined, type Cancel, type Millis } from '@grp/core';
+import type { Cancel, Millis } from '@grp/core';
+import { causeText, defined } from '@grp/core/internal';
 import type { Impaired, Unready } from '../health/codes.ts';
 import { FirstLimits } from './first-limits.ts';
 import {

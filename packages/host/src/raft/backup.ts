@@ -3,9 +3,10 @@
 // A backup is a sequence of parts, in a format that `@grp/storage` defines. The first part holds the "facts", which
 // describe the backup, for example the Raft group that it was taken from. recovery.ts does the actual restoring.
 import { createReadStream } from 'node:fs';
-import { defineErrors, problemOf, systemErrorCode } from '@grp/core';
+import { defineErrors } from '@grp/core';
+import { problemOf, systemErrorCode } from '@grp/core/internal';
 import type { BackupPart } from '@grp/storage';
-import { backupParts, raftFactsIn, type RaftBackupFacts } from '@grp/storage/internal';
+import { backupParts, raftFactsIn, type RaftBackupFacts } from '@grp/storage/internal/node';
 import { nodeError } from '../errors.ts';
 
 const readBytes = 262_144;
@@ -104,7 +105,7 @@ export const recoveryError = defineErrors({
   RECOVERY_FOLDER_OF_PROGRAM: {
     kind: 'usage',
     message: '$folder is the directory of a server of openRaft, not of a node.',
-    hint: 'Its program has these functions: server.backup, and restoreRaft and recoverRaft of @grp/raft/node. To refill the server, move the directory away. Nothing was changed.',
+    hint: 'Its program has these functions: server.backup, and restoreRaft and recoverRaft of @grp/raft. To refill the server, move the directory away. Nothing was changed.',
   },
   RECOVERY_GROUP_NEEDED: {
     kind: 'usage',

@@ -4,17 +4,9 @@
 // three can change while the node runs. There is no polling timer here. Instead, each group calls `poll` regularly,
 // which rereads the file and looks up the seeds again when that is due.
 import { readFile, stat } from 'node:fs/promises';
-import {
-  causeText,
-  decodeText,
-  formatAddress,
-  parseAddress,
-  type Address,
-  type Clock,
-  type Logger,
-  type Millis,
-} from '@grp/core';
-import { lookupUsualMs, resolveEarly, settlesWithin } from '@grp/core/edge';
+import { formatAddress, type Address, type Clock, type Logger, type Millis } from '@grp/core';
+import { causeText, parseAddress, lookupUsualMs, resolveEarly, settlesWithin } from '@grp/core/internal';
+import { decodeText } from '@grp/core/internal/text';
 import { addressesOfRole, defaultPort, livingMembers } from '../roles/membership.ts';
 import type { RaftContext } from '../options/options.ts';
 import { raftPort } from '../network/ports.ts';

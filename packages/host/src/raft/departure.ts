@@ -5,9 +5,8 @@
 //
 // The decisions are based on a "survey", which is a fresh report from each node about each Raft group (see
 // stop-check.ts). An "obstacle" is a reason why a group or a role still needs the node or its disk.
-import { systemClock } from '@grp/core';
-import type { Report } from '@grp/core/edge';
-import { currentNodeOf, stopVerdict, type StopObstacle, type StopVerdict } from '@grp/core/judgement';
+import { systemClock, type Report } from '@grp/core';
+import { currentNodeOf, stopVerdict, type StopObstacle, type StopVerdict } from '@grp/core/internal';
 import { asDocument } from '../api/documents.ts';
 import type { DiskContents } from '../data/disk-contents.ts';
 import { nodeError } from '../errors.ts';

@@ -7,8 +7,8 @@
 //
 // The leader writes the limits to the log only if it wants different ones, or if the servers disagree.
 import { join } from 'node:path';
-import { isRecord, parseRecord } from '@grp/core';
-import { makeFolder } from '@grp/storage/node';
+import { isRecord, parseRecord } from '@grp/core/internal';
+import { makeFolder } from '@grp/storage/internal/node';
 import { readOwnText, writeAtomically } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 import type { RoleContext } from '../roles/role.ts';

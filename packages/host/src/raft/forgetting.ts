@@ -6,8 +6,8 @@
 //
 // Each attempt results in a `Forgetting`, which says whether anything was removed, and names an "obstacle" if the node
 // may still be in the group.
-import { causeText, GrpError, systemClock, type Address, type Clock, type Streams } from '@grp/core';
-import { reportAgeMaxMs } from '@grp/core/judgement';
+import { GrpError, systemClock, type Address, type Clock, type Streams } from '@grp/core';
+import { causeText, reportAgeMaxMs } from '@grp/core/internal';
 import { PeerRequests } from '@grp/raft/protocol';
 import { addressesOfRole, livingMembers } from '../roles/membership.ts';
 import type { Forgetting } from '../roles/running-role.ts';

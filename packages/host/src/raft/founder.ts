@@ -6,8 +6,8 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Address } from '@grp/core';
-import type { FounderOptions, Identity, PromiseFile } from '@grp/raft/internal';
-import type { FoundingMemory } from '@grp/raft/protocol';
+import type { FounderOptions, Identity, PromiseFile } from '@grp/raft/internal/node';
+import type { FoundingMemory } from '@grp/raft/internal';
 import { readOwnText, writeAtomically } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 import type { ResolvedOptions } from '../options/options.ts';

@@ -1,8 +1,8 @@
 // The options with which a role opens its Raft group, and their translation into the options of the group's server.
-import { defined } from '@grp/core';
-import type { MemorySize, SizedState } from '@grp/core/edge';
-import type { ManagedServer } from '@grp/raft/internal';
-import { votersMax, votersMin, type ConsistentState } from '@grp/raft/protocol';
+import { defined, type MemorySize } from '@grp/core/internal';
+import type { SizedState } from '@grp/core';
+import type { ManagedServer } from '@grp/raft/internal/node';
+import { votersMax, votersMin, type ConsistentState } from '@grp/raft/internal';
 import type { DataDir } from '../data/data-dir.ts';
 import type { RaftContext } from '../options/options.ts';
 import type { Contacts } from './contacts.ts';

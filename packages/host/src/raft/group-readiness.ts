@@ -7,7 +7,7 @@
 // "refusal" is a reason why the server must not serve although its log is open: it is still checking that it is in the
 // right group, or it has found a conflict, for example that its group has been replaced by a recovered one.
 import type { Address, Millis } from '@grp/core';
-import type { Founder, ManagedServer } from '@grp/raft/internal';
+import type { Founder, ManagedServer } from '@grp/raft/internal/node';
 import type { Unready } from '../health/codes.ts';
 import type { GroupParts } from './group-options.ts';
 import {

@@ -13,16 +13,18 @@
 // - `refill` makes a server whose state differs fetch the state from the other servers.
 // - `recover` starts a new group from one server's log. The new group "supersedes" the old one.
 // - `fork` turns a copied data directory into part of a separate cluster.
-import { listText, shellWord, type Logger, type Millis } from '@grp/core';
+import type { Logger, Millis } from '@grp/core';
+import { listText, shellWord } from '@grp/core/internal';
 import type { NotReady, RaftStatus, ServerId } from '@grp/raft';
-import { notReadyByConflict, type ManagedServer } from '@grp/raft/internal';
 import {
+  notReadyByConflict,
   differenceText,
   type GroupAdvice,
   type GroupConflict,
   type PeerFacts,
   type ReplicaConsistency,
-} from '@grp/raft/protocol';
+} from '@grp/raft/internal';
+import type { ManagedServer } from '@grp/raft/internal/node';
 import type { Impaired, Unready } from '../health/codes.ts';
 import { recoverCommand, setAsideCommand } from './identity.ts';
 

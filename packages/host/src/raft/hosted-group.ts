@@ -21,13 +21,11 @@
 // log may use), `wireName` (the group's name plus its lineage) and `isEmpty` (the server has no log and no group yet).
 import { existsSync } from 'node:fs';
 import type { Address } from '@grp/core';
-import type { NodeName } from '@grp/core/judgement';
-import { withResolvers } from '@grp/core/compat';
-import { settlesWithin } from '@grp/core/edge';
+import { type NodeName, withResolvers, settlesWithin } from '@grp/core/internal';
 import type { RaftEvent, RaftNetwork, StateMachine } from '@grp/raft';
-import { finishSwap, Founder, ManagedServer, ServerFolder } from '@grp/raft/internal';
-import type { FoundingQuestion, PeerQuestion } from '@grp/raft/protocol';
-import { makeFolder } from '@grp/storage/node';
+import { finishSwap, Founder, ManagedServer, ServerFolder } from '@grp/raft/internal/node';
+import type { FoundingQuestion, PeerQuestion } from '@grp/raft/internal';
+import { makeFolder } from '@grp/storage/internal/node';
 import { clockDoubt } from '../health/clock-vote.ts';
 import { nodeError } from '../errors.ts';
 import type { Impaired, Unready } from '../health/codes.ts';

@@ -10,9 +10,8 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parseRecord, shellWord } from '@grp/core';
-import { firstNodeOf } from '@grp/core/judgement';
-import type { FolderFormat, Identity, ServerFolder } from '@grp/raft/internal';
+import { parseRecord, shellWord, firstNodeOf } from '@grp/core/internal';
+import type { FolderFormat, Identity, ServerFolder } from '@grp/raft/internal/node';
 import { readOwnText, writeAtomically } from '../data/data-dir.ts';
 import { listGroups } from '../data/layout.ts';
 import { nodeError } from '../errors.ts';
@@ -113,7 +112,7 @@ export async function groupFolder(
   group: string,
   path = logFolder(dataDir, group),
 ): Promise<ServerFolder> {
-  const raft = await import('@grp/raft/internal');
+  const raft = await import('@grp/raft/internal/node');
   return new raft.ServerFolder({ path, group, format: nodeFormat(dataDir, group) });
 }
 

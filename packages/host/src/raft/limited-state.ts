@@ -11,8 +11,8 @@
 //
 // The entry and the prefix of a snapshot are both encoded as a "frame": the bytes of `marker`, the length of the JSON
 // in two bytes (big-endian), and the JSON itself.
-import { parseRecord, type ConfigDefinition, type ConfigTable } from '@grp/core';
-import { joined } from '@grp/core/wire';
+import type { ConfigDefinition, ConfigTable } from '@grp/core';
+import { parseRecord, joined } from '@grp/core/internal';
 import type { StateMachine } from '@grp/raft';
 import { nodeError } from '../errors.ts';
 

@@ -1,8 +1,9 @@
 // Tests whether the backup of a Raft group is usable, by loading it into its role's state machine as the first start
 // after a restore would. The CLI runs this in a child process, because a large state can exhaust the heap.
-import { causeText, GrpError } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import type { StateMachine } from '@grp/raft';
-import { firstPart, readContent } from '@grp/storage/internal';
+import { firstPart, readContent } from '@grp/storage/internal/node';
 import { raftFactsOf, readBackup } from './backup.ts';
 import { replicatedFacts, type RecoveredRoles } from './recovery.ts';
 
@@ -28,7 +29,7 @@ const programState = /^(?:[[{]|\u00ffgrp-(?:state|parts))/;
  * @throws GrpError if the file is not a backup of a Raft group
  */
 export async function loadBackup(file: string, roles: RecoveredRoles): Promise<LoadVerdict> {
-  const { SessionedStateMachine } = await import('@grp/raft/portable');
+  const { SessionedStateMachine } = await import('@grp/raft/protocol');
   const { isOutOfMemory, sessionsVersion } = await import('@grp/raft/internal');
   const parts = readBackup(file);
   const { group } = raftFactsOf(file, await firstPart(parts));

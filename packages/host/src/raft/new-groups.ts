@@ -19,8 +19,8 @@ import {
   movesOf,
   volumeDraftName,
   type Move,
-} from '@grp/storage/internal';
-import { makeFolder } from '@grp/storage/node';
+  makeFolder,
+} from '@grp/storage/internal/node';
 import { openDataDirAsOwner } from '../data/data-dir.ts';
 import { listGroups, staysInPlace } from '../data/layout.ts';
 import { recoveryError } from './backup.ts';
@@ -42,7 +42,7 @@ export async function writeNewGroups(
   groups: readonly NewGroup[],
   contentFolders: readonly string[] = [],
 ): Promise<readonly string[]> {
-  const { restoreInto } = await import('@grp/raft/internal');
+  const { restoreInto } = await import('@grp/raft/internal/node');
   const dataDir = await openDataDirAsOwner(node.dataDir, contentFolders);
   const lineages: string[] = [];
   const moves: Move[] = [];

@@ -8,14 +8,11 @@
 // If the node is making a recording, this file also passes every Raft message and applied entry to the recorder.
 import { Readable } from 'node:stream';
 import type { Address } from '@grp/core';
-import { settlesWithin, type MemorySize } from '@grp/core/edge';
-import type { Registry } from '@grp/core/metrics';
-import { RaftNetwork, type Message, type StateMachine } from '@grp/raft/portable';
-import { addRaftMetrics, encodeJson, groupOfWire } from '@grp/raft/internal';
-import { budgetOf } from '@grp/raft/protocol';
-import { newestLevel } from '@grp/storage';
-import { raftBackup } from '@grp/storage/internal';
-import { memoryLimits } from '@grp/storage/node';
+import { settlesWithin, type MemorySize, type Registry } from '@grp/core/internal';
+import type { Message } from '@grp/raft/protocol';
+import { RaftNetwork, type StateMachine, addRaftMetrics, encodeJson, groupOfWire, budgetOf } from '@grp/raft/internal';
+import { newestLevel } from '@grp/storage/internal';
+import { raftBackup, memoryLimits } from '@grp/storage/internal/node';
 import { text, whole, type Input } from '../api/fields.ts';
 import { nodeError } from '../errors.ts';
 import type { Router } from '../http/router.ts';

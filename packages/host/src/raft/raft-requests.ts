@@ -1,8 +1,7 @@
 // Implements the HTTP requests under `/v1/raft/` that api.ts declares, such as those for a group's status, a membership
 // change or a snapshot.
-import { defined } from '@grp/core';
-import { changeServers, transferLeadership, type Change } from '@grp/raft/internal';
-import { raftError } from '@grp/raft/protocol';
+import { defined } from '@grp/core/internal';
+import { changeServers, transferLeadership, type Change, raftError } from '@grp/raft/internal';
 import { asDocument } from '../api/documents.ts';
 import { nodeError } from '../errors.ts';
 import type { HostedGroup } from './hosted-group.ts';

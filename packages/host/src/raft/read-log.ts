@@ -1,9 +1,9 @@
 // Lists the entries of a Raft log straight from a data directory, for `grp raft log`. It opens the files read-only and
 // takes no lock, so it also works while the node runs.
-import { checkValue, is } from '@grp/core/edge';
+import { checkValue, is } from '@grp/core/internal';
 import type { Payload } from '@grp/raft/protocol';
 import { inspectLog } from '@grp/storage';
-import { readOnlyDisk } from '@grp/storage/internal';
+import { readOnlyDisk } from '@grp/storage/internal/node';
 import { groupsIn } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 import { isFolderOfProgram, logFolder } from './identity.ts';
@@ -48,7 +48,7 @@ export async function readRaftLog(dataDir: string, wanted: string | undefined, r
     const context = { group: of, folder: dataDir, groups: groups.join(', ') || 'none' };
     throw nodeError('RAFT_LOG_NONE', { context });
   }
-  const { PayloadCodec } = await import('@grp/raft/portable');
+  const { PayloadCodec } = await import('@grp/raft/protocol');
   const { recovered, entries, snapshots } = await inspectLog({
     disk: readOnlyDisk(isOfProgram ? dataDir : logFolder(dataDir, group)),
   });

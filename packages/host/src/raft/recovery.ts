@@ -16,11 +16,11 @@
 //
 // Modules are loaded before `openDataDirAsOwner`, because that call may switch to a user who cannot read them.
 import { join } from 'node:path';
-import { defined, systemClock, systemRandom } from '@grp/core';
-import { checkOptions, checkValue, is, required } from '@grp/core/edge';
+import { systemClock, systemRandom } from '@grp/core';
+import { defined, checkOptions, checkValue, is, required } from '@grp/core/internal';
 import type { SnapshotPieces, StateMachine } from '@grp/raft';
-import type { Identity, Remains, ServerFolder } from '@grp/raft/internal';
-import { readContent, firstPart, type RaftBackupFacts } from '@grp/storage/internal';
+import type { Identity, Remains, ServerFolder } from '@grp/raft/internal/node';
+import { readContent, firstPart, type RaftBackupFacts } from '@grp/storage/internal/node';
 import { groupsIn, openDataDirAsOwner, type DataDir } from '../data/data-dir.ts';
 import { contentFoldersOf } from '../data/layout.ts';
 import { forgetPeers } from '../data/peers-file.ts';
@@ -111,7 +111,7 @@ async function restoredContent(
 ): Promise<SnapshotPieces> {
   if (state?.rewrite === undefined) return saved;
   const { stateMachine, rewrite } = state;
-  const { SessionedStateMachine } = await import('@grp/raft/portable');
+  const { SessionedStateMachine } = await import('@grp/raft/protocol');
   const { LimitedState } = await import('./limited-state.ts');
   // If the snapshot holds no limits, such as a maximum number of keys, the backup's `firstLimits` apply. They are
   // saved in the new snapshot, so that all servers of the new group use them.
@@ -189,7 +189,7 @@ export async function continueFromSurvivor(
   // Load everything that is needed before locking the data directory.
   const group = await findGroup(path, wanted);
   const { continueAlone, dialRequests, finishSwap, pollOldGroup, randomDigits, refuseLeader } =
-    await import('@grp/raft/internal');
+    await import('@grp/raft/internal/node');
   const { askNode } = await import('./rpc.ts');
   const keys = defined({ keys: keyFile === undefined ? undefined : await readKeyFile(keyFile) });
   const lineage = randomDigits();
@@ -327,8 +327,9 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
   refuseFolderOfProgram(path);
   const groups = await groupsIn(path);
   if (groups.length === 0) throw noServer(path, undefined, groups);
-  const { continueAlone, finishSwap, inspectRemains, lostEntries, randomDigits } = await import('@grp/raft/internal');
-  const { forkedMemory } = await import('@grp/raft/protocol');
+  const { continueAlone, finishSwap, inspectRemains, lostEntries, randomDigits } =
+    await import('@grp/raft/internal/node');
+  const { forkedMemory } = await import('@grp/raft/internal');
   const { renewStoreRecord } = await import('../data/keep-content.ts');
   const stepsOfGroups = singleCopy
     ? await Promise.all(groups.map((group) => survivorSteps(roles, group, randomDigits())))

@@ -8,10 +8,13 @@
 //
 // Two numbers let servers of different releases share a group. The "version" is that of the role's own `apply`, and the
 // "format level" says which of grp's features the log and the snapshots may use.
-import { jsonCodec } from '@grp/core';
-import { checkOptions, checkValue, is, required, type Report, type SizedState } from '@grp/core/edge';
-import type { RaftClient, StateMachine, Versions, WaitOptions } from '@grp/raft/portable';
+import { jsonCodec, type Report, type SizedState } from '@grp/core';
+import { checkOptions, checkValue, is, required } from '@grp/core/internal';
 import {
+  type RaftClient,
+  type StateMachine,
+  type Versions,
+  type WaitOptions,
   answerLost,
   checkApply,
   checkVersioned,
@@ -24,9 +27,9 @@ import {
   valueMachine,
   type AnswerFormat,
   type ConsistentState,
-  type StateFunctions,
   type Thrown,
-} from '@grp/raft/protocol';
+} from '@grp/raft/internal';
+import type { StateFunctions } from '@grp/raft/protocol';
 import { memoryCapacity } from '../health/capacity.ts';
 import { nodeError } from '../errors.ts';
 import type { RaftContext } from '../options/options.ts';

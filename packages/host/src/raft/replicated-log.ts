@@ -7,10 +7,8 @@
 //   (`underOneLeader`).
 // - It adds a retry delay to the error of an overloaded log (`overloaded`).
 import { GrpError, type Clock } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
-import { retryUntil } from '@grp/core/edge';
-import { summaryOf, withPosition } from '@grp/raft/internal';
-import { raftError } from '@grp/raft/protocol';
+import { anySignal, retryUntil } from '@grp/core/internal';
+import { summaryOf, withPosition, raftError } from '@grp/raft/internal';
 import type { Impaired, Unready } from '../health/codes.ts';
 import type { RoleStop } from '../network/ports.ts';
 import { differenceWarning } from './group-reports.ts';

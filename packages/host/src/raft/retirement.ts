@@ -4,10 +4,9 @@
 // a second, in which it lets each role move more data away and counts what is left. The node drives the steps itself,
 // because the command that began the retirement may be interrupted. They continue until the retirement is cancelled or
 // the node stops. Nothing is stored, so a restart also ends the retirement.
-import { plural, type Cancel, type Clock } from '@grp/core';
-import { callbackError, type Report } from '@grp/core/edge';
-import { judgeGroup } from '@grp/core/judgement';
-import { allVoters } from '@grp/raft/protocol';
+import type { Cancel, Clock, Report } from '@grp/core';
+import { plural, callbackError, judgeGroup } from '@grp/core/internal';
+import { allVoters } from '@grp/raft/internal';
 import type { Impaired } from '../health/codes.ts';
 import type { HostedGroup } from './hosted-group.ts';
 import type { SurveyParts } from './stop-check.ts';

@@ -6,7 +6,7 @@
 // - `forget` removes a dead node from a group.
 //
 // `RaftHost` (raft-host.ts) responds to them.
-import { isRecord, parseRecord } from '@grp/core';
+import { isRecord, parseRecord } from '@grp/core/internal';
 import {
   encodeJson,
   isGroupResponse,
@@ -16,16 +16,14 @@ import {
   isText,
   type GroupResponses,
   type GroupRequest,
-} from '@grp/raft/internal';
-import {
   raftError,
   type FoundingAnswer,
   type FoundingQuestion,
   type LevelFacts,
   type PeerFacts,
-  type PeerRequests,
   type Verdict,
-} from '@grp/raft/protocol';
+} from '@grp/raft/internal';
+import type { PeerRequests } from '@grp/raft/protocol';
 import type { Forgetting } from '../roles/running-role.ts';
 
 /** A request between nodes. For a group that was restored, recovered or forked, `group` can be `NAME+LINEAGE`. */

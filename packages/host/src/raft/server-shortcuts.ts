@@ -1,9 +1,9 @@
 // The base class of `HostedGroup`. It holds the members that merely delegate to the group's `ManagedServer`.
-import { defined, type Millis } from '@grp/core';
-import type { Histogram } from '@grp/core/metrics';
+import type { Millis } from '@grp/core';
+import { defined, type Histogram } from '@grp/core/internal';
 import type { MembershipStep, Raft } from '@grp/raft';
-import type { ManagedServer } from '@grp/raft/internal';
-import type { Budget, GroupManager, ReplicaConsistency } from '@grp/raft/protocol';
+import type { ManagedServer } from '@grp/raft/internal/node';
+import type { Budget, GroupManager, ReplicaConsistency } from '@grp/raft/internal';
 import type { SnapshotReader } from '@grp/storage';
 
 /** The members of a `HostedGroup` that delegate to its `server`. */

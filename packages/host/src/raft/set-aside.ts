@@ -22,8 +22,8 @@ import {
   logFiles,
   movesOf,
   type Move,
-} from '@grp/storage/internal';
-import { makeFolder } from '@grp/storage/node';
+  makeFolder,
+} from '@grp/storage/internal/node';
 import { groupsIn, openDataDirAsOwner, type DataDir } from '../data/data-dir.ts';
 import { keepContent, renewStoreRecord } from '../data/keep-content.ts';
 import { contentFoldersOf, listContent, listGroups } from '../data/layout.ts';

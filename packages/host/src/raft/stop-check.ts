@@ -13,15 +13,15 @@
 // Invariant: a disk may be discarded only if its contents are known, and a working group has a replica of each part.
 // For example, n3 has data of kv but runs without that role. While kv has no leader, this may be the only copy. So n3
 // may stop, but must keep its disk.
-import { listText } from '@grp/core';
 import {
+  listText,
   currentNodeOf,
   judgeGroup,
   reportAgeMaxMs,
   type GroupJudgement,
   type GroupReports,
   type StopObstacle,
-} from '@grp/core/judgement';
+} from '@grp/core/internal';
 import { allServers } from '@grp/raft/internal';
 import { diskContents, type DiskContents } from '../data/disk-contents.ts';
 import { rolesOfPorts } from '../network/ports.ts';

@@ -1,7 +1,7 @@
 // `defineRole`, which validates the definition of a role and turns it into a factory. A role is one service that a node
 // can run, such as swim or kv. role.ts describes the types.
-import { isRecord, type GrpError } from '@grp/core';
-import { checkOptions, is, type OptionChecks } from '@grp/core/edge';
+import type { GrpError } from '@grp/core';
+import { isRecord, checkOptions, is, type OptionChecks } from '@grp/core/internal';
 import { nodeError } from '../errors.ts';
 import type { RolePort } from '../network/ports.ts';
 import { checkRoleOptions } from './role-options.ts';

@@ -2,7 +2,8 @@
 //
 // Each member has a base address and a few tags, which are strings that all other members can read. The helpers here
 // use the tags to publish and look up the ports of a member's roles and the name in its TLS certificate.
-import { causeText, formatAddress, tryParseAddress, type Address, type Logger, type NodeId } from '@grp/core';
+import { formatAddress, type Address, type Logger, type NodeId } from '@grp/core';
+import { causeText, tryParseAddress } from '@grp/core/internal';
 import { portOfRole } from '../network/ports.ts';
 
 /** A node of the cluster, as the membership knows it. */

@@ -5,8 +5,8 @@
 // a "query" such as `ready` or `status`, which the host polls, from bringing the node down: if it throws or returns
 // nonsense, the error is reported and a fallback value is used. The table `guards` says how each hook is treated.
 import { types } from 'node:util';
-import { causeText, GrpError, isRecord } from '@grp/core';
-import { callbackError, callNow, guarded, isThenable, type Report } from '@grp/core/edge';
+import { GrpError, type Report } from '@grp/core';
+import { causeText, isRecord, callbackError, callNow, guarded, isThenable } from '@grp/core/internal';
 import { nodeError } from '../errors.ts';
 import type { Unready } from '../health/codes.ts';
 import type { RunningRole } from './running-role.ts';

@@ -8,8 +8,8 @@
 //
 // Validation has two steps. `checkRoleOptions` runs synchronously when the factory is called. `checkSettings` checks
 // the contents of the tables later, because a table may have to be imported first.
-import { defineConfig, defined, GrpError, isRecord, type ConfigTable } from '@grp/core';
-import { checkOptions, is, type Check } from '@grp/core/edge';
+import { defineConfig, GrpError, type ConfigTable, type Check } from '@grp/core';
+import { defined, isRecord, checkOptions, is } from '@grp/core/internal';
 import type { Field, Fields } from '../api/fields.ts';
 import { nodeError } from '../errors.ts';
 

@@ -12,7 +12,7 @@ import type { Network } from '@grp/transport-udp';
 import type { History } from '../data/history.ts';
 import type { EventHub } from '../http/events.ts';
 import type { Router } from '../http/router.ts';
-import type { Registry } from '@grp/core/metrics';
+import type { Registry } from '@grp/core/internal';
 import type { FaultSet } from '../network/faults.ts';
 import type { HostContext, ResolvedOptions } from '../options/options.ts';
 import type { RolePort } from '../network/ports.ts';

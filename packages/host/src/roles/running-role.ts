@@ -6,13 +6,12 @@
 // - To "retire" a running node is to move its Raft votes and its files to other nodes.
 // - To "forget" a dead node is to remove it from all member lists and groups.
 import type { Address } from '@grp/core';
-import type { GroupReports } from '@grp/core/judgement';
+import type { GroupReports, Registry } from '@grp/core/internal';
 import type { Capacity } from '../health/capacity.ts';
 import type { TlsFiles } from '../clients/tls-files.ts';
 import type { DiskContents } from '../data/disk-contents.ts';
 import type { Impaired, Unready } from '../health/codes.ts';
 import type { HttpRequest, Router } from '../http/router.ts';
-import type { Registry } from '@grp/core/metrics';
 import type { RoleStop } from '../network/ports.ts';
 
 /** A node that a role knows. A role may also store its peers, to find them again after a restart. */

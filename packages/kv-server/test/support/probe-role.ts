@@ -1,5 +1,5 @@
 // A role with which a test acts on the thread of a store.
-import { is } from '@grp/core/edge';
+import { is } from '@grp/core/internal';
 import { defineRole } from '@grp/host';
 
 export type Deed = { readonly act: 'exit' | 'fail' | 'warn' } | { readonly act: 'log'; readonly done: Int32Array };

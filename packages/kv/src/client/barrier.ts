@@ -4,8 +4,7 @@
 // write, and watches them from there on. It passes as soon as `count` keys exist, and then revokes its lease, which
 // deletes its key. All processes see the same history, so a slow process still finds the revision at which there were
 // enough keys, even if the others have already left.
-import { anySignal } from '@grp/core/compat';
-import { create } from '@grp/core/wire';
+import { anySignal, create } from '@grp/core/internal';
 import { eventTypes, keyOf, utf8 } from '../bytes.ts';
 import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';

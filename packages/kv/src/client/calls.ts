@@ -1,7 +1,7 @@
 // The calls of a `Kv` and of its locks, leases and elections pass through here, so that they are traced and
 // `kv.close()` can wait for them.
-import { sleep, type Cancel, type Clock, type Millis } from '@grp/core';
-import { traced } from '@grp/core/edge';
+import type { Cancel, Clock, Millis } from '@grp/core';
+import { sleep, traced } from '@grp/core/internal';
 import { kvError } from '../errors.ts';
 
 /**

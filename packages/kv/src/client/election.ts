@@ -7,9 +7,17 @@
 //
 // `campaign` wins a single term, and `lead` campaigns in a loop and runs a callback in each term. Any process can
 // find out who leads by calling `leader` or `observe`.
-import { sleep } from '@grp/core';
-import { anySignal, withResolvers } from '@grp/core/compat';
-import { callbackError, checkOptions, checkValue, is, waitChecks, warn } from '@grp/core/edge';
+import {
+  sleep,
+  anySignal,
+  withResolvers,
+  callbackError,
+  checkOptions,
+  checkValue,
+  is,
+  waitChecks,
+  warn,
+} from '@grp/core/internal';
 import type { ReadOptions, WatchOptions } from '../backend.ts';
 import { valueBytes } from '../bytes.ts';
 import { kvError } from '../errors.ts';

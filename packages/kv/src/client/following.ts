@@ -4,9 +4,8 @@
 // The pattern is to read the keys, and then to watch them from the next revision. The keys are read again whenever the
 // watch may have missed a change. That is the case after a compaction, and also after a reconnect, because the store
 // may have been restored from a backup or replaced in the meantime.
-import { GrpError, sleep, type Clock, type Millis } from '@grp/core';
-import { anySignal, sharedAbortController } from '@grp/core/compat';
-import { stoppable, namingCaller } from '@grp/core/edge';
+import { GrpError, type Clock, type Millis } from '@grp/core';
+import { sleep, anySignal, sharedAbortController, stoppable, namingCaller } from '@grp/core/internal';
 import type { KvBackend, WatchedEvents, WatchedRange, WatchOptions } from '../backend.ts';
 import type { Event } from '../messages.ts';
 import type { Calls } from './calls.ts';

@@ -18,7 +18,6 @@ import {
   systemRandom,
   type Clock,
   type Closable,
-  type Events,
   type IterateOptions,
   type Listenable,
   type Millis,
@@ -26,6 +25,7 @@ import {
   type Random,
 } from '@grp/core';
 import {
+  type Events,
   callbackError,
   checkOptions,
   checkValue,
@@ -37,8 +37,8 @@ import {
   reporterOf,
   waitChecks,
   type OptionChecks,
-} from '@grp/core/edge';
-import { create } from '@grp/core/wire';
+  create,
+} from '@grp/core/internal';
 import type { AtRevision, KvBackend, KvMember, ReadOptions, WatchedEvents, WatchOptions } from '../backend.ts';
 import { pooledUtf8, valueBytes } from '../bytes.ts';
 import { kvError } from '../errors.ts';

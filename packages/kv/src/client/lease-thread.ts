@@ -17,9 +17,8 @@ import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import tls from 'node:tls';
 import { MessageChannel, parentPort, receiveMessageOnPort, Worker, type MessagePort } from 'node:worker_threads';
-import { causeText, type Cancel, type Millis } from '@grp/core';
-import { ownThreadOptions } from '@grp/core/edge';
-import { create } from '@grp/core/wire';
+import type { Cancel, Millis } from '@grp/core';
+import { causeText, ownThreadOptions, create } from '@grp/core/internal';
 import type { KvBackend, LeaseRoute } from '../backend.ts';
 import { LeaseKeepAliveRequest } from '../messages.ts';
 

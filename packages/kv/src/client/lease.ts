@@ -14,20 +14,12 @@
 //
 // Renewals run on the event loop, so a long synchronous call would lose the lease. `keepWhileBlocked` therefore starts
 // a worker thread (lease-thread.ts, "the thread" below), which renews the lease whenever the event loop is late.
+import type { Cancel, Clock, Closable, GrpError, IterateOptions, Listenable, Logger, Millis, Report } from '@grp/core';
 import {
   Events,
   sleep,
-  type Cancel,
-  type Clock,
-  type Closable,
-  type GrpError,
-  type IterateOptions,
-  type Listenable,
-  type Logger,
-  type Millis,
-} from '@grp/core';
-import { sharedAbortController, withResolvers } from '@grp/core/compat';
-import {
+  sharedAbortController,
+  withResolvers,
   callbackError,
   checkOptions,
   detached,
@@ -35,9 +27,8 @@ import {
   required,
   settlesWithin,
   traced,
-  type Report,
-} from '@grp/core/edge';
-import { create } from '@grp/core/wire';
+  create,
+} from '@grp/core/internal';
 import type { KvBackend, ReadOptions } from '../backend.ts';
 import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';

@@ -11,10 +11,8 @@
 // holder also watches its own key, in case somebody else deletes it.
 //
 // The lock and election services of `EtcdServer` (etcd/calls.ts) use the same functions to read the queue.
-import { sleep, type Closable, type GrpError, type IterateOptions, type Listenable } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
-import { checkOptions, detached, traced, waitChecks } from '@grp/core/edge';
-import { create } from '@grp/core/wire';
+import type { Closable, GrpError, IterateOptions, Listenable } from '@grp/core';
+import { sleep, anySignal, checkOptions, detached, traced, waitChecks, create } from '@grp/core/internal';
 import type { KvBackend, ReadOptions, WatchedRange } from '../backend.ts';
 import { eventTypes, sortOrders, sortTargets, utf8, valueBytes } from '../bytes.ts';
 import { kvError } from '../errors.ts';

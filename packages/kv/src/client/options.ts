@@ -2,9 +2,8 @@
 //
 // An option marked `is.anything` is validated later, when the request is built. For numbers, `whole` in transactions.ts
 // does that.
-import type { Clock, Millis } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
-import { checkValue, is, required, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
+import type { Clock, Millis, Check } from '@grp/core';
+import { anySignal, checkValue, is, required, waitChecks, type OptionChecks } from '@grp/core/internal';
 import type { ReadOptions, WatchOptions } from '../backend.ts';
 import { kvError } from '../errors.ts';
 

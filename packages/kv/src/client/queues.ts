@@ -7,9 +7,7 @@
 // The copy is only a hint. A waiter that is woken reads the store to decide whether it has a permit, so waking it
 // needlessly is harmless.
 import type { Clock } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
-import { detached } from '@grp/core/edge';
-import { create } from '@grp/core/wire';
+import { withResolvers, detached, create } from '@grp/core/internal';
 import type { KvBackend } from '../backend.ts';
 import { eventTypes, keyOf, utf8 } from '../bytes.ts';
 import { leaseText } from '../leases.ts';

@@ -3,7 +3,7 @@
 //
 // Events are applied in the background as they arrive, even while the reader is busy. Nothing queues up for a slow
 // reader: it gets the newest state whenever it asks for the next one.
-import { nextTurn } from '@grp/core/edge';
+import { nextTurn } from '@grp/core/internal';
 import type { AtRevision, WatchedEvents, WatchedRange } from '../backend.ts';
 import { eventTypes, keyOf } from '../bytes.ts';
 import type { KeyValue } from '../messages.ts';

@@ -3,9 +3,8 @@
 //
 // Retries continue until the `Kv` is closed, even beyond the lease's time to live, because a new leader gives every
 // lease its full time again. The backlog needs no limit of its own, since the store limits the number of leases.
-import { causeText, FailoverBackoff, sleep, type Clock, type Millis, type OpenOptions } from '@grp/core';
-import { detached, warnThrough } from '@grp/core/edge';
-import { create } from '@grp/core/wire';
+import type { Clock, Millis, OpenOptions } from '@grp/core';
+import { causeText, FailoverBackoff, sleep, detached, warnThrough, create } from '@grp/core/internal';
 import type { KvBackend } from '../backend.ts';
 import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';

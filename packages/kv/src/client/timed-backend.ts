@@ -1,5 +1,5 @@
 import type { Clock, Millis } from '@grp/core';
-import { within } from '@grp/core/edge';
+import { within } from '@grp/core/internal';
 import type { Carried, ExecuteOptions, KvBackend, ReadOptions, WatchedRange, WatchOptions } from '../backend.ts';
 import type { CommandRequest } from '../codec.ts';
 import type { LeaseTimeToLiveRequest, RangeRequest } from '../messages.ts';

@@ -6,8 +6,7 @@
 // gives the keys attached to it a time to live.
 //
 // The functions that build requests also validate what the application has passed.
-import { checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
-import { create } from '@grp/core/wire';
+import { checkOptions, checkValue, is, type OptionChecks, create } from '@grp/core/internal';
 import { utf8, valueBytes, compareResults, compareTargets, prefixEnd, decodeText, eventTypes } from '../bytes.ts';
 import {
   Compare,

@@ -9,19 +9,9 @@
 //
 // A "revision" is a value of the store's change counter, and every response has the current one in its header. A
 // "compaction" drops the history before some revision, so that no watch can resume from there.
-import {
-  failoverDefaults,
-  GrpError,
-  sleep,
-  systemClock,
-  systemRandom,
-  type Clock,
-  type Millis,
-  type Random,
-} from '@grp/core';
-import { anySignal } from '@grp/core/compat';
-import { detached } from '@grp/core/edge';
-import { encodeShape, type Shape } from '@grp/core/wire';
+import { GrpError, systemClock, systemRandom, type Clock, type Millis, type Random } from '@grp/core';
+import { failoverDefaults, sleep, anySignal, detached, encodeShape } from '@grp/core/internal';
+import type { Shape } from '@grp/core/wire';
 import type {
   AtRevision,
   Carried,

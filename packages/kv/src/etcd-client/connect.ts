@@ -1,4 +1,4 @@
-import { checkOptions, is, openChecks, secret, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, is, openChecks, secret, type OptionChecks } from '@grp/core/internal';
 import type { LeaseRoute } from '../backend.ts';
 import { Kv } from '../client/kv.ts';
 import { clockCheck, randomCheck } from '../client/options.ts';

@@ -14,27 +14,29 @@
 // it has watches. If the ping times out, the connection is replaced.
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
+import type { GrpError, Clock, Millis, OpenOptions, Random } from '@grp/core';
 import {
   parseAddress,
   callServers,
   causeText,
   failoverDefaults,
   FailoverServers,
-  type GrpError,
   isSetback,
   sleep,
   tryParseAddress,
-  type Clock,
   type FailoverAttempt,
-  type Millis,
-  type OpenOptions,
-  type Random,
   type Setback,
-} from '@grp/core';
-import { anySignal, sharedAbortController } from '@grp/core/compat';
-import { bypassesProxy, detached, Stalls, type Stall } from '@grp/core/edge';
-import { FailoverLog, GrpcReads } from '@grp/core/internal';
-import { create, encodeShape } from '@grp/core/wire';
+  anySignal,
+  sharedAbortController,
+  bypassesProxy,
+  detached,
+  Stalls,
+  type Stall,
+  FailoverLog,
+  GrpcReads,
+  create,
+  encodeShape,
+} from '@grp/core/internal';
 import { Client, connectivityState, credentials, Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import type { ReadOptions } from '../backend.ts';
 import { kvError } from '../errors.ts';

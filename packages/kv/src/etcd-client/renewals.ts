@@ -1,8 +1,7 @@
 // Sends lease renewals to one etcd server. etcd accepts them only on a bidirectional stream (`LeaseKeepAlive`), so this
 // file turns that stream into calls with one request and one response, which `Endpoints` can retry like any other.
 import type { Cancel, Clock, Millis } from '@grp/core';
-import { withResolvers, type Resolvers } from '@grp/core/compat';
-import { decodeShape } from '@grp/core/wire';
+import { withResolvers, type Resolvers, decodeShape } from '@grp/core/internal';
 import type { Metadata } from '@grpc/grpc-js';
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../messages.ts';
 import type { Stream } from './responses.ts';

@@ -1,7 +1,8 @@
 // Decodes etcd's responses, and translates its errors into those of this package. Many of etcd's errors share a gRPC
 // status code, so they have to be recognized by their text.
-import { GrpError, type Setback } from '@grp/core';
-import { decodeShape, message, nested, type Shape } from '@grp/core/wire';
+import { GrpError } from '@grp/core';
+import { type Setback, decodeShape, message, nested } from '@grp/core/internal';
+import type { Shape } from '@grp/core/wire';
 import { status, type ClientDuplexStream, type ServiceError } from '@grpc/grpc-js';
 import { kvError, type KvErrorCode } from '../errors.ts';
 import { ResponseHeader } from '../messages.ts';

@@ -14,8 +14,9 @@
 // - It reads the store's revision. This detects a store that was restored, and advances `Position.presumed`.
 // - It sends a "progress request" if the server supports that. etcd answers with the revision up to which it has sent
 //   all events on the stream, which advances `Position.reported`.
-import { sleep, type Clock, type Millis } from '@grp/core';
-import { create, encodeShape, list, message, type ValueOf } from '@grp/core/wire';
+import type { Clock, Millis } from '@grp/core';
+import { sleep, create, encodeShape, list, message } from '@grp/core/internal';
+import type { ValueOf } from '@grp/core/wire';
 import type { WatchedEvents, WatchedRange } from '../backend.ts';
 import { kvError, wentBackError } from '../errors.ts';
 import { WatchCreateRequest, WatchRequest, WatchResponse } from '../etcd/messages.ts';

@@ -3,7 +3,7 @@
 //
 // The tokens are those of the node, and each has one of the rights `metrics`, `read` and `all`.
 import { hash, timingSafeEqual } from 'node:crypto';
-import type { ClientListener, TokenCheck, TokenRefusal, TokenRight } from '@grp/core/edge';
+import type { ClientListener, TokenCheck, TokenRefusal, TokenRight } from '@grp/core';
 import { StatusError, type GrpcStatus } from '@grp/grpc';
 import { etcdErrors } from './errors.ts';
 

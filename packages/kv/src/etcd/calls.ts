@@ -10,8 +10,9 @@
 //
 // A "revision" is a value of the store's change counter. Each handler returns one, for the header of its response.
 import { crc32 } from 'node:zlib';
-import type { TokenCheck } from '@grp/core/edge';
-import { ByteReader, ByteWriter, create, decodeShape, encodeShape, type Shape } from '@grp/core/wire';
+import type { TokenCheck } from '@grp/core';
+import { create, decodeShape, encodeShape } from '@grp/core/internal';
+import { ByteReader, ByteWriter, type Shape } from '@grp/core/wire';
 import { type GrpcStatus, status, StatusError } from '@grp/grpc';
 import type { AtRevision } from '../backend.ts';
 import { bytesOf, compareResults, compareTargets, keyOf, sortOrders, sortTargets, decodeText, utf8 } from '../bytes.ts';

@@ -5,7 +5,8 @@
 // gRPC does (calls.ts), and converts the response back to JSON in etcd's spelling. A watch responds with a stream of
 // lines. The gateway also serves `/version` and the health checks `/health`, `/livez` and `/readyz`, without a token.
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
-import { decodeShape, encodeShape, list, message, nested, optional, type Shape } from '@grp/core/wire';
+import { decodeShape, encodeShape, list, message, nested, optional } from '@grp/core/internal';
+import type { Shape } from '@grp/core/wire';
 import { StatusError, status, type GrpcStatus } from '@grp/grpc';
 import { jsonOf, parseMessage, type JsonObject } from '../http/documents.ts';
 import * as kv from '../messages.ts';

@@ -16,8 +16,8 @@ import {
   uint,
   uint64,
   uints,
-  type ValueOf,
-} from '@grp/core/wire';
+} from '@grp/core/internal';
+import type { ValueOf } from '@grp/core/wire';
 import { KeyValue } from '../messages.ts';
 
 export type WatchCreateRequest = ValueOf<typeof WatchCreateRequest>;

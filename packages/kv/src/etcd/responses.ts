@@ -5,7 +5,8 @@
 // parts that are encoded separately: the header, the body, and the events of a watch. `Responses` caches the header and
 // `EventCodec` caches the events, so that a change with many watchers is encoded only once.
 import type { Clock, Millis } from '@grp/core';
-import { ByteWriter, create, encodeShape, type Shape } from '@grp/core/wire';
+import { create, encodeShape } from '@grp/core/internal';
+import { ByteWriter, type Shape } from '@grp/core/wire';
 import { Event } from '../messages.ts';
 import { eventOf } from '../service.ts';
 import type { Version } from '../store.ts';

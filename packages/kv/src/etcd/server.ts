@@ -14,7 +14,16 @@
 // have asked for a leader, so that their clients move to another server.
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { GrpError, type Address, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
+import {
+  GrpError,
+  type Address,
+  type Cancel,
+  type Clock,
+  type Logger,
+  type Millis,
+  type ClientListener,
+  type Report,
+} from '@grp/core';
 import {
   callbackError,
   callNow,
@@ -24,11 +33,9 @@ import {
   openChecks,
   reporterOf,
   required,
-  type ClientListener,
-  type Report,
   secret,
   type OptionChecks,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import {
   GrpcServer,
   Health,

@@ -19,7 +19,8 @@
 // cursor, the watch is cancelled with `compactRevision`.
 import { setImmediate } from 'node:timers/promises';
 import { GrpError, type Cancel, type Clock, type Millis } from '@grp/core';
-import { create, encodeShape, type ValueOf } from '@grp/core/wire';
+import { create, encodeShape } from '@grp/core/internal';
+import type { ValueOf } from '@grp/core/wire';
 import { kvError } from '../errors.ts';
 import { WatchRequest, WatchResponse, type WatchCreateRequest } from './messages.ts';
 import { eventTypes } from '../bytes.ts';

@@ -23,10 +23,6 @@
 // refuses them. Requests to the addresses that the application supplied do not, because those define which store is
 // meant. See docs/adr/0037-a-client-knows-its-store.md.
 import {
-  callServers,
-  causeText,
-  failoverDefaults,
-  FailoverServers,
   GrpError,
   silentLogger,
   systemClock,
@@ -35,11 +31,21 @@ import {
   type Millis,
   type OpenOptions,
   type Random,
-  type Setback,
 } from '@grp/core';
-import { anySignal, sharedAbortController } from '@grp/core/compat';
-import { detached, mayRetry, Stalls, warn, within, type Stall } from '@grp/core/edge';
 import {
+  callServers,
+  causeText,
+  failoverDefaults,
+  FailoverServers,
+  type Setback,
+  anySignal,
+  sharedAbortController,
+  detached,
+  mayRetry,
+  Stalls,
+  warn,
+  within,
+  type Stall,
   ClientStore,
   FailoverLog,
   isExpectedStore,
@@ -47,8 +53,8 @@ import {
   otherStoreProblem,
   portHint,
   type KnownStore,
+  create,
 } from '@grp/core/internal';
-import { create } from '@grp/core/wire';
 import type {
   Carried,
   ExecuteOptions,

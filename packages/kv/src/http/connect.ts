@@ -1,8 +1,7 @@
 // `connectKv`, the entry point for applications that use a remote store through its HTTP API. This file validates the
 // options, normalizes the server addresses, and wraps a `KvHttpClient` (client.ts) in the public `Kv` API.
-import { pick, silentLogger, systemRandom, type Clock, type OpenOptions, type Random } from '@grp/core';
-import { checkOptions, is, openChecks, required, type OptionChecks } from '@grp/core/edge';
-import { isBareHost } from '@grp/core/internal';
+import { silentLogger, systemRandom, type Clock, type OpenOptions, type Random } from '@grp/core';
+import { pick, checkOptions, is, openChecks, required, type OptionChecks, isBareHost } from '@grp/core/internal';
 import type { LeaseRoute } from '../backend.ts';
 import { Kv } from '../client/kv.ts';
 import { clockCheck, randomCheck } from '../client/options.ts';

@@ -8,7 +8,8 @@
 // They are driven by a message's `Shape`, which describes its fields at run time. Most responses also have the store's
 // `revision`, a counter that increases with each command that changes a key.
 import type { GrpErrorInit, Millis } from '@grp/core';
-import { type Shape, create, type Field } from '@grp/core/wire';
+import { create } from '@grp/core/internal';
+import type { Shape, Field } from '@grp/core/wire';
 import type { Carried, ExecuteOptions, KvBackend } from '../backend.ts';
 import type { CommandRequest } from '../codec.ts';
 import { kvError } from '../errors.ts';

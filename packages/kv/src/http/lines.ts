@@ -1,6 +1,6 @@
 // Splits the body of an HTTP response into lines.
 import type { IncomingMessage } from 'node:http';
-import { stoppable } from '@grp/core/edge';
+import { stoppable } from '@grp/core/internal';
 
 type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 

@@ -11,7 +11,7 @@
 // Responses include the server's position, so a busy client has a recent one. An idle or new client fetches a position
 // before it writes. See "Each request once" in PROTOCOL.md.
 import { GrpError, type Clock, type Millis } from '@grp/core';
-import { settlesWithin } from '@grp/core/edge';
+import { settlesWithin } from '@grp/core/internal';
 import { kvError } from '../errors.ts';
 
 /** The fields that a server adds to its responses. */

@@ -1,5 +1,5 @@
 import type { Clock, Millis } from '@grp/core';
-import { shareSignal, withResolvers } from '@grp/core/compat';
+import { shareSignal, withResolvers } from '@grp/core/internal';
 import { kvError } from '../errors.ts';
 
 interface Wait {

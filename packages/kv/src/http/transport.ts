@@ -8,19 +8,23 @@
 // docs/adr/0038-progress-is-not-silence.md.
 import type { ClientRequest } from 'node:http';
 import type { SecureContextOptions } from 'node:tls';
-import { GrpError, httpStatuses, problemOf, sleep, systemClock, type ErrorKind } from '@grp/core';
+import { GrpError, systemClock, type ErrorKind } from '@grp/core';
+import { TokenFile } from '@grp/core/internal/text';
 import {
+  httpStatuses,
+  problemOf,
+  sleep,
   checkOptions,
   checkValue,
   guarded,
   httpModule,
   is,
   secret,
-  TokenFile,
   warn,
   type OptionChecks,
-} from '@grp/core/edge';
-import { Arrival, isStoreName } from '@grp/core/internal';
+  Arrival,
+  isStoreName,
+} from '@grp/core/internal';
 import { isKvErrorCode, kvError } from '../errors.ts';
 import { linesOf, responseLines } from './lines.ts';
 

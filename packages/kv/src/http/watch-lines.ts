@@ -17,7 +17,7 @@
 // leader for 3 s, so that the client moves to another server.
 import { setImmediate } from 'node:timers/promises';
 import { GrpError, type Cancel, type Clock, type Millis } from '@grp/core';
-import { shareSignal } from '@grp/core/compat';
+import { shareSignal } from '@grp/core/internal';
 import type { WatchedRange, WatchOptions } from '../backend.ts';
 import { kvError } from '../errors.ts';
 import { DeleteRangeRequest, Event } from '../messages.ts';

@@ -23,10 +23,8 @@
 // - Over: the reader has stopped, or the client was closed.
 //
 // See docs/adr/0032-watches-share-fixed-streams.md for the design, and packages/kv/PROTOCOL.md for the wire format.
-import { FailoverBackoff, failoverDefaults, GrpError, sleep, type Cancel, type Clock, type Millis } from '@grp/core';
-import { shareSignal } from '@grp/core/compat';
-import { detached } from '@grp/core/edge';
-import { create } from '@grp/core/wire';
+import { GrpError, type Cancel, type Clock, type Millis } from '@grp/core';
+import { FailoverBackoff, failoverDefaults, sleep, shareSignal, detached, create } from '@grp/core/internal';
 import type { WatchedEvents, WatchedRange } from '../backend.ts';
 import { codeOf } from '../client/following.ts';
 import { wentBackError } from '../errors.ts';

@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { countingReturned, encodeBatch, encodeCommand, encodeRelease, type CommandRequest } from '../../src/codec.ts';
-import { KvMachine } from '../../src/index.ts';
+import { KvMachine } from '../../src/kv-machine.ts';
 import { compareTargets } from '../../src/bytes.ts';
 import { compact, del, grant, keepAlive, op, put, range, revoke, snapshotBytes, txn } from '../support.ts';
 

@@ -1,7 +1,7 @@
 // Holds a lease, and blocks its event loop until its standard input has a byte. Argument: the URL of a server.
 import { readSync, writeSync } from 'node:fs';
 import { setDefaultCACertificates } from 'node:tls';
-import { withResolvers } from '@grp/core/compat';
+import { withResolvers } from '@grp/core/internal';
 import { cert } from '@grp/testkit/certificate';
 import { connectKv } from '../../src/index.ts';
 

@@ -1,6 +1,7 @@
 import { systemClock } from '@grp/core';
 import { onTestFinished } from 'vitest';
-import { KvMachine, KvService } from '../../src/index.ts';
+import { KvMachine } from '../../src/kv-machine.ts';
+import { KvService } from '../../src/service.ts';
 
 /** A service whose log commits at once. */
 export function oneServer() {

@@ -4,10 +4,10 @@
 //
 // Each write and each deletion has an "epoch", the log position at which it was ordered. A deletion removes only a
 // replica of the same or an earlier epoch, so a delayed deletion cannot destroy a replica that was stored again later.
-import { below, chance, type Millis, type Random } from '@grp/core';
-import { fnv1a } from '@grp/core/wire';
+import type { Millis, Random } from '@grp/core';
+import { below, chance, fnv1a } from '@grp/core/internal';
 import type { BlobId } from '@grp/dfs';
-import type { HeldBlob } from '@grp/dfs/protocol';
+import type { HeldBlob } from '@grp/dfs/internal';
 
 export interface StoredBlob {
   readonly content: string;

@@ -12,7 +12,8 @@
 //   and retries after a timeout.
 //
 // Metadata requests use the real encoding. All other messages are plain objects, in which a blob is a short string.
-import { chance, pick, type Address, type Millis } from '@grp/core';
+import type { Address, Millis } from '@grp/core';
+import { chance, pick } from '@grp/core/internal';
 import type { Ack, BlobId, MasterConfig, MetaConfig, MetaReply, MetaRequest } from '@grp/dfs';
 import {
   decodeReply,
@@ -24,7 +25,7 @@ import {
   type DeletionOrder,
   type MetaRules,
   type ReadProblem,
-} from '@grp/dfs/protocol';
+} from '@grp/dfs/internal';
 import type { StateMachine } from '@grp/raft';
 import type { Effect } from '@grp/raft/protocol';
 import type { Host, OperationHistory, TypedTransport } from '@grp/sim';

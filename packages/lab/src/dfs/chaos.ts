@@ -13,9 +13,9 @@
 // whether such a loss is the store's fault.
 //
 // `dfsReadsRun` replaces the first phase with faults that are aimed at the leader's read lease.
-import { below, chance, pick, sample } from '@grp/core';
-import { blobIdFrom } from '@grp/dfs/protocol';
-import { seededRandom } from '@grp/sim';
+import { below, chance, pick, sample } from '@grp/core/internal';
+import { blobIdFrom } from '@grp/dfs/internal';
+import { seededRandom } from '@grp/sim/internal';
 import { chaos, kindsOf, partition, slowLine, type Faults } from '../engine/chaos.ts';
 import { stopClocks, strainLeases } from '../raft/lease-faults.ts';
 import { findShortfall } from './best-state.ts';

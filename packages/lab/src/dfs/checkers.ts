@@ -1,6 +1,7 @@
 // The safety checkers of the simulated file store. `DfsRun` (run.ts) passes them every observation, and collects their
 // violations at the end of the run. Version numbers are log positions, so they are unique across all files.
-import { Findings, type Checker } from '@grp/sim';
+import type { Checker } from '@grp/sim';
+import { Findings } from '@grp/sim/internal';
 
 /** An event that the clients or the run report to the checkers. `name` is the name of a file. */
 export type DfsObservation =

@@ -12,10 +12,14 @@
 // The results go to the checkers (checkers.ts), and into a history that is checked for linearizability, with each file
 // as a register. As in Jepsen, an operation in the history ends with `ok`, with `fail` if it had no effect, or with
 // `info` if its outcome is unknown. Every put writes a unique value, so that each read can be traced to one write.
-import { below, chance, drive, pick, type Driver } from '@grp/core';
-import { fromUtf8, utf8 } from '@grp/core/wire';
-import { clientConfig, type Manifest, type MetaReply, type MetaRequest, type ServerView } from '@grp/dfs/portable';
+import { drive, type Driver } from '@grp/core';
+import { below, chance, pick, fromUtf8, utf8 } from '@grp/core/internal';
 import {
+  clientConfig,
+  type Manifest,
+  type MetaReply,
+  type MetaRequest,
+  type ServerView,
   GetMachine,
   PutMachine,
   type Failure,
@@ -25,7 +29,7 @@ import {
   type PutInput,
   type PutOptions,
   type WriteAttempts,
-} from '@grp/dfs/protocol';
+} from '@grp/dfs/internal';
 import type { Host } from '@grp/sim';
 import { digestOf } from './blob-disk.ts';
 import { Calls, type Call, type Store } from './calls.ts';

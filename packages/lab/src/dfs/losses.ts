@@ -11,7 +11,7 @@
 //
 // The store can also lose a blob by ordering the deletion of its last replica. `judgeDrops` checks for that.
 import type { Millis } from '@grp/core';
-import { hexOf } from '@grp/core/wire';
+import { hexOf } from '@grp/core/internal';
 import type { BlobId, DfsMeta } from '@grp/dfs';
 import type { BlobDisk } from './blob-disk.ts';
 

@@ -18,10 +18,15 @@
 // orders and acknowledgements are valid for one incarnation only. An "epoch" is the position at which a write or
 // deletion was ordered, and keeps a delayed deletion from removing a newer replica. Tests switch these protections off
 // through `StoreSettings.rules`. (`host.incarnation` is unrelated: it is the simulator's count of a node's starts.)
-import { below, chance, type Millis } from '@grp/core';
-import { fromUtf8 } from '@grp/core/wire';
-import { DfsMeta, type Ack, type BlobId, type MetaReply, type MetaRequest, type RepairStatus } from '@grp/dfs/portable';
+import type { Millis } from '@grp/core';
+import { below, chance, fromUtf8 } from '@grp/core/internal';
 import {
+  DfsMeta,
+  type Ack,
+  type BlobId,
+  type MetaReply,
+  type MetaRequest,
+  type RepairStatus,
   decodeRequest,
   encodeReply,
   inlineFor,
@@ -30,7 +35,7 @@ import {
   type CopyProblem,
   type LogFailure,
   type MetaPorts,
-} from '@grp/dfs/protocol';
+} from '@grp/dfs/internal';
 import type { StateMachine } from '@grp/raft';
 import type { Ended, ReadEnded } from '@grp/raft/protocol';
 import type { Host } from '@grp/sim';

@@ -12,10 +12,9 @@
 // - No request takes effect twice, and clients see consistent versions (checkers.ts).
 // - The clients' operations are linearizable, and a leader's read lease excludes other leaders.
 import { GrpError, type Address, type Millis, type Random } from '@grp/core';
-import { equalBytes } from '@grp/core/wire';
-import { DfsMeta, type MasterConfig } from '@grp/dfs/portable';
-import { decodeCommands, decodeResults } from '@grp/dfs/protocol';
-import { raftConfig } from '@grp/raft/portable';
+import { equalBytes } from '@grp/core/internal';
+import { DfsMeta, type MasterConfig, decodeCommands, decodeResults } from '@grp/dfs/internal';
+import { raftConfig } from '@grp/raft/internal';
 import { createWorld, OperationHistory, TypedMessages, type World } from '@grp/sim';
 import type { RaftEvent } from '@grp/sim/checkers';
 import { nodeNames, Run, type RunOptions, type RunReport } from '../engine/run.ts';

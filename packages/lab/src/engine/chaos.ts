@@ -1,7 +1,8 @@
 // The loop that injects random faults into a simulated cluster, and the network faults that several protocols share.
 // Each protocol passes its own table of faults to `chaos`. Every choice comes from the run's seeded random generator,
 // so a failing run can be replayed.
-import { below, chance, pick, sample, type Millis, type Random } from '@grp/core';
+import type { Millis, Random } from '@grp/core';
+import { below, chance, pick, sample } from '@grp/core/internal';
 import { chaos as storm, type PairNames, type World } from '@grp/sim';
 
 /** The parts of a run that faults need. */

@@ -4,7 +4,8 @@
 //
 // Users can save a plan, edit it and run it again, so `parsePlan` checks each step and limits the sizes and times.
 // run-plan.ts executes the steps.
-import { defined, isRecord, type Millis } from '@grp/core';
+import type { Millis } from '@grp/core';
+import { defined, isRecord } from '@grp/core/internal';
 import type { GroupDelivery } from '@grp/sim/checkers';
 
 /** The name of a node, or `leader` for whichever node is the leader when the step is executed. */

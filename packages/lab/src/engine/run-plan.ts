@@ -1,7 +1,8 @@
 // Executes a plan (plan.ts) in the simulator. Network faults and pauses work the same way everywhere, so this file
 // applies them directly to the simulated world. It delegates the other steps to a `PlannedSystem`, which is a multicast
 // group (gms/levels/run.ts), a replicated log (studies/raft.ts) or a study with its own script (story.ts).
-import { fraction, type Millis, type Random } from '@grp/core';
+import type { Millis, Random } from '@grp/core';
+import { fraction } from '@grp/core/internal';
 import type { Delay, World } from '@grp/sim';
 import type { Plan, Step } from './plan.ts';
 

@@ -1,6 +1,7 @@
 // Tests that one slow node does not hold back a cluster. `slowNode` throttles a node's links in one or both directions.
 // `checkProgress` then puts a steady load on the other nodes, which must serve it as if the slow node were dead.
-import { pick, type Millis } from '@grp/core';
+import type { Millis } from '@grp/core';
+import { pick } from '@grp/core/internal';
 import type { Run } from './run.ts';
 
 type AnyRun = Pick<Run<unknown>, 'world' | 'random' | 'count' | 'figure' | 'violate'>;

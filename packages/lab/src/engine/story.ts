@@ -1,6 +1,7 @@
 // A "story" is a study (study.ts) whose events are scripted in code rather than in a plan. Users can still experiment
 // with it: this file injects the steps of their plan as additional faults while the script runs.
-import { seededRandom, type Delay } from '@grp/sim';
+import type { Delay } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import type { TraceTap } from '../trace/tap.ts';
 import type { Plan } from './plan.ts';
 import { runPlan, type PlannedSystem } from './run-plan.ts';

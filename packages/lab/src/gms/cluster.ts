@@ -6,8 +6,7 @@
 // from which the checkers of `@grp/sim` verify the group's guarantees. A "view" is the agreed list of members. Its
 // first member is the leader, which puts all messages into one order.
 import type { Address, GrpError, Logger, NodeId } from '@grp/core';
-import { warn } from '@grp/core/edge';
-import { fnv1a } from '@grp/core/wire';
+import { warn, fnv1a } from '@grp/core/internal';
 import {
   createGroup,
   createHeartbeatDetector,
@@ -18,8 +17,8 @@ import {
   type HeartbeatConfig,
   type JoinOptions,
   type StateTransfer,
-} from '@grp/gms/portable';
-import { createLinks, type LinkSettings } from '@grp/link/portable';
+} from '@grp/gms/internal';
+import { createLinks, type LinkSettings } from '@grp/link/internal';
 import { createWorld, type Host, type World } from '@grp/sim';
 import type { GroupEvent } from '@grp/sim/checkers';
 import { nodeNames, type RunOptions } from '../engine/run.ts';

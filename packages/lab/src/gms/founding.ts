@@ -8,7 +8,7 @@
 // 3. The faults end, and all nodes must end up in one group.
 //
 // The run checks for a split brain after every step of 20 ms.
-import { below, chance, pick, sample } from '@grp/core';
+import { below, chance, pick, sample } from '@grp/core/internal';
 import { createWorld, type World } from '@grp/sim';
 import { partition } from '../engine/chaos.ts';
 import { nodeNames, Run, type RunReport } from '../engine/run.ts';

@@ -17,8 +17,9 @@
 //
 // The protocol only promises to recover while a majority of the view survives. Much of `GmsRun` therefore decides
 // whether another member may be taken down, so that a failed run points to a bug and not to an excess of faults.
-import { below, chance, pick, sample, type Cancel, type NodeId } from '@grp/core';
-import { heartbeatConfig } from '@grp/gms/portable';
+import type { Cancel, NodeId } from '@grp/core';
+import { below, chance, pick, sample } from '@grp/core/internal';
+import { heartbeatConfig } from '@grp/gms/internal';
 import type { Checker, World } from '@grp/sim';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import { anyNode, chaos, cut, kindsOf, partition, slowLine, type Faults } from '../engine/chaos.ts';

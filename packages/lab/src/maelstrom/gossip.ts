@@ -8,7 +8,8 @@
 //
 // A node retransmits an entry until the neighbour acknowledges it, however long a partition lasts. All nodes that are
 // connected therefore converge on the same state.
-import { isRecord, type Cancel, type Millis } from '@grp/core';
+import type { Cancel, Millis } from '@grp/core';
+import { isRecord } from '@grp/core/internal';
 import {
   canonicalText,
   isTexts,

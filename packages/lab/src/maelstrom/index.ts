@@ -5,7 +5,8 @@
 // `MaelstromNode` handles what all workloads share: parsing, the `init` handshake, dispatch and replies. The replicated
 // workloads are in gossip.ts and replicated.ts. The node does no I/O itself. `grp lab maelstrom` connects it to stdin
 // and stdout, and tests connect it to a simulated network.
-import { type Clock, defined, type Logger, type Random, silentLogger } from '@grp/core';
+import { type Clock, type Logger, type Random, silentLogger } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { RaftPreset } from '@grp/raft';
 import { counterWorkload, setWorkload } from './gossip.ts';
 import {

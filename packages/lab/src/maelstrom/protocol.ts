@@ -1,5 +1,6 @@
 // Maelstrom's message format, and the interfaces between a `MaelstromNode` (index.ts) and the workload that it serves.
-import { isRecord, type Clock, type Random, parseRecord } from '@grp/core';
+import type { Clock, Random } from '@grp/core';
+import { isRecord, parseRecord } from '@grp/core/internal';
 import type { RaftPreset } from '@grp/raft';
 
 /** Any JSON value. */

@@ -13,12 +13,10 @@
 // The nodes use no Raft sessions, which would deduplicate commands, so a command that is proposed twice could be
 // applied twice. A write is therefore retried only if Raft ends the proposal as `not-done`, which means that it
 // certainly was not executed. If its outcome is `unknown`, the node does nothing, and the client gets a timeout error.
-import { fromBase64, toBase64 } from '@grp/core/wire';
+import { fromBase64, toBase64 } from '@grp/core/internal';
 import { jsonCodec, type Cancel, type Millis } from '@grp/core';
-import { raftConfig, raftPresets, type StateMachine } from '@grp/raft/portable';
+import { raftConfig, raftPresets, type StateMachine, decodeMessage, encodeMessage } from '@grp/raft/internal';
 import {
-  decodeMessage,
-  encodeMessage,
   MemoryStorage,
   PayloadCodec,
   RaftMachine,

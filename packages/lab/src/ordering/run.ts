@@ -15,7 +15,8 @@
 // `unsettled`, which means possibly lost, and it may be added again later.
 //
 // Two checkers that are specific to this protocol are at the end of the file.
-import { below, chance, pick, type Cancel, type Logger, type NodeId, type Random, type Transport } from '@grp/core';
+import type { Cancel, Logger, NodeId, Random, Transport } from '@grp/core';
+import { below, chance, pick } from '@grp/core/internal';
 import {
   createOrdering,
   decodeMessage,
@@ -25,11 +26,12 @@ import {
   type OrderingConfig,
   type OrderingMember,
   type OrderingView,
-} from '@grp/ordering/portable';
-import { createWorld, Findings, seededRandom, type Checker, type World, type Host } from '@grp/sim';
+} from '@grp/ordering/internal';
+import { createWorld, type Checker, type World, type Host } from '@grp/sim';
+import { Findings, seededRandom } from '@grp/sim/internal';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import { nodeNames, Run, type RunOptions, type RunReport } from '../engine/run.ts';
-import { createLinks } from '@grp/link/portable';
+import { createLinks } from '@grp/link/internal';
 
 export interface OrderingRunOptions extends RunOptions {
   /** Default `total`. */

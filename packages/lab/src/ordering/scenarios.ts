@@ -9,7 +9,7 @@
 // Total order comes either from a "sequencer", one member that orders all messages, or from all members proposing a
 // place for each message. The group's history survives only while one up-to-date member does, so the scenarios ask
 // `run.canDoWithout` before they take members away.
-import { below, chance, pick, sample } from '@grp/core';
+import { below, chance, pick, sample } from '@grp/core/internal';
 import { chaos, cut, kindsOf, slowLine, type Faults } from '../engine/chaos.ts';
 import type { RunReport } from '../engine/run.ts';
 import { OrderingRun, type OrderingRunOptions } from './run.ts';

@@ -3,10 +3,11 @@
 //
 // The seed selects not only the sequence of faults but also the character of the run: which kinds of faults occur,
 // whether the network is slow enough to cause constant elections, and whether client sessions get evicted.
-import { below, chance, pick, sample, type Millis } from '@grp/core';
+import type { Millis } from '@grp/core';
+import { below, chance, pick, sample } from '@grp/core/internal';
 import type { MembershipStep, RaftConfig } from '@grp/raft';
-import { sessionRules } from '@grp/raft/protocol';
-import { seededRandom } from '@grp/sim';
+import { sessionRules } from '@grp/raft/internal';
+import { seededRandom } from '@grp/sim/internal';
 import { chaos, cut, kindsOf, partition, slowLine, type Faults } from '../engine/chaos.ts';
 import { RaftRun, smallLimits, type RaftRunOptions, type RaftRunReport } from './run.ts';
 

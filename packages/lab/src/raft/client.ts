@@ -14,8 +14,9 @@
 //
 // The history uses Jepsen's terms: an operation ends as `ok`, as `fail` (certainly not executed) or as `info`
 // (unknown).
-import { below, chance, pick, type Millis, type Random } from '@grp/core';
-import { decodeMapAnswer, encodeMapCommand, type MapCommand } from '@grp/raft/portable';
+import type { Millis, Random } from '@grp/core';
+import { below, chance, pick } from '@grp/core/internal';
+import { decodeMapAnswer, encodeMapCommand, type MapCommand } from '@grp/raft/internal';
 import type { ClientPayload, Ended } from '@grp/raft/protocol';
 import type { OngoingOperation, OperationHistory, World } from '@grp/sim';
 import type { CommandEvent } from '@grp/sim/checkers';

@@ -1,7 +1,8 @@
 // Checks Raft's leader lease, which lets a leader serve reads without asking the other servers. The checker finds any
 // moment at which such a read could be stale, whether or not a client happens to read then.
 import type { Millis } from '@grp/core';
-import { Findings, type Checker } from '@grp/sim';
+import type { Checker } from '@grp/sim';
+import { Findings } from '@grp/sim/internal';
 import type { RaftEvent } from '@grp/sim/checkers';
 
 /** A server considers its lease valid at this moment, so it would serve a read from its local state. */

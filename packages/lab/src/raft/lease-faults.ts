@@ -4,7 +4,8 @@
 //
 // `strainLeases` and `stopClocks` are generators that yield durations. The caller must advance the simulation by each
 // duration before it resumes the generator. This lets both synchronous and asynchronous simulations use them.
-import { below, chance, pick, type Millis } from '@grp/core';
+import type { Millis } from '@grp/core';
+import { below, chance, pick } from '@grp/core/internal';
 import type { ChaosTarget } from '../engine/chaos.ts';
 
 /** The parts of a run that these faults need. */

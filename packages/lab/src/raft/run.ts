@@ -10,7 +10,8 @@
 // instance. A "violation" is a failed check, which is recorded in the report instead of being thrown. The base class
 // `Run` provides `count`, which tallies an occurrence for the report, and `until`, which advances the simulation until
 // a condition holds and records a violation if that takes too long.
-import { below, chance, GrpError, type Millis, causeText } from '@grp/core';
+import { GrpError, type Millis } from '@grp/core';
+import { below, chance, causeText } from '@grp/core/internal';
 import {
   decodeMapCommand,
   MapStateMachine,
@@ -18,7 +19,7 @@ import {
   raftPresets,
   type RaftConfig,
   type RaftPreset,
-} from '@grp/raft/portable';
+} from '@grp/raft/internal';
 import type { Restored, Rules, SessionRules } from '@grp/raft/protocol';
 import { createWorld, OperationHistory, type Host, type World } from '@grp/sim';
 import {

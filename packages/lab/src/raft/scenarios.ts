@@ -8,8 +8,9 @@
 // `world` is the simulator, and all times are virtual. `run.until` advances it until a condition holds, and records a
 // violation if that takes too long. A crash of the kind `process` kills the process, and `host` is a power failure.
 // `below(random, n)` draws a whole number from 0 to n - 1.
-import { below, chance, pick, sample, type Millis } from '@grp/core';
-import { seededRandom } from '@grp/sim';
+import type { Millis } from '@grp/core';
+import { below, chance, pick, sample } from '@grp/core/internal';
+import { seededRandom } from '@grp/sim/internal';
 import { median } from '../engine/run.ts';
 import { checkProgress, slowNode } from '../engine/slow-node.ts';
 import { writeOf } from './client.ts';

@@ -12,10 +12,11 @@
 // holds a "lease" while it believes that no successor can have been elected, and may then serve reads on its own.
 //
 // Messages cross the simulated network as objects. They are encoded only to find out how much bandwidth they take.
-import { defined, type Clock, type Millis, type Random } from '@grp/core';
+import type { Clock, Millis, Random } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { MapStateMachine, RaftConfig, StateMachine } from '@grp/raft';
+import { encodeMessage } from '@grp/raft/internal';
 import {
-  encodeMessage,
   PayloadCodec,
   RaftMachine,
   Replica,

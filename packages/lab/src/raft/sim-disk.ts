@@ -11,8 +11,8 @@
 // Methods with a `done` callback report a failure by passing undefined, except that `persist` passes the reason and
 // `saveChunk` passes false. A snapshot is written and restored as "pieces", an iterable of byte arrays, and travels
 // from the leader to a follower in "chunks".
-import { below, chance, fraction, type Clock, type Millis, type Random } from '@grp/core';
-import { joined } from '@grp/core/wire';
+import type { Clock, Millis, Random } from '@grp/core';
+import { below, chance, fraction, joined } from '@grp/core/internal';
 import type { SnapshotPieces } from '@grp/raft';
 import type {
   Entry,

@@ -1,6 +1,6 @@
 // Records a simulated Raft group for the lab's studies, which draw it as a space-time diagram. Each message gets a
 // short label, such as `append 4-6` or `vote? t3` (a vote request in term 3).
-import { decodeMapCommand } from '@grp/raft/portable';
+import { decodeMapCommand } from '@grp/raft/internal';
 import type { Entry, Message } from '@grp/raft/protocol';
 import { TraceTap, type Described } from '../trace/tap.ts';
 import { RaftRun, type RaftRunOptions } from './run.ts';

@@ -4,8 +4,9 @@
 // Four simulated members run `@grp/ordering`. ann asks a question, bob answers as soon as he delivers it, and dan sends
 // two unrelated messages. The link from ann to cat is slow, so bob's answer reaches cat before ann's question does. The
 // report shows each member's "row", which is the sequence of messages that it delivered.
-import { decodeMessage, type Order } from '@grp/ordering/portable';
-import { createWorld, History, seededRandom, type Host, type World } from '@grp/sim';
+import { decodeMessage, type Order } from '@grp/ordering/internal';
+import { createWorld, History, type Host, type World } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import type { Plan } from '../engine/plan.ts';
 import { addFaults, sinceStart, storyPlan } from '../engine/story.ts';

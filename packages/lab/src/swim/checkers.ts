@@ -8,7 +8,7 @@
 // otherwise. The run therefore also tells the checkers about the faults that it injects, through methods such as
 // `Accuracy.down` and `Completeness.crashed`.
 import type { World } from '@grp/sim';
-import type { MemberStatus, Swim } from '@grp/swim/portable';
+import type { MemberStatus, Swim } from '@grp/swim/internal';
 import { liveNames, type Observation } from './cluster.ts';
 
 /** A violation of a property. */

@@ -3,9 +3,10 @@
 //
 // The first three nodes are the seeds. Whenever a process knows no other running member, it keeps trying to join
 // through the seeds that existed when it started. The first process of n1 has none, so it waits for the others to join.
-import { BandwidthMeter, defined, type Keyring, type Transport } from '@grp/core';
+import { BandwidthMeter, type Keyring, type Transport } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import { createWorld, type Host, type World } from '@grp/sim';
-import { createSwim, type Swim, type SwimConfig, type SwimEvent, type SwimPorts } from '@grp/swim/portable';
+import { createSwim, type Swim, type SwimConfig, type SwimEvent, type SwimPorts } from '@grp/swim/internal';
 import { nodeNames, type RunOptions } from '../engine/run.ts';
 
 /** The port on which simulated members listen. It is the same as on real nodes. */

@@ -12,7 +12,7 @@
 // - `leaves`: a member that has left is not declared down.
 // - `agreement`: in the end, every list has exactly the running members.
 import type { World } from '@grp/sim';
-import { swimConfig, type Swim } from '@grp/swim/portable';
+import { swimConfig, type Swim } from '@grp/swim/internal';
 import { Run, type RunReport } from '../engine/run.ts';
 import {
   Accuracy,

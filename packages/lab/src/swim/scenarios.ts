@@ -13,8 +13,7 @@
 // - `completeness` checks that each crash is noticed in time, by one member (`firstMs`) and by all (`lastMs`). A crash
 //   is "turbulent", and gets wider bounds, if it overlaps with another crash, a leave, a restart or a period declared
 //   by `disturb`.
-import { below, chance, pick, sample } from '@grp/core';
-import { checkOptions, is, required, type OptionChecks } from '@grp/core/edge';
+import { below, chance, pick, sample, checkOptions, is, required, type OptionChecks } from '@grp/core/internal';
 import { median } from '../engine/run.ts';
 import { crashBounds } from './checkers.ts';
 import { SwimRun, type SwimRunOptions, type SwimRunReport } from './run.ts';

@@ -1,6 +1,6 @@
 // A simulated SWIM cluster for the lessons of `grp lab`. It records the members' datagrams and the changes in their
 // lists, so that a lesson can draw them as a diagram and report who declared whom down.
-import { defined } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import type { World } from '@grp/sim';
 import type { Swim, SwimConfig, SwimEvent } from '@grp/swim';
 import { TraceTap, type Described } from '../trace/tap.ts';

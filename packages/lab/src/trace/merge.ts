@@ -11,7 +11,7 @@
 // 3. `matchMessages` uses the corrected times to pair the departures and arrivals of all groups.
 // 4. `toDiagramEvents` converts the events, and makes up the other end of messages whose peer wasn't recorded.
 // 5. `inOrder` (trace.ts) sorts the events, and moves any arrival that would still precede its departure.
-import { groupBy } from '@grp/core/compat';
+import { groupBy } from '@grp/core/internal';
 import type { Operation } from '@grp/sim';
 import type { SpaceTimeEvent } from '../spacetime/events.ts';
 import type { NodeRecording, RecordedArrival, RecordedDeparture, RecordedEvent } from './recording.ts';

@@ -3,7 +3,7 @@
 //
 // The file has one JSON object per line: a header, then the events, and finally an `end` line that says how many events
 // the recorder had to omit. If the node was killed, the `end` line is missing and the last line may be cut short.
-import { parseRecord } from '@grp/core';
+import { parseRecord } from '@grp/core/internal';
 import type { Operation } from '@grp/sim';
 import type { Mark } from '../spacetime/events.ts';
 

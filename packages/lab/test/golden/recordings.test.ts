@@ -1,7 +1,7 @@
 // What the lab and its recorders have written, as version 1 has it. It stays, and must still be read by later versions.
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { parseRecording } from '../../src/index.ts';
+import { parseRecording } from '../../src/gms/levels/recording.ts';
 import { mergeRecordings, parseRecordingFile } from '../../src/trace/index.ts';
 
 const read = (name: string): string => readFileSync(new URL(name, import.meta.url), 'utf8');

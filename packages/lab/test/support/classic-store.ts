@@ -1,4 +1,5 @@
-import { below, chance, type Address } from '@grp/core';
+import type { Address } from '@grp/core';
+import { below, chance } from '@grp/core/internal';
 import { createWorld, OperationHistory, TypedMessages, type Host, type TypedTransport, type Violation } from '@grp/sim';
 import { checkLinearizability, registerModel } from '@grp/sim/checkers';
 import { oneDigestPerVersion, type DfsObservation } from '../../src/dfs/checkers.ts';

@@ -1,6 +1,7 @@
-import { below, chance, fraction, type Cancel, type Clock, type Millis, type Random } from '@grp/core';
-import { seededRandom } from '@grp/sim';
-import { MaelstromNode, type MaelstromWorkload } from '../../src/index.ts';
+import type { Cancel, Clock, Millis, Random } from '@grp/core';
+import { below, chance, fraction } from '@grp/core/internal';
+import { seededRandom } from '@grp/sim/internal';
+import { MaelstromNode, type MaelstromWorkload } from '../../src/maelstrom/index.ts';
 
 export interface NetworkOptions {
   readonly workload: MaelstromWorkload;

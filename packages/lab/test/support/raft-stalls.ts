@@ -1,5 +1,6 @@
 // A cluster without any fault, but of busy machines: each server stands still now and then, the leader too.
-import { below, type Random } from '@grp/core';
+import type { Random } from '@grp/core';
+import { below } from '@grp/core/internal';
 import { RaftRun } from '../../src/raft/run.ts';
 
 export interface StallPlan {

@@ -1,7 +1,7 @@
-import { below, fraction, pick, sample } from '@grp/core';
+import { below, fraction, pick, sample } from '@grp/core/internal';
 import type { World } from '@grp/sim';
 import type { Swim, SwimConfig } from '@grp/swim';
-import { createSwimCluster, isConverged } from '../../src/runs.ts';
+import { createSwimCluster, isConverged } from '../../src/swim/cluster.ts';
 
 interface ClusterOptions {
   readonly seed: number;

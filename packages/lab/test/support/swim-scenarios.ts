@@ -1,5 +1,5 @@
 // Scenarios of SWIM that only the tests run. The others are in src/swim/scenarios.ts.
-import { below, chance, pick, sample } from '@grp/core';
+import { below, chance, pick, sample } from '@grp/core/internal';
 import { median } from '../../src/engine/run.ts';
 import { crashBounds } from '../../src/swim/checkers.ts';
 import { liveNames } from '../../src/swim/cluster.ts';

@@ -1,5 +1,7 @@
-import { below, chance, pick, type Random } from '@grp/core';
-import { History, seededRandom, type Violation } from '@grp/sim';
+import type { Random } from '@grp/core';
+import { below, chance, pick } from '@grp/core/internal';
+import { History, type Violation } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 
 export interface TextbookOptions {

@@ -1,5 +1,5 @@
-import type { Address } from '@grp/core';
-import { guardedLogger, is, nextTurn, reporterOf, type Report } from '@grp/core/edge';
+import type { Address, Report } from '@grp/core';
+import { guardedLogger, is, nextTurn, reporterOf } from '@grp/core/internal';
 import { openNetwork, sealStreams, type NetworkOptions } from '@grp/transport-udp';
 import {
   checkOpenOptions,

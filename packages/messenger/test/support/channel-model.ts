@@ -1,5 +1,6 @@
 // The rules of one channel, as the manual states them. The model knows no sessions, views or connections.
-import type { GroupAccess, GroupRole } from '@grp/tracker';
+import type { GroupRole } from '@grp/tracker';
+import type { GroupAccess } from '@grp/tracker/internal';
 
 export interface Settings {
   access: GroupAccess;

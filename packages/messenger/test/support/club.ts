@@ -1,7 +1,9 @@
 // Five people use one channel through outages. After each step, tracker and messengers must agree with the model.
-import { below, chance, GrpError, parseAddress, pick, sample, type Address, type Random } from '@grp/core';
-import { seededRandom } from '@grp/sim';
-import type { GroupInfo, ListedMember, ResultOf } from '@grp/tracker';
+import { GrpError, type Address, type Random } from '@grp/core';
+import { below, chance, parseAddress, pick, sample } from '@grp/core/internal';
+import { seededRandom } from '@grp/sim/internal';
+import type { GroupInfo, ResultOf } from '@grp/tracker';
+import type { ListedMember } from '@grp/tracker/internal';
 import { expect } from 'vitest';
 import { apply, operator, recreate, roleOf, type Action, type Model } from './channel-model.ts';
 import { messengerPort, openRoom, type Room } from './world.ts';

@@ -1,8 +1,10 @@
 // Members of a real tracker talk while some or all of them have lost it, and further faults fall into that outage.
-import { below, chance, pick, type Logger, type Random } from '@grp/core';
+import type { Logger, Random } from '@grp/core';
+import { below, chance, pick } from '@grp/core/internal';
 import { createLinks } from '@grp/link';
 import { createOrdering } from '@grp/ordering';
-import { createWorld, seededRandom, type Host, type World } from '@grp/sim';
+import { createWorld, type Host, type World } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { createTracker, createTrackerClient } from '@grp/tracker';
 import { createMessenger } from '../../src/index.ts';
 import { checkOutage, type MemberHistory, type SentMessage } from './outage-checker.ts';

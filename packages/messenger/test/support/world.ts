@@ -2,7 +2,7 @@
 import type { Address, ByteStream, Streams, Transport } from '@grp/core';
 import { createWorld, type Host, type World, type WorldOptions } from '@grp/sim';
 import { createTracker, type Signer, type Tracker, type TrackerConfig, type TrackerCrypto } from '@grp/tracker';
-import { nodeCrypto } from '@grp/tracker/node';
+import { nodeCrypto } from '@grp/tracker/internal/node';
 import {
   createMessenger,
   type ChatMessage,

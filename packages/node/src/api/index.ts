@@ -40,7 +40,7 @@ export {
   type RepairDocument,
   type StatDocument,
 } from '@grp/dfs-server/api';
-export { nodeOfServer } from '@grp/core';
+export { nodeOfServer } from '@grp/core/internal';
 export { gmsApi, type ViewDocument } from '@grp/gms-server/api';
 export {
   bytesText,

@@ -1,6 +1,6 @@
 // This empty import lets the generated .d.ts file name the type of the verdict that `checkStop` returns.
 // oxlint-disable-next-line import/no-empty-named-blocks, unicorn/require-module-specifiers -- see above
-import type {} from '@grp/core/judgement';
+import type {} from '@grp/core/internal';
 import { asDocument, get } from '@grp/host/api';
 import { hostApi } from '@grp/http-server/api';
 import type { NodeStatus } from '../status.ts';

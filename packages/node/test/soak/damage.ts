@@ -4,7 +4,7 @@ import { copyFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { causeText } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import { DamagedCluster, type Outcome } from '../support/damage-sweep.ts';
 import { storedData, type StoringRole } from '../support/damaged-roles.ts';
 

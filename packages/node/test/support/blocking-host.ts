@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Worker } from 'node:worker_threads';
-import { withResolvers } from '@grp/core/compat';
+import { withResolvers } from '@grp/core/internal';
 import { openJobs, type JobContext } from '@grp/jobs';
 import { connectKv } from '@grp/kv';
 import { openKv } from '../../src/node.ts';

@@ -7,15 +7,16 @@ import { dfs } from '@grp/dfs-server';
 import { DfsClient } from '@grp/dfs/node';
 import { createHost, type HostOptions } from '@grp/host';
 import { httpApi } from '@grp/http-server';
-import { connectKv, type Kv, type KvService } from '@grp/kv';
+import { connectKv, type Kv } from '@grp/kv';
+import type { KvService } from '@grp/kv/internal';
 import { kv, openKv } from '@grp/kv-server';
 import { connectEtcd } from '@grp/kv/etcd';
-import { connectRaft, openRaft } from '@grp/raft/node';
+import { connectRaft, openRaft } from '@grp/raft';
 import { swim } from '@grp/swim-server';
 import { hasEtcd, killAll, startEtcd } from '@grp/testkit/etcd';
 import { freePorts } from '@grp/testkit/free-ports';
 import { until } from '@grp/testkit/until';
-import { openTracker, openTrackerClient } from '@grp/tracker/node';
+import { openTracker, openTrackerClient } from '@grp/tracker';
 
 export interface Wait {
   readonly timeoutMs?: number;

@@ -2,7 +2,8 @@
 import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join, relative } from 'node:path';
-import { causeText, GrpError } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import { freePorts } from '@grp/testkit/free-ports';
 import { until } from '@grp/testkit/until';
 import { createNode, type Node } from '../../src/node.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Address } from '@grp/core';
 import { ChatClient } from '@grp/chat';
 import { createTrackerClient } from '@grp/tracker';
-import { nodeCrypto } from '@grp/tracker/node';
+import { nodeCrypto } from '@grp/tracker/internal/node';
 import { openNetwork } from '@grp/transport-udp';
 import type { Node } from '../../src/node.ts';
 

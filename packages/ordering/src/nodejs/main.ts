@@ -7,5 +7,5 @@
  * @module
  */
 export * from '../index.ts';
-export { openOrdering, type OpenedOrdering, type OpenOrderingOptions } from './index.ts';
-export type { OpenedOrderingEvent, OpenedOrderingEvents, OpenedOrderingMember } from './index.ts';
+export { openOrdering, type OpenedOrdering, type OpenOrderingOptions } from './open.ts';
+export type { OpenedOrderingEvent, OpenedOrderingEvents, OpenedOrderingMember } from './open.ts';

@@ -2,7 +2,7 @@
 // own; this one stays, and must still be read. GRP_GOLDEN=write makes the file of a new format.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { decodeMessage, encodeMessage, type Message } from '../../src/index.ts';
+import { decodeMessage, encodeMessage, type Message } from '../../src/messages.ts';
 
 interface Case {
   readonly value: object;

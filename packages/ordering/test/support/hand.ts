@@ -1,15 +1,8 @@
 import type { Address, NodeId } from '@grp/core';
-import {
-  decodeMessage,
-  encodeMessage,
-  OrderingMachine,
-  type Effect,
-  type Input,
-  type Message,
-  type Order,
-  type OrderingConfig,
-  type OrderingMember,
-} from '../../src/index.ts';
+import type { Order, OrderingConfig, OrderingMember } from '../../src/index.ts';
+import { OrderingMachine } from '../../src/machine.ts';
+import { decodeMessage, encodeMessage, type Message } from '../../src/messages.ts';
+import type { Effect, Input } from '../../src/state.ts';
 
 /** One message between two members that the test has not let through yet. */
 export interface Packet {

@@ -43,7 +43,7 @@ export async function refuseLoss(found: LogInspection, server: LogUser): Promise
   const files = (loss.files.length > 0 ? loss.files : ['log']).map((file) => `${folder}/${file}`).join(', ');
   const isProgram = recoverCommand === undefined;
   const how = isProgram
-    ? 'call recoverRaft of @grp/raft/node.'
+    ? 'call recoverRaft of @grp/raft.'
     : `this command shows what is lost, and asks first: ${recoverCommand}`;
   const giveUp = loss.isSnapshotLost ? '' : ` Or continue without these entries; ${how}`;
   const hint = `Nothing was changed. Move the directory away and restore a backup${isProgram ? ' with restoreRaft' : ''}.${giveUp}`;

@@ -1,5 +1,5 @@
 import type { Millis } from '@grp/core';
-import { checkOptions, is, required } from '@grp/core/edge';
+import { checkOptions, is, required } from '@grp/core/internal';
 import { warnOfNothingChecked } from '../warnings.ts';
 import { Findings, type Checker } from '../history.ts';
 

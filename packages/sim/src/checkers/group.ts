@@ -18,7 +18,7 @@
 // the end of the run, it releases those of the processes in the latest view, and of some that left after the faults.
 // With `safe` delivery, it passes everything on immediately.
 import type { Millis } from '@grp/core';
-import { checkOptions, is } from '@grp/core/edge';
+import { checkOptions, is } from '@grp/core/internal';
 import { warnOfNothingChecked } from '../warnings.ts';
 import { Findings, type Checker } from '../history.ts';
 import {

@@ -10,8 +10,7 @@
 // The outcome is in the field `type`. As in Jepsen, `process` is the client, `f` is the kind of operation (such as
 // `read`), and `value` is its argument. `out` is its result, and `call` and `return` are when it began and ended.
 import type { Millis } from '@grp/core';
-import { checkOptions, is } from '@grp/core/edge';
-import { groupBy } from '@grp/core/compat';
+import { checkOptions, is, groupBy } from '@grp/core/internal';
 import { warnOfNothingChecked } from '../warnings.ts';
 import type { Violation, Operation } from '../history.ts';
 

@@ -1,5 +1,5 @@
 import type { Millis } from '@grp/core';
-import { checkOptions, is, required } from '@grp/core/edge';
+import { checkOptions, is, required } from '@grp/core/internal';
 import { Findings, type Checker } from '../history.ts';
 
 /** Marks the moment at which all faults ended. Record it when the test calls `world.calm()`. */

@@ -11,7 +11,7 @@
 // the stream immediately, as `aborted` on that side and as `reset` on the other. `Streams.close` aborts all of a node's
 // streams.
 import type { Address, ByteStream, StreamEnd, StreamHandlers, Streams } from '@grp/core';
-import { joined } from '@grp/core/wire';
+import { joined } from '@grp/core/internal';
 import {
   check,
   checkBytes,

@@ -4,7 +4,8 @@
 //
 // The harness is in suite.ts. Each case receives a fresh environment as `opened`. `pass` waits for a number of ms and
 // `until` for a condition, in real or virtual time. `pattern(length, salt)` returns repeatable pseudo-random bytes.
-import { tryParseAddress, type Address, type Transport } from '@grp/core';
+import type { Address, Transport } from '@grp/core';
+import { tryParseAddress } from '@grp/core/internal';
 import {
   check,
   checkBytes,

@@ -2,8 +2,7 @@
 // that another program has open, and some file systems have no hard links.
 import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { systemErrorCode } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
+import { systemErrorCode, checkValue, is } from '@grp/core/internal';
 
 /** The pauses between retries, about 5 s in total. */
 const pausesMs = [10, 20, 40, 80, 150, 200, 500, 500, 500, 1_000, 1_000, 1_000];

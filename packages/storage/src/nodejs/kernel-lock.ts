@@ -14,8 +14,7 @@ import { access, constants } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import { systemErrorCode } from '@grp/core';
-import { ownThreadOptions } from '@grp/core/edge';
+import { systemErrorCode, ownThreadOptions } from '@grp/core/internal';
 
 /**
  * The outcome of `lockByKernel`:

@@ -1,7 +1,6 @@
 import { closeSync, fsyncSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { systemErrorCode } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
+import { systemErrorCode, checkValue, is } from '@grp/core/internal';
 import { decodeLevelMark, encodeLevelMark, levelMarkName } from '../container.ts';
 import { whenReleasedSync } from './file-names.ts';
 

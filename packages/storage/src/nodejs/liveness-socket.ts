@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { open, rename, rm, statfs } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { basename, dirname, join } from 'node:path';
-import { systemErrorCode } from '@grp/core';
+import { systemErrorCode } from '@grp/core/internal';
 
 /** A socket on which this process listens. */
 export interface LivenessSocket {

@@ -12,7 +12,7 @@
 // If a rename fails permanently, for example for lack of permission, the earlier renames are rolled back.
 import { access, constants, lstat, readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
-import { systemErrorCode, unlessMissing } from '@grp/core';
+import { systemErrorCode, unlessMissing } from '@grp/core/internal';
 import { renameFile } from './file-names.ts';
 import { syncFolder } from './open-files.ts';
 import { replaceFile } from './replace-file.ts';

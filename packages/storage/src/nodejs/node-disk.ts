@@ -8,8 +8,8 @@
 import fs from 'node:fs';
 import { dirname, join, posix, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { GrpError, invariant, InvariantError, type Disk, unlessMissing } from '@grp/core';
-import { checkOptions, checkValue, is, type Check } from '@grp/core/edge';
+import { GrpError, invariant, type Disk, type Check } from '@grp/core';
+import { InvariantError, unlessMissing, checkOptions, checkValue, is } from '@grp/core/internal';
 import { wholeCheck } from '../checks.ts';
 import { diskSpace } from './disk-space.ts';
 import { renameFile, whenReleased } from './file-names.ts';

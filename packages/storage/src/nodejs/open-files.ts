@@ -3,11 +3,10 @@
 //
 // Descriptors are reference-counted. When a file is renamed, removed or evicted, its entry is "dropped": it leaves the
 // cache immediately, but its descriptor is closed only after the operations in flight have finished.
-import { checkOptions, checkValue, is } from '@grp/core/edge';
+import { checkOptions, checkValue, is, systemErrorCode, unlessMissing } from '@grp/core/internal';
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { systemErrorCode, unlessMissing } from '@grp/core';
 
 const open = promisify(fs.open);
 const fstat = promisify(fs.fstat);

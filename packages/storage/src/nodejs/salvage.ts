@@ -14,7 +14,7 @@
 // format has no sync markers. `skipCorrupt` scans for bytes that look like a head, recovers the candidate's number from
 // its CRC (`numberOf`), and accepts the candidate only if a later part confirms that number (`followHeads`).
 import { crc32 } from 'node:zlib';
-import { parseRecord } from '@grp/core';
+import { parseRecord } from '@grp/core/internal';
 import { BackupDecoder, backupLayout, backupPartBytesMax, type BackupPart } from '../backup-file.ts';
 import { storageError } from '../errors.ts';
 

@@ -9,7 +9,8 @@
 // - A server must not mistake an unmounted disk for an empty one. See `checkMounts`.
 import { lstat, readdir, readFile, readlink, realpath, stat, symlink } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
-import { defineErrors, parseRecord, systemErrorCode, unlessMissing, type Logger } from '@grp/core';
+import { defineErrors, type Logger } from '@grp/core';
+import { parseRecord, systemErrorCode, unlessMissing } from '@grp/core/internal';
 import { isDiskFull } from './folder-lock.ts';
 import { lockByKernel } from './kernel-lock.ts';
 import { makeFolder, syncFolder } from './open-files.ts';

@@ -2,7 +2,7 @@
 //
 // The payload is the byte 'g' and the 32-bit digest. In the long form, 11 32-bit floats follow: the coordinate's error,
 // adjustment and height, and its vector of 8 components. All numbers are big-endian.
-import type { Coordinate } from '@grp/memberlist-wire';
+import type { Coordinate } from '@grp/memberlist-wire/internal';
 
 export interface AckPayload {
   /** The checksum of the sender's live members, which shows the receiver whether their lists differ. */

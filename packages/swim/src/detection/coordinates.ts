@@ -11,8 +11,9 @@
 // - Vivaldi: Dabek, Cox, Kaashoek, Morris, SIGCOMM 2004.
 // - Gravity and the latency filter: Ledlie, Gardner, Seltzer, NSDI 2007.
 // - The adjustment: Lee et al., IEEE/ACM Transactions on Networking 18(1), 2010.
-import { fraction, type Random } from '@grp/core';
-import type { Coordinate } from '@grp/memberlist-wire';
+import type { Random } from '@grp/core';
+import { fraction } from '@grp/core/internal';
+import type { Coordinate } from '@grp/memberlist-wire/internal';
 
 const dimensions = 8;
 const errorMax = 1.5;

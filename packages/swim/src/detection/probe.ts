@@ -23,13 +23,8 @@
 //   differ.
 // - A member without `startedAt` is an agent of HashiCorp's Serf. The others run this library.
 import { invariant, type Address, type Millis } from '@grp/core';
-import {
-  decodeCoordinatePayload,
-  encodeCoordinatePayload,
-  encodeMessage,
-  type Message,
-  type StreamMessage,
-} from '@grp/memberlist-wire';
+import { encodeMessage, type Message, type StreamMessage } from '@grp/memberlist-wire';
+import { decodeCoordinatePayload, encodeCoordinatePayload } from '@grp/memberlist-wire/internal';
 import { decodeAckPayload, encodeAckPayload } from './ack-payload.ts';
 import { accuse, dismissClaimant } from '../membership/claims.ts';
 import type { SwimConfig } from '../config.ts';

@@ -4,7 +4,8 @@
 //   down. A partition does not look like this, because the responses would be missing too.
 // - A member that joins through this node is reported if it connects from a different host than it advertises, and is
 //   then declared down without ever having responded to a probe.
-import { parseAddress, type Address } from '@grp/core';
+import type { Address } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import type { MemberRecord } from '../membership/members.ts';
 import { emit, type SwimState } from '../protocol/state.ts';
 

@@ -10,7 +10,8 @@
 //
 // "Live" members are those that are alive or suspect. A cluster can mix "grp members", which run this library, with
 // agents of HashiCorp's Serf, which know neither digests nor comparisons.
-import { fraction, type Address, type Millis } from '@grp/core';
+import type { Address, Millis } from '@grp/core';
+import { fraction } from '@grp/core/internal';
 import type { NodeState, StreamMessage } from '@grp/memberlist-wire';
 import { isLive, type MemberRecord } from '../membership/members.ts';
 import { pushPullIntervalMs, scaledByMembers } from '../protocol/rules.ts';

@@ -4,7 +4,7 @@
 // Messages that have been sent least often go first, and among those the newest. Each message has a key, such as the
 // name of the member that it is about, and replaces any older message with the same key.
 import { invariant } from '@grp/core';
-import { partOverheadBytes } from '@grp/memberlist-wire';
+import { partOverheadBytes } from '@grp/memberlist-wire/internal';
 
 /** One datagram takes at most this many messages from the queue. */
 const partsMax = 64;

@@ -10,8 +10,10 @@
 //
 // When many members join together (a "rush"), gossiping each join would take a minute to reach everyone in a large
 // cluster. Members then fetch the entries that they lack from each other (`compareLists` in exchange.ts).
-import { fraction, pick, type Address, type Millis } from '@grp/core';
-import { crcOverheadBytes, encodeMessage, partOverheadBytes } from '@grp/memberlist-wire';
+import type { Address, Millis } from '@grp/core';
+import { fraction, pick } from '@grp/core/internal';
+import { encodeMessage } from '@grp/memberlist-wire';
+import { crcOverheadBytes, partOverheadBytes } from '@grp/memberlist-wire/internal';
 import type { MemberFacts, MemberRecord } from '../membership/members.ts';
 import { retransmitLimit } from '../protocol/rules.ts';
 import { emit, type SwimState } from '../protocol/state.ts';

@@ -4,7 +4,7 @@
 // There are two kinds of candidates: members that are down in this node's list, and "heard failures". A heard failure
 // is a member that had failed before this node could meet it, and that it knows only as a dead entry in a peer's list.
 // Seeds that are missing from the list are handled separately, by joiner.ts.
-import { pick } from '@grp/core';
+import { pick } from '@grp/core/internal';
 import { encodeMessage, type NodeState } from '@grp/memberlist-wire';
 import { scheduleHeal } from '../membership/departure.ts';
 import { exchangeLists, type Failure } from './exchange.ts';

@@ -1,6 +1,6 @@
 // Run-time validation of the arguments and options that an application passes to a member.
-import type { WaitOptions } from '@grp/core';
-import { is, openChecks, required, secret, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
+import type { WaitOptions, Check } from '@grp/core';
+import { is, openChecks, required, secret, waitChecks, type OptionChecks } from '@grp/core/internal';
 import type { JoinOptions, QueryOptions, SwimEvent } from '../api.ts';
 import type { SwimOptions, SwimPorts } from '../config.ts';
 

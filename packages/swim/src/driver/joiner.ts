@@ -8,21 +8,19 @@
 // 2. Once it has joined, it regularly contacts any seeds that are missing from the member list. The protocol itself
 //    only tries to reach members that are down, so it would never find a seed that left and came back, or one that was
 //    unreachable from the start.
+import { GrpError, type Address, type Clock, type Logger, type Millis, type Random, type WaitOptions } from '@grp/core';
 import {
   causeText,
   foundingPatienceMs,
   fraction,
-  GrpError,
   sleep,
-  type Address,
-  type Clock,
-  type Logger,
-  type Millis,
-  type Random,
-  type WaitOptions,
-} from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
-import { resolveEarly, within, type EarlySeeds, type Stall, type Stalls } from '@grp/core/edge';
+  withResolvers,
+  resolveEarly,
+  within,
+  type EarlySeeds,
+  type Stall,
+  type Stalls,
+} from '@grp/core/internal';
 import type { JoinResult, Member, Swim } from '../api.ts';
 import { swimError } from '../errors.ts';
 import { checkJoined } from './requests.ts';

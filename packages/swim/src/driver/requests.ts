@@ -8,9 +8,8 @@
 // first. Normally the machine gets all addresses together, in the "main join". If the lookup is slow, the addresses
 // found so far are contacted in "early joins", which have their own tickets, so that one slow name does not hold up a
 // join that another seed could complete.
-import { formatAddress, tryParseAddress, type Address, type Cancel, type Clock } from '@grp/core';
-import { withResolvers, type Resolvers } from '@grp/core/compat';
-import { resolveEarly } from '@grp/core/edge';
+import { formatAddress, type Address, type Cancel, type Clock } from '@grp/core';
+import { tryParseAddress, withResolvers, type Resolvers, resolveEarly } from '@grp/core/internal';
 import type { JoinResult, KeyReport, QueryOptions, QueryResult } from '../api.ts';
 import type { Effect, Input } from '../protocol/effects.ts';
 import { swimError } from '../errors.ts';

@@ -10,8 +10,8 @@
 //
 // A member is either a grp member or an agent of HashiCorp's Serf. Only grp members announce a start time, which
 // identifies one "start", or lifetime, of their process. So `startedAt === undefined` is the test for a Serf agent.
-import { equalBytes } from '@grp/core/wire';
-import { below, invariant, shuffle, type Address, type Millis, type NodeId, type Random } from '@grp/core';
+import { equalBytes, below, shuffle } from '@grp/core/internal';
+import { invariant, type Address, type Millis, type NodeId, type Random } from '@grp/core';
 import { decodeTags, encodeTags, type NodeState } from '@grp/memberlist-wire';
 import type { Member, MemberStatus, Tags } from '../api.ts';
 import { memberHash, type RoundTrip } from '../protocol/rules.ts';

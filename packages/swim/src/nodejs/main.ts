@@ -8,4 +8,4 @@
  * @module
  */
 export * from '../index.ts';
-export { openSwim, type OpenSwimOptions } from './index.ts';
+export { openSwim, type OpenSwimOptions } from './open.ts';

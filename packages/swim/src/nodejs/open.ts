@@ -1,4 +1,4 @@
-import { guardedLogger } from '@grp/core/edge';
+import { guardedLogger } from '@grp/core/internal';
 import { openNetwork, resolveSeeds, type NetworkOptions } from '@grp/transport-udp';
 import { checkOpenOptions, keyringOf, keysCheck } from '@grp/transport-udp/internal';
 import type { OpenedSwim } from '../api.ts';

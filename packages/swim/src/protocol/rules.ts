@@ -3,7 +3,7 @@
 //
 // The section numbers refer to "SWIM" (Das, Gupta and Motivala, DSN 2002) and "Lifeguard" (Dadgar, Phillips and Currey,
 // 2018). In the formulas, n is the number of members.
-import { fnv1a } from '@grp/core/wire';
+import { fnv1a } from '@grp/core/internal';
 
 /**
  * `confirmationShares[k][c]` is ln(c + 1) / ln(k + 1), for c of k needed confirmations. It is a table because the

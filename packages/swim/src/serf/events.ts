@@ -3,7 +3,7 @@
 // An event spreads by gossip. A member that misses it can still get it in a push-pull (an exchange of whole member
 // lists), which carries the peer's recent events. So the same event usually arrives many times. To deliver it only
 // once, each member remembers the events of the last 512 Lamport times (lamport.ts), and drops any that are older.
-import { equalBytes } from '@grp/core/wire';
+import { equalBytes } from '@grp/core/internal';
 import { encodeSerf, type SerfMessage } from '@grp/memberlist-wire';
 import type { SwimState } from '../protocol/state.ts';
 import { isLamportTime } from './lamport.ts';

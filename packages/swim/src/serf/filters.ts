@@ -1,6 +1,7 @@
 // The filters by which a query selects members: a list of names, and regular expressions for the values of tags. A
 // member must match all of a query's filters. Filters come from peers, so their number and their cost are limited.
-import { decodeFilter, encodeFilter, isMalformed } from '@grp/memberlist-wire';
+import { isMalformed } from '@grp/memberlist-wire';
+import { decodeFilter, encodeFilter } from '@grp/memberlist-wire/internal';
 import { RE2JS } from 're2js';
 import type { QueryOptions, Tags } from '../api.ts';
 import type { MemberRecord } from '../membership/members.ts';

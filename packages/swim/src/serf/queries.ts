@@ -13,7 +13,8 @@
 //
 // Beware of two similar names in the state: `queries.open` has the queries that this node has asked, and
 // `queries.openQueries` has those that it may still respond to.
-import { invariant, sample, type Address, type Millis } from '@grp/core';
+import { invariant, type Address, type Millis } from '@grp/core';
+import { sample } from '@grp/core/internal';
 import { encodeSerf, type Endpoint, type SerfMessage } from '@grp/memberlist-wire';
 import type { QueryOptions } from '../api.ts';
 import { listedMembers } from '../membership/departure.ts';

@@ -1,4 +1,5 @@
-import { below, pick, type Address, type Random } from '@grp/core';
+import type { Address, Random } from '@grp/core';
+import { below, pick } from '@grp/core/internal';
 import { encodeMessage, encodeSerf, sealDatagram, type Message } from '@grp/memberlist-wire';
 
 /** Bytes that nobody honest sends, made from bytes that somebody did. */

@@ -1,4 +1,5 @@
-import { below, chance, pick, type Address, type Random } from '@grp/core';
+import type { Address, Random } from '@grp/core';
+import { below, chance, pick } from '@grp/core/internal';
 import {
   encodeSerf,
   encodeTags,
@@ -9,7 +10,7 @@ import {
   type SerfMessage,
   type StreamMessage,
 } from '@grp/memberlist-wire';
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { encodeAckPayload } from '../../src/detection/ack-payload.ts';
 import { swimConfig } from '../../src/config.ts';
 import { writeMeta } from '../../src/membership/members.ts';

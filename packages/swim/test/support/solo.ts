@@ -1,7 +1,9 @@
-import { seededRandom } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { wake, type Address, type Keyring, type Wake } from '@grp/core';
 import { openDatagram, type Message, type NodeState, type StreamMessage } from '@grp/memberlist-wire';
-import { swimConfig, SwimMachine, type Effect, type Input, type Member, type SwimConfig } from '../../src/index.ts';
+import { swimConfig, type Member, type SwimConfig } from '../../src/index.ts';
+import type { Effect, Input } from '../../src/protocol/effects.ts';
+import { SwimMachine } from '../../src/protocol/machine.ts';
 import { decodeAckPayload } from '../../src/detection/ack-payload.ts';
 import { writeMeta } from '../../src/membership/members.ts';
 

@@ -12,7 +12,7 @@
 // A "benchmark client" (`LoadWrite`) is a function that sends one request and passes its outcome to a callback.
 // measuring.ts calls many of them in a loop to generate load.
 import { connect, type Socket } from 'node:net';
-import { parseAddress } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import { ByteWriter } from '@grp/core/wire';
 import {
   flags,

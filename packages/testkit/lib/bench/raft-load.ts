@@ -2,7 +2,7 @@
 // raft-cluster.ts. It runs its share of the clients, each of which sends its next write as soon as the last one is
 // done.
 import { systemClock } from '@grp/core';
-import { dialStreams } from '@grp/transport-udp';
+import { dialStreams } from '@grp/transport-udp/internal';
 import { encodeMapCommand, RaftClient } from '@grp/raft';
 import { connectAll, putRequest } from './http2-client.ts';
 import { runLoad, type LoadWrite } from './measuring.ts';

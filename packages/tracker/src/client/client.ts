@@ -13,10 +13,7 @@
 // it opens connections, writes lines, settles promises and emits events. In Node.js, `openTrackerClient`
 // (../nodejs/open.ts) supplies the sockets and the cryptography.
 import {
-  causeText,
   drive,
-  Events,
-  isRecord,
   systemClock,
   systemRandom,
   type Address,
@@ -32,9 +29,13 @@ import {
   type Listenable,
   type Logger,
   type NodeId,
+  type Report,
 } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
 import {
+  causeText,
+  Events,
+  isRecord,
+  withResolvers,
   callbackError,
   checkOptions,
   checkValue,
@@ -48,10 +49,9 @@ import {
   Stalls,
   waitChecks,
   type OptionChecks,
-  type Report,
   type Stall,
-} from '@grp/core/edge';
-import { utf8 } from '@grp/core/wire';
+  utf8,
+} from '@grp/core/internal';
 import { buildCommand, commonChecks, configCheck, cryptoCheck, fieldsOf } from '../checks.ts';
 import { trackerClientConfig, type TrackerClientConfig } from '../config.ts';
 import { toBase64 } from '../encoding.ts';

@@ -9,7 +9,8 @@
 // - A "succession" removes members by an agreement that was reached without the tracker (../succession.ts).
 //
 // Nicks, topics and other texts come from other users, so they are sanitized here to make them safe to print.
-import { defined, sanitizeText, type Address, type GrpError, type NodeId } from '@grp/core';
+import { sanitizeText, type Address, type GrpError, type NodeId } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import { foldName } from '../names.ts';
 import type { Succession } from '../succession.ts';
 import {

@@ -24,8 +24,6 @@
 import {
   Deadlines,
   formatAddress,
-  fraction,
-  tryParseAddress,
   type Address,
   type Clock,
   type GrpError,
@@ -38,6 +36,7 @@ import {
   type Streams,
   type Wake,
 } from '@grp/core';
+import { fraction, tryParseAddress } from '@grp/core/internal';
 import type { TrackerClientConfig } from '../config.ts';
 import { fromBase64, sameBytes, statement, toBase64 } from '../encoding.ts';
 import { fromWire, trackerError } from '../errors.ts';

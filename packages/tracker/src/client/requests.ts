@@ -12,7 +12,7 @@
 // A `leave` is special. It stays pending even after its caller has given up, because the other members would otherwise
 // keep waiting for a client that no longer takes part.
 import type { Deadlines, GrpError, Millis } from '@grp/core';
-import { utf8 } from '@grp/core/wire';
+import { utf8 } from '@grp/core/internal';
 import type { TrackerClientConfig } from '../config.ts';
 import { trackerError } from '../errors.ts';
 import { foldName } from '../names.ts';

@@ -1,5 +1,5 @@
 import { createHash, createPrivateKey, createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
-import { checkValue, is, secret } from '@grp/core/edge';
+import { checkValue, is, secret } from '@grp/core/internal';
 import { trackerError } from '../errors.ts';
 import type { TrackerCrypto } from '../ports.ts';
 

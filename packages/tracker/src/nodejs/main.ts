@@ -8,6 +8,8 @@
  * @module
  */
 export * from '../index.ts';
-export { openTracker, openTrackerClient } from './index.ts';
-export type { OpenedTracker, OpenedTrackerClient, OpenTrackerClientOptions, OpenTrackerOptions } from './index.ts';
-export type { OpenedTrackerEvent, RelayedMessage, TlsClientOptions, TlsServerOptions } from './index.ts';
+export { nodeCrypto } from './crypto.ts';
+export { openTracker, openTrackerClient } from './open.ts';
+export type { OpenedTracker, OpenedTrackerClient, OpenTrackerClientOptions, OpenTrackerOptions } from './open.ts';
+export type { OpenedTrackerEvent, RelayedMessage } from './open.ts';
+export type { TlsClientOptions, TlsServerOptions } from './tls-streams.ts';

@@ -7,10 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
 import {
-  causeText,
-  Events,
   jsonCodec,
-  parseAddress,
   type Address,
   type Codec,
   type Listenable,
@@ -20,6 +17,9 @@ import {
   type Streams,
 } from '@grp/core';
 import {
+  causeText,
+  Events,
+  parseAddress,
   callbackError,
   callNow,
   checkOptions,
@@ -32,10 +32,10 @@ import {
   reporterOf,
   secret,
   type OptionChecks,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { nodeDisk } from '@grp/storage/node';
-import { dialStreams, openNetwork, resolveAddress, type NetworkOptions } from '@grp/transport-udp';
-import { checkOpenOptions } from '@grp/transport-udp/internal';
+import { openNetwork, resolveAddress, type NetworkOptions } from '@grp/transport-udp';
+import { dialStreams, checkOpenOptions } from '@grp/transport-udp/internal';
 import { clientChecks, createTrackerClient, type RequestOptions, type TrackerClient } from '../client/client.ts';
 import { eventNames, type TrackerEvent } from '../client/groups.ts';
 import type { TrackerClientOptions } from '../client/machine.ts';

@@ -1,9 +1,8 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { causeText, systemErrorCode, unlessMissing } from '@grp/core';
-import { checkValue, is } from '@grp/core/edge';
-import { copyIfAbsent, makeFolder } from '@grp/storage/node';
+import { causeText, systemErrorCode, unlessMissing, checkValue, is } from '@grp/core/internal';
+import { copyIfAbsent, makeFolder } from '@grp/storage/internal/node';
 import { fromBase64, toBase64 } from '../encoding.ts';
 import { trackerError } from '../errors.ts';
 import { checkName } from '../names.ts';

@@ -14,10 +14,8 @@ import {
 } from 'node:tls';
 import { isIP } from 'node:net';
 import {
-  defined,
   invariant,
   systemClock,
-  tryParseAddress,
   type Address,
   type ByteStream,
   type Cancel,
@@ -25,8 +23,11 @@ import {
   type Logger,
   type StreamHandlers,
   type Streams,
+  type Check,
 } from '@grp/core';
 import {
+  defined,
+  tryParseAddress,
   checkOptions,
   checkValue,
   guardedLogger,
@@ -34,9 +35,8 @@ import {
   required,
   secret,
   warn,
-  type Check,
   type OptionChecks,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import {
   acceptedBy,
   checkDial,

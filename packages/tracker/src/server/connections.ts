@@ -10,7 +10,8 @@
 //   sends too many bytes. To evict is to have the machine send an error and then close the connection.
 // - It aborts the connection of a client that reads too slowly.
 import type { ByteStream, Cancel, Clock, Millis, StreamHandlers, Streams } from '@grp/core';
-import { TokenBucket, utf8 } from '@grp/core/wire';
+import { utf8 } from '@grp/core/internal';
+import { TokenBucket } from '@grp/core/wire';
 import type { TrackerConfig } from '../config.ts';
 import { LineReader } from '../wire/fields.ts';
 import { decodeCommand, lineBytesMax } from '../wire/messages.ts';

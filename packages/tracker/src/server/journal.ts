@@ -17,8 +17,8 @@
 //
 // A small second file, `journal.end`, records where the last synced line begins. Without it, a truncated or deleted
 // journal would look like a valid shorter or new one.
-import { GrpError, type Disk, type Logger, parseRecord } from '@grp/core';
-import { utf8, fromUtf8 } from '@grp/core/wire';
+import { GrpError, type Disk, type Logger } from '@grp/core';
+import { parseRecord, utf8, fromUtf8 } from '@grp/core/internal';
 import { toBase64 } from '../encoding.ts';
 import { trackerError } from '../errors.ts';
 import type { TrackerCrypto } from '../ports.ts';

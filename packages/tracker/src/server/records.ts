@@ -15,7 +15,8 @@
 // - `motd`: the message of the day.
 // - `run`: the "running time", which is how long the tracker has run in total. Empty groups and reserved nicks expire
 //   by this time instead of the wall clock, which may be wrong.
-import { isRecord, type NodeId } from '@grp/core';
+import type { NodeId } from '@grp/core';
+import { isRecord } from '@grp/core/internal';
 import {
   flag,
   isWrong,

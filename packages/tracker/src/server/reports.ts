@@ -7,7 +7,8 @@
 // the latest reports of the current sessions.
 //
 // Groups are looked up by their "folded" names, which are the same for names that look alike (../names.ts).
-import { defined, type LogFields } from '@grp/core';
+import type { LogFields } from '@grp/core';
+import { defined } from '@grp/core/internal';
 import { trackerError } from '../errors.ts';
 import { isBucket, LatencyHistogram, type LatencyBuckets } from '../histogram.ts';
 import { foldName } from '../names.ts';

@@ -15,10 +15,7 @@
 // - `running`: it accepts connections and commands.
 // - `stopped`: `close()` was called, or a fatal error such as a failed write has occurred.
 import {
-  causeText,
   drive,
-  Events,
-  isRecord,
   systemClock,
   systemRandom,
   type Address,
@@ -35,8 +32,12 @@ import {
   type Random,
   type Streams,
   type WaitOptions,
+  type Report,
 } from '@grp/core';
 import {
+  causeText,
+  Events,
+  isRecord,
   callbackError,
   checkOptions,
   checkValue,
@@ -49,8 +50,7 @@ import {
   waitChecks,
   within,
   type OptionChecks,
-  type Report,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { buildCommand, commonChecks, configCheck, cryptoCheck } from '../checks.ts';
 import { trackerConfig, type TrackerConfig } from '../config.ts';
 import { randomBytes, toBase64 } from '../encoding.ts';

@@ -14,7 +14,6 @@
 // record, and `send` holds a line back until the records that the current input has written are "durable" (synced).
 import {
   Deadlines,
-  defined,
   type Address,
   type GrpError,
   type LogFields,
@@ -23,7 +22,8 @@ import {
   type NodeId,
   type Random,
 } from '@grp/core';
-import { TokenBucket, utf8 } from '@grp/core/wire';
+import { defined, utf8 } from '@grp/core/internal';
+import { TokenBucket } from '@grp/core/wire';
 import type { TrackerConfig } from '../config.ts';
 import { randomBytes, toBase64 } from '../encoding.ts';
 import { toWire } from '../errors.ts';

@@ -5,8 +5,7 @@
 // example, `{ nick: text(32), limit: optional(whole()) }` is a shape. `readShape` checks an object against a shape, and
 // `ValueOf` derives the TypeScript type. messages.ts defines the shapes of the messages, and tickets and journal
 // records use the same library.
-import { isRecord } from '@grp/core';
-import { joined } from '@grp/core/wire';
+import { isRecord, joined } from '@grp/core/internal';
 
 /** Validates one JSON value. `read` returns the value, or undefined if it is invalid. */
 export interface Field<Value> {

@@ -16,7 +16,8 @@
 // A connection begins with the tracker's `greeting`. The client then creates a session with `hello`, or continues one
 // with `resume`. A member that is silent for too long drops out of its views, and "returns" to them when it resumes its
 // session or joins with a new one. The fields named `back` mark such returns.
-import { parseRecord, type Address, type GrpError, type NodeId, sanitizeText } from '@grp/core';
+import { type Address, type GrpError, type NodeId, sanitizeText } from '@grp/core';
+import { parseRecord } from '@grp/core/internal';
 import { trackerError, type WireError } from '../errors.ts';
 import type { Body } from '../ports.ts';
 import {

@@ -32,7 +32,7 @@ import {
   required,
   secret,
   type OptionChecks,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { acceptedBy, checkDial, clockCheck, guardedHandlers, streamReports } from '../edge.ts';
 import { networkError } from '../errors.ts';
 import { markOf, type Refusal } from './session.ts';

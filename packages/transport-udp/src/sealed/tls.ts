@@ -15,7 +15,8 @@
 import { constants, hkdfSync } from 'node:crypto';
 import { Duplex } from 'node:stream';
 import { connect, createSecureContext, TLSSocket, type SecureContext, type TlsOptions } from 'node:tls';
-import { freeMemory, type ByteStream } from '@grp/core';
+import type { ByteStream } from '@grp/core';
+import { freeMemory } from '@grp/core/internal';
 import { markOf, noBytes, type Refusal, type Session, type SessionEvents } from './session.ts';
 
 /** The "mark": five bytes that the dialer sends first, to say that it uses version 2 of the handshake, which is TLS. */

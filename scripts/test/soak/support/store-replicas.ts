@@ -5,7 +5,7 @@ import { checkedChat } from '../../../../packages/chat-server/src/state.ts';
 import { ChatMachine } from '../../../../packages/chat/src/index.ts';
 import { change, names as people } from '../../../../packages/chat/test/random-changes.ts';
 import { encode, requestId, tokenOf, type ChangeInit } from '../../../../packages/chat/test/support.ts';
-import { sleep } from '../../../../packages/core/src/index.ts';
+import { sleep } from '../../../../packages/core/src/deadlines.ts';
 import { checkedMeta, limitedMeta } from '../../../../packages/dfs-server/src/state.ts';
 import { DfsMeta } from '../../../../packages/dfs/src/index.ts';
 import { encodeCommands } from '../../../../packages/dfs/src/meta/commands.ts';
@@ -13,7 +13,7 @@ import { commandOf, step } from '../../../../packages/dfs/test/random-commands.t
 import { joinOf } from '../../../../packages/dfs/test/support.ts';
 import { checkedStore } from '../../../../packages/kv-server/src/state.ts';
 import { encodeCommand } from '../../../../packages/kv/src/codec.ts';
-import { KvMachine } from '../../../../packages/kv/src/index.ts';
+import { KvMachine } from '../../../../packages/kv/src/kv-machine.ts';
 import { command } from '../../../../packages/kv/test/random-commands.ts';
 import type { StateMachine } from '../../../../packages/raft/src/index.ts';
 import { Deployment, names, type StoreCode } from '../../../../packages/raft/test/support/deployment.ts';

@@ -20,9 +20,9 @@
 // save.ts calls `beginRun`, `Draft.finish` and then `prune`. The rules for which runs to keep are in runs.ts.
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { GrpError, isRecord, parseRecord, problemOf, systemErrorCode, unlessMissing } from '@grp/core';
-import { filesGroup } from '@grp/core/judgement';
-import { lockFolder, makeFolder, renameFile, syncFolder } from '@grp/storage/node';
+import { GrpError } from '@grp/core';
+import { isRecord, parseRecord, problemOf, systemErrorCode, unlessMissing, filesGroup } from '@grp/core/internal';
+import { lockFolder, makeFolder, renameFile, syncFolder } from '@grp/storage/internal/node';
 import { cliError } from '../../frame/errors.ts';
 import { jsonText } from '../../frame/output.ts';
 import { openBackupTarget } from '../../frame/transfer.ts';

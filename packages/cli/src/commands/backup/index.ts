@@ -5,8 +5,8 @@
 // "run". `grp restore` writes the Raft groups of a run into the data directory of one stopped node, from which a new
 // cluster starts. The files can only be restored into a running cluster, so the command prints that as a later step.
 import { join } from 'node:path';
-import { sanitizeText, shellWord } from '@grp/core';
-import { filesGroup } from '@grp/core/judgement';
+import { sanitizeText } from '@grp/core';
+import { shellWord, filesGroup } from '@grp/core/internal';
 import { bytesText } from '@grp/node/api';
 import { hasRaft, isAlive, readState } from '../../client/cluster-state.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';

@@ -1,7 +1,7 @@
 // The child process in which load.ts tries to load the backup of a Raft group. It prints the result as JSON.
 // Usage: node load-main.js FILE
 import { writeFile } from 'node:fs/promises';
-import { loadBackup } from '@grp/host/recovery';
+import { loadBackup } from '@grp/host/internal/recovery';
 import { builtIn } from '@grp/node/internal';
 
 // If memory runs out, make Linux kill this process rather than a node on the same host. On other systems, the file does

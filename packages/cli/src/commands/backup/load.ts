@@ -2,9 +2,9 @@
 // state is loaded in a child process (load-main.ts), because running out of heap would kill the command itself.
 import { execFile, type ExecFileException } from 'node:child_process';
 import { promisify } from 'node:util';
-import { ownThreadOptions } from '@grp/core/edge';
-import type { LoadVerdict } from '@grp/host/recovery';
-import { readFreeMemory } from '@grp/storage/internal';
+import { ownThreadOptions } from '@grp/core/internal';
+import type { LoadVerdict } from '@grp/host/internal/recovery';
+import { readFreeMemory } from '@grp/storage/internal/node';
 import { loaderEntry } from '../../entry.ts';
 import { cliError } from '../../frame/errors.ts';
 

@@ -5,11 +5,10 @@
 // the Raft groups are restored here. The stored files need a running cluster, so the user restores them afterwards with
 // `grp dfs restore`.
 import { join } from 'node:path';
-import { filesGroup } from '@grp/core/judgement';
-import { listGroups } from '@grp/host/raft';
-import { restoreGroups } from '@grp/host/recovery';
-import { checkBackup } from '@grp/node';
-import { roleDefinitions } from '@grp/node/internal';
+import { filesGroup } from '@grp/core/internal';
+import { listGroups } from '@grp/host/internal/raft';
+import { restoreGroups } from '@grp/host/internal/recovery';
+import { checkBackup, roleDefinitions } from '@grp/node/internal';
 import { checkStoreBackup } from '../dfs/backup.ts';
 import type { GrpCommand } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';

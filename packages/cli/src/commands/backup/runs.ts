@@ -5,7 +5,7 @@
 // a manifest. The rules are cautious, because the new run may be worse than an old one: a node may have been down, the
 // cluster may have lost its data, or a different cluster may be writing to the same directory. An old run is therefore
 // deleted only if newer runs can replace it (see `differenceOf`).
-import { filesGroup } from '@grp/core/judgement';
+import { filesGroup } from '@grp/core/internal';
 
 /** One file of a backup, which holds either a Raft group or the file store (`filesGroup`). */
 export interface SavedPart {

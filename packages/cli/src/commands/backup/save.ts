@@ -12,9 +12,9 @@
 // `grp raft backup` uses `saveGroup` to save a single group.
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defined, GrpError } from '@grp/core';
-import { filesGroup } from '@grp/core/judgement';
-import { checkedBackup, raftFactsOf } from '@grp/node';
+import { GrpError } from '@grp/core';
+import { defined, filesGroup } from '@grp/core/internal';
+import { checkedBackup, raftFactsOf } from '@grp/node/internal';
 import { unreachable } from '../../client/failure.ts';
 import { firstResponse } from '../../client/group-client.ts';
 import { withQuery, type NodeClient } from '../../client/http-client.ts';

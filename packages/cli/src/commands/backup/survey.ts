@@ -9,8 +9,8 @@
 // manifest of the previous backup. That manifest has a `SavedNode` for each node: its name, its groups, and its URL if
 // it was in `--node`.
 import { lookup } from 'node:dns/promises';
-import { defined, GrpError, problemOf, sanitizeText } from '@grp/core';
-import { filesGroup } from '@grp/core/judgement';
+import { GrpError, sanitizeText } from '@grp/core';
+import { defined, problemOf, filesGroup } from '@grp/core/internal';
 import { raftApi, swimApi, type MembersDocument, type RaftStatusDocument } from '@grp/node/api';
 import { nodeStatus, type NodeStatusDocument } from '../../client/node-status.ts';
 import { clusterNodes, type NodesDocument } from '../../client/cluster-nodes.ts';

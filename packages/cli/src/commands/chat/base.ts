@@ -11,8 +11,8 @@
 // The "local cluster" is one that `grp cluster up` runs on this machine. Its nodes are listed in a state file in the
 // directory that `--dir` names.
 import type { ChatClient, ChatMessage } from '@grp/chat';
-import { GrpError, sanitizeText, formatAddress, parseAddress, shellWord, silentLogger } from '@grp/core';
-import { isLoopback } from '@grp/core/edge';
+import { GrpError, sanitizeText, formatAddress, silentLogger } from '@grp/core';
+import { parseAddress, shellWord, isLoopback } from '@grp/core/internal';
 import type { Interfaces } from '@oclif/core';
 import { nodeStatus } from '../../client/node-status.ts';
 import { findLogin, keepLearnt, loggedInNames, type Login } from './logins.ts';

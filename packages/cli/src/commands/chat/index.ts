@@ -127,7 +127,8 @@ For backups, use "raft backup" instead. It is faster, and people stay logged in 
   shared: { selects: ['without-hashes', 'backup'] },
   async run({ args, flags }) {
     if (args.file === '-' && this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
-    const { backupParts, chatLines, readBackup } = await import('@grp/node');
+    const { chatLines } = await import('@grp/node');
+    const { backupParts, readBackup } = await import('@grp/node/internal');
     const { backup, 'without-hashes': withoutHashes } = flags;
     // Error messages use this as the name of the backup that is being read.
     const file = backup ?? 'of the chat';

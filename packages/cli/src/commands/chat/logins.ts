@@ -9,7 +9,8 @@
 // while `findLogin`, `keepLogins` and `forgetLogins` cover both.
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defined, GrpError, isRecord, sanitizeText } from '@grp/core';
+import { GrpError, sanitizeText } from '@grp/core';
+import { defined, isRecord } from '@grp/core/internal';
 import { makeFolder, userStateDir, writeJsonFile } from '../../client/cluster-state.ts';
 import { dirOf } from '../../frame/base.ts';
 import { readSecret } from '../../frame/input.ts';

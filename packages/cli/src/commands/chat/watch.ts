@@ -15,7 +15,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ChatClient, ChatMessage } from '@grp/chat';
 import { sanitizeText, type GrpError } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
+import { anySignal } from '@grp/core/internal';
 import { command } from '../../frame/base.ts';
 import { argument, toggle, whole } from '../../frame/flags.ts';
 import { pipedLines, type PipedLinesOptions } from '../../frame/input.ts';

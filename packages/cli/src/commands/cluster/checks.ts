@@ -1,6 +1,6 @@
 // Run-time checks for the options of `bringUp`, `bringDown` and `restartNode`. The package exports these functions, so
 // their callers may be programs that were never type-checked.
-import { is, required } from '@grp/core/edge';
+import { is, required } from '@grp/core/internal';
 
 const timeoutMs = is.numeric(is.duration);
 

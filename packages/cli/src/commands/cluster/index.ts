@@ -16,7 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Column, timeText } from '@grp/node/api';
-import { shellWord, defined, parseRecord } from '@grp/core';
+import { shellWord, defined, parseRecord } from '@grp/core/internal';
 import {
   bringDown,
   clusterDocument,

@@ -18,7 +18,17 @@ import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { resolve } from 'node:path';
-import { filesGroup, firstNodeOf, groupOfRole } from '@grp/core/judgement';
+import {
+  filesGroup,
+  firstNodeOf,
+  groupOfRole,
+  parseAddress,
+  shellWord,
+  shuffle,
+  checkOptions,
+  guarded,
+  warn,
+} from '@grp/core/internal';
 import {
   dfsApi,
   gmsApi,
@@ -29,8 +39,7 @@ import {
   type RepairDocument,
   type ViewDocument,
 } from '@grp/node/api';
-import { formatAddress, GrpError, parseAddress, shellWord, shuffle, systemRandom } from '@grp/core';
-import { checkOptions, guarded, warn } from '@grp/core/edge';
+import { formatAddress, GrpError, systemRandom } from '@grp/core';
 import { NodeClient } from '../../client/http-client.ts';
 import { cliError } from '../../frame/errors.ts';
 import { waitFor } from '../../frame/wait.ts';

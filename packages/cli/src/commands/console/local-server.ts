@@ -2,7 +2,7 @@
 // `grp lab open` use them to show a page that no node serves.
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tryParseAddress } from '@grp/core';
+import { tryParseAddress } from '@grp/core/internal';
 import { PageFiles, pageHeaders, pagePolicy } from '@grp/node/api';
 import { cliError } from '../../frame/errors.ts';
 

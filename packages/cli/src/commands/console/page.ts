@@ -113,7 +113,7 @@ async function build(sources: string, folder: string): Promise<void> {
     const args = [vite, 'build', '--outDir', part, '--emptyOutDir'];
     await promisify(execFile)(process.execPath, args, { cwd: sources, env });
     await rm(folder, { recursive: true, force: true });
-    await (await import('@grp/storage/node')).renameFile(part, folder);
+    await (await import('@grp/storage/internal/node')).renameFile(part, folder);
   } catch (cause) {
     // Several nodes that start concurrently may race to build the page. If another process has won, use its result.
     if (await isFresh(sources, folder)) return;

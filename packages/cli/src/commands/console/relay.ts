@@ -4,7 +4,7 @@
 //
 // The relay has no token of its own. It forwards the browser's headers, so the node still checks the permissions.
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
-import { tryParseAddress } from '@grp/core';
+import { tryParseAddress } from '@grp/core/internal';
 import { httpModule, readWhole } from '@grp/host/api';
 import { firstResponse } from '../../client/group-client.ts';
 import type { TlsMaterial } from '../../client/tls.ts';

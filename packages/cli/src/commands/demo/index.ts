@@ -8,7 +8,7 @@ import { builtConsole } from '../console/page.ts';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { defined, shellWord } from '@grp/core';
+import { defined, shellWord } from '@grp/core/internal';
 import { Flags } from '../../frame/oclif.ts';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { bringDown, killClusterNow } from '../cluster/control.ts';

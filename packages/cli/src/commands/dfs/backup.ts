@@ -14,7 +14,8 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
-import { freeMemory, GrpError } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { freeMemory } from '@grp/core/internal';
 import {
   contentOfParts,
   Discarded,
@@ -25,8 +26,8 @@ import {
   type StoreFacts,
   type StoreRecord,
 } from '@grp/dfs/internal';
-import { backupParts, readChunks, recoveryError } from '@grp/host/recovery';
-import { BackupFactsDecoder, salvagedParts } from '@grp/storage/internal';
+import { backupParts, readChunks, recoveryError } from '@grp/host/internal/recovery';
+import { BackupFactsDecoder, salvagedParts } from '@grp/storage/internal/node';
 import { unreachable } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import type { GrpCommand } from '../../frame/base.ts';

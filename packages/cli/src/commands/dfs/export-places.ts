@@ -20,7 +20,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join, sep } from 'node:path';
-import { problemOf, systemErrorCode } from '@grp/core';
+import { problemOf, systemErrorCode } from '@grp/core/internal';
 import { cliError } from '../../frame/errors.ts';
 
 /** The directory for files whose names cannot be paths. */

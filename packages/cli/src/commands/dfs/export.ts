@@ -6,7 +6,8 @@
 //
 // Several workers take files from one shared listing. export-places.ts chooses the path of each file.
 import { dirname, sep } from 'node:path';
-import { GrpError, problemOf } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { problemOf } from '@grp/core/internal';
 import { dfsApi, type ListDocument } from '@grp/dfs-server/api';
 import type { NodeClient } from '../../client/http-client.ts';
 import { openTarget, type Target } from '../../frame/transfer.ts';

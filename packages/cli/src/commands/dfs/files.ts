@@ -14,7 +14,8 @@ import { basename, resolve } from 'node:path';
 import type { Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import type { IncomingMessage } from 'node:http';
-import { freeMemory, shellWord, systemErrorCode, GrpError, problemOf } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { freeMemory, shellWord, systemErrorCode, problemOf } from '@grp/core/internal';
 import { type PutDocument, dfsApi, type RepairDocument, type StatDocument } from '@grp/dfs-server/api';
 import { withQuery, type NodeClient } from '../../client/http-client.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
@@ -30,7 +31,7 @@ import { reworded, unreachable } from '../../client/failure.ts';
  */
 export async function checkName(name: string): Promise<string> {
   // Imported on demand, so that it does not slow down the start of other commands.
-  const { assertName, dfsError } = await import('@grp/dfs/portable');
+  const { assertName, dfsError } = await import('@grp/dfs/internal');
   if (name.includes('\uFFFD')) throw dfsError('DFS_NAME_INVALID', { context: { problem: 'it is not valid UTF-8' } });
   assertName(name);
   return name;

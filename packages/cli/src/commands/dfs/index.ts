@@ -19,8 +19,8 @@
 //   of such a value for a flag in `selects` or `deletes`, but not in `sets`.
 import { stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
-import { fromUtf8 } from '@grp/core/wire';
-import { plural, problemOf, sanitizeText, shellWord, systemErrorCode } from '@grp/core';
+import { fromUtf8, plural, problemOf, shellWord, systemErrorCode } from '@grp/core/internal';
+import { sanitizeText } from '@grp/core';
 import { dfsApi, fileQuery, ordinal, s3Api, type PutDocument } from '@grp/dfs-server/api';
 import { bytesText } from '@grp/host/api';
 import { cliError, invocation, usageError } from '../../frame/errors.ts';

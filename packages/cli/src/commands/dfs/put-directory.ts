@@ -8,7 +8,8 @@
 import { lstat, readdir, realpath } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { finished } from 'node:stream/promises';
-import { GrpError, plural, problemOf, sanitizeText, systemErrorCode } from '@grp/core';
+import { GrpError, sanitizeText } from '@grp/core';
+import { plural, problemOf, systemErrorCode } from '@grp/core/internal';
 import type { RepairDocument, StatDocument } from '@grp/dfs-server/api';
 import { bytesText } from '@grp/host/api';
 import { reworded } from '../../client/failure.ts';

@@ -6,7 +6,8 @@
 //
 // A plain removal adds a deletion marker, and can be undone while the store keeps the older versions. It is "final" if
 // the file keeps only one version, because the marker then replaces the content. `--erase` deletes all versions.
-import { GrpError, plural, sanitizeText } from '@grp/core';
+import { GrpError, sanitizeText } from '@grp/core';
+import { plural } from '@grp/core/internal';
 import type { ListDocument } from '@grp/dfs-server/api';
 import { bytesText } from '@grp/host/api';
 import { reworded } from '../../client/failure.ts';

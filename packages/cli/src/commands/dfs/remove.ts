@@ -6,7 +6,7 @@
 // A removal can normally be undone for a while, but it is "final" for a file that keeps only one version. The command
 // looks that up before it removes anything, so that it can warn the user.
 import { createInterface } from 'node:readline';
-import { shellWord } from '@grp/core';
+import { shellWord } from '@grp/core/internal';
 import { dfsApi, fileQuery } from '@grp/dfs-server/api';
 import { GroupClient } from '../../client/group-client.ts';
 import type { NodeClient } from '../../client/http-client.ts';
@@ -153,7 +153,7 @@ async function listDirectory(grp: DfsCommand, name: string, flags: RemoveFlags):
   const files = [...first.filter((file) => file.name.normalize() === name.normalize()), ...below.files];
   if (files.length > 0) return files;
 
-  const { dfsError } = await import('@grp/dfs/portable');
+  const { dfsError } = await import('@grp/dfs/internal');
   throw dfsError('DFS_NOT_FOUND', {
     context: { name },
     hint: `Check the name: \`dfs ls\` lists the files.${flags.erase ? ` ${removedHint}` : ''}`,

@@ -14,7 +14,7 @@
 // Both commands may fail over to another node (`oneNode: false`). `shared` lists the flags that may also come from the
 // environment. See frame/traits.ts.
 import { setTimeout as pause } from 'node:timers/promises';
-import { defined, plural } from '@grp/core';
+import { defined, plural } from '@grp/core/internal';
 import { dfsApi, repairText, type RepairDocument } from '@grp/dfs-server/api';
 import { invocation } from '../../frame/errors.ts';
 import { command, type GlobalFlags } from '../../frame/base.ts';
@@ -169,7 +169,7 @@ Exit code 1: replicas are still missing, and the store is making no progress or 
     }
     const { found, changed, higher } = counts;
     if (found === 0 && prefix !== '') {
-      throw (await import('@grp/dfs/portable')).dfsError('DFS_NOT_FOUND', {
+      throw (await import('@grp/dfs/internal')).dfsError('DFS_NOT_FOUND', {
         context: { name: `${prefix}…` },
         hint: `No name begins with this prefix. To list the files: ${invocation()} dfs ls`,
       });

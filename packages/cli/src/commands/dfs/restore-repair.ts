@@ -2,7 +2,7 @@
 //
 // restore.ts uses `claim` to pair versions in the backup with versions in the store. `repairUnreadable` then asks the
 // node which of those are unreadable, and uploads the content from the backup as a new replica for each of them.
-import { groupBy } from '@grp/core/compat';
+import { groupBy } from '@grp/core/internal';
 import { Discarded, type RestoreLookup, type SavedVersion } from '@grp/dfs/internal';
 import { computeSha256 } from './backup.ts';
 import { findUnreadable, someAtOnce, storeReplica, type Target } from './restore-target.ts';

@@ -1,7 +1,8 @@
 // The user-facing side of `grp dfs restore`. It runs the restore (restore.ts) or the check of a backup (backup.ts) with
 // a progress bar, sets the exit code, and turns the result into a report that says what to do about each problem.
 import { dirname } from 'node:path';
-import { plural, sanitizeText } from '@grp/core';
+import { sanitizeText } from '@grp/core';
+import { plural } from '@grp/core/internal';
 import type { Corruption, MissingVersion } from '@grp/dfs/internal';
 import { bytesText } from '@grp/host/api';
 import type { GrpCommand } from '../../frame/base.ts';

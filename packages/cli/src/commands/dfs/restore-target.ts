@@ -12,15 +12,9 @@
 // the number that the file's newest version in the store must have, or 0 if the file must not exist.
 import { Readable } from 'node:stream';
 import { GrpError, systemClock } from '@grp/core';
-import { groupBy } from '@grp/core/compat';
-import { settlesWithin } from '@grp/core/edge';
-import {
-  BackupEncoder,
-  recordsBefore,
-  type RestoreLookup,
-  type SavedVersion,
-  type VersionFacts,
-} from '@grp/dfs/internal';
+import { groupBy, settlesWithin } from '@grp/core/internal';
+import { recordsBefore, type RestoreLookup, type SavedVersion, type VersionFacts } from '@grp/dfs/internal';
+import { BackupEncoder } from '@grp/dfs/internal/node';
 import { dfsApi, restoreApi } from '@grp/dfs-server/api';
 import type { NodeClient } from '../../client/http-client.ts';
 import { filePath, hashed, objectHeaders, sendFile } from './files.ts';

@@ -34,9 +34,16 @@
 //   backup has lost the bucket, its objects are left out.
 import { stat } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { parseRecord, type GrpError } from '@grp/core';
-import type { Corruption, SavedVersion, StoreFacts } from '@grp/dfs/internal';
-import { keepsAll, ownPrefix, writeQuorumOf } from '@grp/dfs/protocol';
+import type { GrpError } from '@grp/core';
+import { parseRecord } from '@grp/core/internal';
+import {
+  type Corruption,
+  type SavedVersion,
+  type StoreFacts,
+  keepsAll,
+  ownPrefix,
+  writeQuorumOf,
+} from '@grp/dfs/internal';
 import type { NodeClient } from '../../client/http-client.ts';
 import { counted, openStoreBackup, computeSha256, unlessDiscarded } from './backup.ts';
 import { fetchFile, unicodeVariants } from './files.ts';

@@ -14,7 +14,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isIPv6 } from 'node:net';
 import { randomUUID } from 'node:crypto';
 import { dirname, join, resolve } from 'node:path';
-import { GrpError, parseAddress, sanitizeText } from '@grp/core';
+import { GrpError, sanitizeText } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import { clusterApi, swimApi, withoutGroupAdvice } from '@grp/node/api';
 import { withTokenFile } from '../../client/failure.ts';
 import { nodeStatus, type NodeStatusDocument } from '../../client/node-status.ts';
@@ -127,7 +128,7 @@ export async function checkDisk(dataDir: string | undefined): Promise<readonly F
  */
 async function missingMounts(dataDir: string): Promise<readonly Finding[]> {
   try {
-    await (await import('@grp/storage/internal')).refuseMissingMounts(dataDir);
+    await (await import('@grp/storage/internal/node')).refuseMissingMounts(dataDir);
     return [];
   } catch (cause) {
     // Any other error means that the node's files cannot be read, usually because this user lacks permission.
@@ -161,7 +162,7 @@ async function timeWrites(file: string): Promise<readonly number[]> {
 }
 
 async function freeSpace(folder: string): Promise<Finding> {
-  const { freeBytes: free } = await (await import('@grp/storage/internal')).diskSpace(folder);
+  const { freeBytes: free } = await (await import('@grp/storage/internal/node')).diskSpace(folder);
   const text = `${(free / 1e9).toFixed(1)} GB are free below ${folder}.`;
   if (free >= freeBytesWanted) return ok('disk-space', text);
   return warning('disk-space', text, 'Free some space: a server with a full disk accepts no writes.');
@@ -171,7 +172,7 @@ async function freeSpace(folder: string): Promise<Finding> {
 export async function checkKeyFile(file: string): Promise<Finding> {
   try {
     // Read the file with the function that a node uses, so that both reject the same files.
-    const { readKeyFile } = await import('@grp/node');
+    const { readKeyFile } = await import('@grp/node/internal');
     const keys = await readKeyFile(file);
     const short = keys.find((key) => key.length < 32);
     const fix = '(umask 077; head -c 32 /dev/urandom | base64 > new.key), then rotate with: grp swim keys';
@@ -375,7 +376,7 @@ Exit code 1: a check found a problem. Warnings do not change the exit code. A no
  */
 async function primaryKey(file: string | undefined): Promise<Uint8Array | undefined> {
   if (file === undefined) return undefined;
-  const { readKeyFile } = await import('@grp/node');
+  const { readKeyFile } = await import('@grp/node/internal');
   return (await readKeyFile(file).catch(() => []))[0];
 }
 

@@ -15,17 +15,13 @@ import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { connect, isIPv6 } from 'node:net';
-import { formatAddress, Keyring, parseAddress, systemRandom, tryParseAddress, type HostPort } from '@grp/core';
+import { formatAddress, Keyring, systemRandom, type HostPort } from '@grp/core';
+import { parseAddress, tryParseAddress } from '@grp/core/internal';
 import { probeDatagram } from '@grp/link/internal';
-import {
-  datagramOverheadBytes,
-  decodeTags,
-  encodeStream,
-  isMalformed,
-  sealDatagram,
-  StreamReader,
-} from '@grp/memberlist-wire';
-import { httpOffset, roles } from '@grp/node';
+import { decodeTags, encodeStream, isMalformed, sealDatagram, StreamReader } from '@grp/memberlist-wire';
+import { datagramOverheadBytes } from '@grp/memberlist-wire/internal';
+import { roles } from '@grp/node';
+import { httpOffset } from '@grp/node/internal';
 import { httpModule } from '@grp/node/api';
 import { portOfRole } from '@grp/host/api';
 import { nodeAead } from '@grp/transport-udp';

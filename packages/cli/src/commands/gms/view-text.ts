@@ -1,6 +1,7 @@
 // Formats the human-readable output of `grp gms view`, including advice for a group that is blocked because it has lost
 // its majority.
-import { plural, sanitizeText } from '@grp/core';
+import { sanitizeText } from '@grp/core';
+import { plural } from '@grp/core/internal';
 import {
   clusterApi,
   findingText,

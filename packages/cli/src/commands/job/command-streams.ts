@@ -24,7 +24,7 @@ import { finished } from 'node:stream/promises';
 import { StringDecoder } from 'node:string_decoder';
 import { promisify } from 'node:util';
 import { systemClock } from '@grp/core';
-import { settlesWithin } from '@grp/core/edge';
+import { settlesWithin } from '@grp/core/internal';
 import { failOutput, isOutputFile } from '../../frame/pipes.ts';
 import { pendingSignals } from '../../frame/exit.ts';
 

@@ -6,8 +6,8 @@
 // A hook often contains a password or a token, so error messages must never quote it, except for a URL's host.
 import type { IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { causeText, systemErrorCode, type Millis } from '@grp/core';
-import { httpModule } from '@grp/core/edge';
+import type { Millis } from '@grp/core';
+import { causeText, systemErrorCode, httpModule } from '@grp/core/internal';
 import type { JobNews } from '@grp/jobs';
 import { shell, startGuarded } from '../../frame/guarded-command.ts';
 

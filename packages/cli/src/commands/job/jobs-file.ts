@@ -11,8 +11,7 @@
 //
 // People paste schedules and commands from a crontab, and many of those are not valid YAML: `*/5 * * * *` looks like an
 // alias, for example. So `withQuotes` puts such values in quotes before the file is parsed.
-import { causeText, isRecord } from '@grp/core';
-import { nearestName } from '@grp/core/edge';
+import { causeText, isRecord, nearestName } from '@grp/core/internal';
 import type { JobOptions } from '@grp/jobs';
 import { validateJob } from '@grp/jobs/internal';
 import { readSettings, type ProblemPlace } from '../../frame/yaml.ts';

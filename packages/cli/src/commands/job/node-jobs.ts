@@ -1,6 +1,7 @@
 // Runs the jobs from a jobs file (jobs-file.ts) inside a node, and writes their output and failures to the node's log.
 // node/run.ts loads this module only if the node has such a file.
-import { causeText, sanitizeText, type Millis } from '@grp/core';
+import { sanitizeText, type Millis } from '@grp/core';
+import { causeText } from '@grp/core/internal';
 import { openJobs } from '@grp/jobs';
 import type { Node, NodeLogger } from '@grp/node';
 import { runJobCommand } from './command-job.ts';

@@ -18,8 +18,8 @@
 import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
 import { hostname } from 'node:os';
-import { causeText, GrpError, isRecord, sanitizeText } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
+import { GrpError, sanitizeText } from '@grp/core';
+import { causeText, isRecord, anySignal } from '@grp/core/internal';
 import type { KvTransaction, Kv, KvEntry, KvLock } from '@grp/kv';
 import { cliError, errorFromResponse, valueError } from '../../frame/errors.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';

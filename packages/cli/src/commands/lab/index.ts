@@ -15,7 +15,7 @@
 // - `oneNode`: whether it concerns one particular node, and so must not fail over to another.
 // - `shared`: the flags that may also come from `GRP_*` variables or the file in `GRP_CONFIG`.
 // - `onlyPrints`: whether it may exit when stdout is closed.
-import type { Lesson } from '@grp/lab';
+import type { Lesson } from '@grp/lab/internal';
 import { Args, Flags } from '../../frame/oclif.ts';
 import { GrpCommand, command } from '../../frame/base.ts';
 import { choice, toggle, verbatim, whole, argument, optionalArgument, text } from '../../frame/flags.ts';
@@ -184,7 +184,7 @@ Exit code 8 means that the run failed a check that this level should pass.`,
     args: { scenario: optionalArgument('show only this lesson or study') },
     oneNode: false,
     async run({ args }) {
-      const { chapters, labLessons, levels } = await import('@grp/lab');
+      const { chapters, labLessons, levels } = await import('@grp/lab/internal');
       const { requireLesson } = await import('./lessons.ts');
       const listed = args.scenario === undefined ? labLessons : [requireLesson(args.scenario)];
       const width = tableWidth(process.stdout);

@@ -22,8 +22,9 @@ import { once } from 'node:events';
 import { existsSync, statSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { isDeepStrictEqual } from 'node:util';
-import { defined, parseRecord, plural, systemClock, systemRandom } from '@grp/core';
-import { groupBy } from '@grp/core/compat';
+import { systemClock, systemRandom } from '@grp/core';
+import { defined, parseRecord, plural, groupBy } from '@grp/core/internal';
+import { simProtocols, type RunReport } from '@grp/lab';
 import {
   labLessons,
   levels,
@@ -31,28 +32,26 @@ import {
   parsePlan,
   parseRecording,
   runGroupPlan,
-  simProtocols,
   type LabRecording,
   type LabReport,
   type Lesson,
   type LessonReport,
   type MaelstromNodeOptions,
   type Plan,
-  type RunReport,
   type StudyFact,
   type WorkerReport,
-} from '@grp/lab';
-import {
   drawSpaceTime,
+  spaceTimeLegend,
+  type Tone,
+} from '@grp/lab/internal';
+import {
   exportTrace,
   mergeRecordings,
   parseRecordingFile,
-  spaceTimeLegend,
   traceOfWorld,
   type ExportFormat,
   type LabTrace,
   type NodeRecording,
-  type Tone,
 } from '@grp/lab/trace';
 import { createLogger } from '@grp/node';
 import { cliError, invocation, unreadable } from '../../frame/errors.ts';

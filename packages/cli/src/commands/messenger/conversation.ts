@@ -26,9 +26,9 @@ import type {
   Messenger,
   StopOptions,
 } from '@grp/messenger';
-import { foldName, type GroupInfo, type ListedMember } from '@grp/tracker/portable';
-import { GrpError, tryParseAddress, type Address, type NodeId, type WaitOptions } from '@grp/core';
-import { isLoopback } from '@grp/core/edge';
+import { foldName, type GroupInfo, type ListedMember } from '@grp/tracker/internal';
+import { GrpError, type Address, type NodeId, type WaitOptions } from '@grp/core';
+import { tryParseAddress, isLoopback } from '@grp/core/internal';
 import { usageError } from '../../frame/errors.ts';
 import type { Entry } from '../../frame/line-editor.ts';
 

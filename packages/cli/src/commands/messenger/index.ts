@@ -11,7 +11,8 @@
 // - The group key (`--group-key-file`) is the password for joining a group. The help calls it the channel password.
 // - The encryption key (`--key-file`) protects the messages between members.
 import { fstatSync } from 'node:fs';
-import { formatAddress, GrpError, parseAddress } from '@grp/core';
+import { formatAddress, GrpError } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import type { JoinOptions, MessengerEvent, OpenedMessenger } from '@grp/messenger';
 import { isClosed, withReason } from '../../client/failure.ts';
 import { serviceAddress } from '../../client/locate.ts';

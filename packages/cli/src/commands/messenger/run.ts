@@ -13,8 +13,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { causeText, defined, GrpError, sanitizeText } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
+import { GrpError, sanitizeText } from '@grp/core';
+import { causeText, defined, withResolvers } from '@grp/core/internal';
 import {
   type ChatMessage,
   type JoinOptions,
@@ -25,9 +25,9 @@ import {
   type Messenger,
   type MessengerMetrics,
 } from '@grp/messenger';
-import { readKeyFile } from '@grp/node';
+import { readKeyFile } from '@grp/node/internal';
 import type { Terminal } from '@grp/node/api';
-import { storedSeed } from '@grp/tracker/node';
+import { storedSeed } from '@grp/tracker/internal/node';
 import { type TableOptions, jsonText } from '../../frame/output.ts';
 import { outputClosed } from '../../frame/pipes.ts';
 import {

@@ -14,8 +14,8 @@
 // - `shared`: the flags that may also come from `GRP_*` variables or the file in `GRP_CONFIG`. The user is warned of
 //   such a value if it `selects` data, but not if it only `sets` an option.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { exitCodes, GrpError, sanitizeText } from '@grp/core';
-import { stopVerdict } from '@grp/core/judgement';
+import { GrpError, sanitizeText } from '@grp/core';
+import { exitCodes, stopVerdict } from '@grp/core/internal';
 import { isTooOld, nodeApi, timeText, type RetireDocument, type StopCheckDocument } from '@grp/node/api';
 import { clusterNodes } from '../../client/cluster-nodes.ts';
 import { NodeClient } from '../../client/http-client.ts';
@@ -306,7 +306,7 @@ The data is moved to a new directory, not deleted. To read it, start a standalon
   async run({ flags }) {
     const dataDir = flags['data-dir'];
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
-    const { setAside } = await import('@grp/node');
+    const { setAside } = await import('@grp/node/internal');
     const { groups, folder } = await setAside({ dataDir, group: flags.group, keepFiles: flags['keep-files'] });
     const kept = flags['keep-files'] ? ' It also keeps the content of all stored files, until you delete it.' : '';
     return this.show(

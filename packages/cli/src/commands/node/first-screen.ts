@@ -12,8 +12,8 @@
 // A node's "base port" is the port of `--bind`, and is the port that others give to `--join`. The membership protocol
 // (swim) listens on the base port itself, and the other roles at fixed offsets from it.
 import { basename, dirname, join } from 'node:path';
-import { formatAddress, parseAddress, sanitizeText, shellWord } from '@grp/core';
-import { isLoopback } from '@grp/core/edge';
+import { formatAddress, sanitizeText } from '@grp/core';
+import { parseAddress, shellWord, isLoopback } from '@grp/core/internal';
 import type { NodeStatus } from '@grp/node';
 import { invocation } from '../../frame/errors.ts';
 import { hanging, textWidth, wrapAdvice, type Colours } from '../../frame/output.ts';

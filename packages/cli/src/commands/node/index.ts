@@ -15,8 +15,8 @@
 import { buildPage } from '../console/page.ts';
 import type { Interfaces } from '@oclif/core';
 import { Flags } from '../../frame/oclif.ts';
-import { exitCodes, formatAddress, parseAddress, sanitizeText } from '@grp/core';
-import { isLoopback } from '@grp/core/edge';
+import { formatAddress, sanitizeText } from '@grp/core';
+import { exitCodes, parseAddress, isLoopback } from '@grp/core/internal';
 import { bytesText, nodeApi, timeText } from '@grp/node/api';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { anyGiven } from '../../frame/traits.ts';

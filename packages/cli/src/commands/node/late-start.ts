@@ -1,7 +1,8 @@
 // Retries the creation of a node while something that it needs is "late", which means not available yet. After a power
 // cut, a host often boots before its DHCP server, its DNS server or its network disk. The node then waits for its
 // address, host name or data directory, so that no operator has to step in.
-import { GrpError, sleep, systemErrorCode, type Clock, type Logger } from '@grp/core';
+import { GrpError, type Clock, type Logger } from '@grp/core';
+import { sleep, systemErrorCode } from '@grp/core/internal';
 
 /** The codes of the `GrpError`s that report a missing address, host name or disk. */
 const lateCodes: readonly string[] = [

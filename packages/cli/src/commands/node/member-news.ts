@@ -6,7 +6,8 @@
 // - `groupNews` compares consecutive views (member lists) of the multicast group.
 // - `serverNews` takes the log lines about other servers of a Raft group.
 // - `trackerNews` takes the log lines about people who are connected to the messenger's tracker.
-import { formatAddress, isRecord, parseAddress, type LogFields } from '@grp/core';
+import { formatAddress, type LogFields } from '@grp/core';
+import { isRecord, parseAddress } from '@grp/core/internal';
 import { portOffsets } from '../../frame/values.ts';
 import type { ScreenMember } from './first-screen.ts';
 import { safe } from './log-text.ts';

@@ -15,9 +15,8 @@
 // from an earlier run, so that it needs no seed.
 import { dirname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
-import { type LogLevel, defined, systemClock } from '@grp/core';
-import { seedBindHint } from '@grp/core/internal';
-import { withResolvers } from '@grp/core/compat';
+import { type LogLevel, systemClock } from '@grp/core';
+import { defined, seedBindHint, withResolvers } from '@grp/core/internal';
 import { readsFlags } from '@grp/host/api';
 import type { Node, NodeLogger, NodeOptions, Role } from '@grp/node';
 import { makeFolder } from '../../client/cluster-state.ts';
@@ -316,6 +315,6 @@ function readyDocument(node: Node): ReadyDocument {
 async function writeReady(file: string, ready: ReadyDocument): Promise<void> {
   // `isPlain` gives the directory normal permissions, instead of the private ones of a data directory.
   await makeFolder(dirname(file), { isPlain: true });
-  const { replaceFile } = await import('@grp/storage/internal');
+  const { replaceFile } = await import('@grp/storage/internal/node');
   await replaceFile(file, `${JSON.stringify(ready)}\n`, 0o666);
 }

@@ -12,8 +12,8 @@
 //
 // A node is "ready" when all its roles, the services that it runs, can serve. Otherwise, `notReady` in its status lists
 // the "reasons". Each has a `role`, a `code`, a text (`reason`), and sometimes a `command` that fixes the problem.
-import { isRecord, listText, shellWord, type Cancel, type Clock, type LogFields, type LogLevel } from '@grp/core';
-import { firstNodeOf } from '@grp/core/judgement';
+import type { Cancel, Clock, LogFields, LogLevel } from '@grp/core';
+import { isRecord, listText, shellWord, firstNodeOf } from '@grp/core/internal';
 import type { HostEvent } from '@grp/host';
 import type { NodeStatus } from '@grp/node';
 import { invocation } from '../../frame/errors.ts';

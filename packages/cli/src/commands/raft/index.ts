@@ -27,10 +27,10 @@
 //   such a value if it `selects` or `deletes` data, but not if it only `sets` an option.
 // - `onlyPrints`: whether it may exit when stdout is closed.
 import { createInterface } from 'node:readline/promises';
-import { nodeOfServer, defined, exitCodes, shellWord, sanitizeText } from '@grp/core';
-import { filesGroup, roleOfGroup } from '@grp/core/judgement';
+import { sanitizeText } from '@grp/core';
+import { nodeOfServer, defined, exitCodes, shellWord, filesGroup, roleOfGroup } from '@grp/core/internal';
 import { bytesText, raftApi, raftStatusText } from '@grp/host/api';
-import type { SurvivorFacts, LoggedEntry } from '@grp/node';
+import type { SurvivorFacts, LoggedEntry } from '@grp/node/internal';
 import { invocation, cliError, usageError } from '../../frame/errors.ts';
 import { backupTimeoutMs } from '../backup/index.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
@@ -59,7 +59,7 @@ interface FirstServer {
  * roles of all groups in the data directory, not only that of `group`.
  */
 export async function nextStepsText({ group, name, dataDir }: FirstServer): Promise<string> {
-  const { listGroups } = await import('@grp/host/raft');
+  const { listGroups } = await import('@grp/host/internal/raft');
   const roles = [...new Set([group, ...(await listGroups(dataDir))])].map(roleOfGroup);
   // The group of a user-defined role is named after the role, but `--role` needs its file or package. That is not known
   // here, so print a placeholder.
@@ -141,7 +141,7 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
   async run({ flags }) {
     const dataDir = flags['data-dir'];
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
-    const { goOnFromSurvivor } = await import('@grp/node');
+    const { goOnFromSurvivor } = await import('@grp/node/internal');
     // `goOnFromSurvivor` inspects the directory, and calls `confirm` before it changes anything. Throwing cancels it.
     const confirm = async (facts: SurvivorFacts): Promise<void> => {
       this.say(factsText(facts));
@@ -184,7 +184,7 @@ Stop the node first. The command shows what will be lost, asks for confirmation,
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
     if (group === undefined) throw usageError('Name the group with --group.');
     // `setAside` moves the group's data to another directory, so that the node next starts without it.
-    const { setAside } = await import('@grp/node');
+    const { setAside } = await import('@grp/node/internal');
     const files =
       group === filesGroup ? ' Its replicas of the files go, too: a file without another replica is then lost.' : '';
     this.say(
@@ -279,7 +279,7 @@ Changes made after the backup are lost. Chat users stay logged in.`,
   async run({ args, flags }) {
     const { file } = args;
     const { 'data-dir': dataDir, name } = flags;
-    const { checkBackup, restoreGroup } = await import('@grp/node');
+    const { checkBackup, restoreGroup } = await import('@grp/node/internal');
     const display = await openProgress(!this.jsonEnabled() && process.stderr.isTTY);
     let progress: TransferProgress | undefined;
     let reportedBytes = 0;
@@ -350,7 +350,7 @@ Copy the disks of all voters while they are stopped, or take snapshots at the sa
     const { 'data-dir': dataDir, label } = flags;
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
     if (label === undefined) throw usageError('Say which label the new cluster has: --label.');
-    const { forkGroups } = await import('@grp/node');
+    const { forkGroups } = await import('@grp/node/internal');
     const { groups, lineage, lackedFiles } = await forkGroups({ dataDir, label, singleCopy: flags['single-copy'] });
     const forked = { dataDir, label, groups, lineage, ...(lackedFiles && { lackedFiles }) };
     return this.show(document('grp.raft.fork/1', forked), () => forkText(groups, label, lackedFiles));
@@ -474,8 +474,8 @@ export const raftCommands = {
     onlyPrints: true,
     shared: { sets: ['group', 'data-dir'], selects: ['from', 'limit'] },
     async run({ flags }) {
-      const { listGroups } = await import('@grp/host/raft');
-      const { readRaftLog } = await import('@grp/node');
+      const { listGroups } = await import('@grp/host/internal/raft');
+      const { readRaftLog } = await import('@grp/node/internal');
       const dataDir = flags['data-dir'] ?? (await localData(flags));
       const { entries, ...log } = await readRaftLog(dataDir, flags.group);
       const leftOut = flags.group === undefined && sayLeftOut(this, await listGroups(dataDir), log.group);

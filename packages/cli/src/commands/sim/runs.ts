@@ -12,7 +12,8 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createInterface } from 'node:readline';
 import { simProtocols, type RunReport, type SimProtocol } from '@grp/lab';
-import { parseRecord, sanitizeText, problemOf } from '@grp/core';
+import { sanitizeText } from '@grp/core';
+import { parseRecord, problemOf } from '@grp/core/internal';
 import { invocation, cliError } from '../../frame/errors.ts';
 import { table, type TableOptions } from '../../frame/output.ts';
 

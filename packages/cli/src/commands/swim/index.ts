@@ -105,7 +105,7 @@ async function keyFrom(file: string | undefined): Promise<string> {
       'Give --key-file; make a key with: (umask 077; head -c 32 /dev/urandom | base64 > new.key)',
     );
   }
-  const { readKeyFile } = await import('@grp/node');
+  const { readKeyFile } = await import('@grp/node/internal');
   const [key] = await readKeyFile(file);
   return Buffer.from(key as Uint8Array).toString('base64');
 }

@@ -14,10 +14,8 @@
 // `topText` renders a sample. On a terminal, `watchSamples` repeats all this and lists the recent changes between
 // samples. Otherwise the command prints one sample, as text or JSON.
 import { stripVTControlCharacters } from 'node:util';
-import { listText, parseAddress, sanitizeText } from '@grp/core';
-import { anySignal, groupBy } from '@grp/core/compat';
-import { isLoopback } from '@grp/core/edge';
-import { builtInGroups } from '@grp/core/judgement';
+import { sanitizeText } from '@grp/core';
+import { listText, parseAddress, anySignal, groupBy, isLoopback, builtInGroups } from '@grp/core/internal';
 import {
   LastResponses,
   bytesText,
@@ -343,7 +341,7 @@ export function clusterSource(
    */
   const askLearned = async (url: string, node: string, aheadMs: number): Promise<NodesDocument> => {
     if (token === undefined || url.startsWith('https:')) return clusterNodes(clients[0].at(url));
-    const { provePeer } = await import('@grp/node');
+    const { provePeer } = await import('@grp/node/internal');
     const { method, path } = clusterApi.nodes;
     const authorization = provePeer(token, { method, path, node }, Date.now() + aheadMs);
     return clusterNodes(NodeClient.local(url, 2_000, authorization));

@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { metaConfig } from '@grp/dfs';
-import { diskSpace } from '@grp/storage/internal';
+import { diskSpace } from '@grp/storage/internal/node';
 import { signedHeaders, type Key } from '@grp/testkit/s3-client';
 import { Connection, sentOf } from '@grp/testkit/s3-connection';
 import { until } from '@grp/testkit/until';

@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { openMessenger } from '@grp/messenger';
 import { createNode } from '@grp/node';
 import { until } from '@grp/testkit/until';
-import { openTracker, openTrackerClient } from '@grp/tracker/node';
+import { openTracker, openTrackerClient } from '@grp/tracker';
 import { openNetwork, openUdp } from '@grp/transport-udp';
 import { freeBasePorts } from '../../../src/commands/cluster/up.ts';
 import { account, connectChatClient } from './clients.ts';

@@ -2,7 +2,8 @@
 import type { ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { formatAddress, parseAddress } from '@grp/core';
+import { formatAddress } from '@grp/core';
+import { parseAddress } from '@grp/core/internal';
 import { until } from '@grp/testkit/until';
 import { type Servers } from '../../support/servers.ts';
 

@@ -10,8 +10,7 @@
 import { WriteStream } from 'node:fs';
 import { Socket } from 'node:net';
 import { Readable, Writable } from 'node:stream';
-import { freeMemory } from '@grp/core';
-import { bindContext } from '@grp/core/edge';
+import { freeMemory, bindContext } from '@grp/core/internal';
 
 /** The stream of a get. It emits its events in the async context in which it was created. */
 export class ContentStream extends Readable {

@@ -12,7 +12,7 @@
 // - Files that are stored in parts. It reads each part with a nested `GetRun` (see parts.ts).
 import { createHash, hash, type Hash } from 'node:crypto';
 import { drive, GrpError, type Driver } from '@grp/core';
-import { anySignal, withResolvers } from '@grp/core/compat';
+import { anySignal, withResolvers } from '@grp/core/internal';
 import {
   GetMachine,
   type GetEffect,

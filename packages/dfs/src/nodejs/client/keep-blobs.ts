@@ -1,6 +1,6 @@
 // Lets a get finish even if its version is deleted meanwhile. The get takes a lease on the content (the "blobs") at
 // each server that has a replica, and renews the lease until it ends. net/readers.ts is the server's side.
-import { sleep } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import { encodeRequest } from '../../codec.ts';
 import { blobIdFrom, type BlobId } from '../../model.ts';
 import type { FoundReply } from '../../messages.ts';

@@ -11,23 +11,21 @@
 // Repeating a write is safe, because the store recognizes its request id. The store remembers only recent ids, so a
 // removal or small put also carries a log position from before its first attempt. If the store may have forgotten ids
 // since that position, it replies `too-old` instead of risking a second execution. See src/client/positions.ts.
+import { type Clock, type OpenOptions, type Random, type StreamEnd, GrpError, type Millis } from '@grp/core';
 import {
   callServers,
   FailoverBackoff,
   failoverDefaults,
   FailoverServers,
   sleep,
-  type Clock,
   type FailoverAttempt,
-  type OpenOptions,
-  type Random,
   type Setback,
-  type StreamEnd,
-  GrpError,
-  type Millis,
-} from '@grp/core';
-import { anySignal, sharedAbortController } from '@grp/core/compat';
-import { FailoverLog, otherStoreProblem, graceAfter } from '@grp/core/internal';
+  anySignal,
+  sharedAbortController,
+  FailoverLog,
+  otherStoreProblem,
+  graceAfter,
+} from '@grp/core/internal';
 import { decodeReply, encodeRequest } from '../../codec.ts';
 import type { ClientConfig } from '../../config.ts';
 import type { MetaReply, MetaRequest } from '../../messages.ts';

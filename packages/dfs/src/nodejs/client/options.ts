@@ -4,17 +4,16 @@
 // A write never changes a file in place, but adds a version. A removal adds a "deletion marker", a version without
 // content. Options that mention buckets or restores serve the S3 server and the restore of a backup.
 import type { Readable } from 'node:stream';
-import { GrpError, type Clock, type OpenOptions, type Random, type Streams, type WaitOptions } from '@grp/core';
 import {
-  checkOptions,
-  checkValue,
-  is,
-  openChecks,
-  required,
-  waitChecks,
+  GrpError,
+  type Clock,
+  type OpenOptions,
+  type Random,
+  type Streams,
+  type WaitOptions,
   type Check,
-  type OptionChecks,
-} from '@grp/core/edge';
+} from '@grp/core';
+import { checkOptions, checkValue, is, openChecks, required, waitChecks, type OptionChecks } from '@grp/core/internal';
 import { keysCheck } from '@grp/transport-udp/internal';
 import type { PutOptions } from '../../client/put-machine.ts';
 import { attributesMax, authorMax, listLimitMax, replicasMax, requestIdMax } from '../../codec.ts';

@@ -14,8 +14,7 @@
 // `done` resolves when the version is committed, which needs only a majority of the replicas. The run lives on until
 // the machine's effect `closed`, so that the remaining replicas can finish.
 import { drive, GrpError, type Driver } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
-import { callbackError, callNow, checkValue } from '@grp/core/edge';
+import { withResolvers, callbackError, callNow, checkValue } from '@grp/core/internal';
 import {
   PutMachine,
   type PutEffect,

@@ -12,8 +12,8 @@
 import { createHash, hash, type Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { crc32 } from 'node:zlib';
-import { causeText, freeMemory, sleep, type Clock } from '@grp/core';
-import { is } from '@grp/core/edge';
+import type { Clock } from '@grp/core';
+import { causeText, freeMemory, sleep, is } from '@grp/core/internal';
 import { dfsError } from '../../errors.ts';
 import { frameBytes } from '../store/config.ts';
 import { WebChunks } from './web-chunks.ts';

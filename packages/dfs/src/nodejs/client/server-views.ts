@@ -6,7 +6,8 @@
 //
 // A transfer can notice a failed server before the metadata service does. So this class also remembers which servers
 // have recently failed or repeatedly stalled for this client, and avoids them for a few seconds.
-import { sleep, type Cancel, type Clock, type Millis } from '@grp/core';
+import type { Cancel, Clock, Millis } from '@grp/core';
+import { sleep } from '@grp/core/internal';
 import type { FileServer, ServerId, ServerView } from '../../model.ts';
 import type { MetaClient } from './meta-client.ts';
 

@@ -5,8 +5,7 @@
 // Until some node has responded, a wrong address is a likely cause, so warnings and errors may also get a hint about
 // that.
 import { GrpError, type Clock, type OpenOptions } from '@grp/core';
-import { Stalls, type Stall } from '@grp/core/edge';
-import { bindHint, portHint } from '@grp/core/internal';
+import { Stalls, type Stall, bindHint, portHint } from '@grp/core/internal';
 import type { Readable } from 'node:stream';
 import type { ServerId } from '../../model.ts';
 

@@ -3,8 +3,8 @@
 //
 // `ServerConnection` first calls `awaitPut`, in case a client is writing the same blob here anyway. If not, `fetchBlob`
 // reads the blob from the source server with an ordinary get, and writes it to the local store.
-import { defineErrors, sleep } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
+import { defineErrors } from '@grp/core';
+import { sleep, withResolvers } from '@grp/core/internal';
 import type { BlobWriter } from '../store/blob-writer.ts';
 import { frameBytes } from '../store/config.ts';
 import { memoryOf, storable } from './budget.ts';

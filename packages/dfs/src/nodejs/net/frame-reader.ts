@@ -10,7 +10,7 @@
 // Any other frame is delivered as a list of the pieces in which it arrived. So is a long data frame, if the stream
 // allocates its own chunks and the options supply no memory.
 import { crc32 } from 'node:zlib';
-import { freeMemory } from '@grp/core';
+import { freeMemory } from '@grp/core/internal';
 import { frameBytes } from '../store/config.ts';
 import type { FrameBuffer, FrameBuffers } from '../store/frame-buffers.ts';
 import {

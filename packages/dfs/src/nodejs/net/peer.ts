@@ -16,7 +16,7 @@
 // Orders to copy or remove blobs carry two positions in the metadata log, so that a late order does no harm: `epoch`,
 // at which the order was issued, and `incarnation`, at which the target server last joined.
 import { GrpError, systemClock, type Address, type Cancel, type Clock, type Millis, type Streams } from '@grp/core';
-import { checkOptions, checkValue, is, PendingMap, required, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, checkValue, is, PendingMap, required, type OptionChecks } from '@grp/core/internal';
 import type { CopyFinding, CopyOrder, CopyProblem, DeletionOrder, VerifyOrder } from '../../master/context.ts';
 import type { Ack } from '../../model.ts';
 import { isClock, isSettings, isStreams } from '../../port-checks.ts';

@@ -1,7 +1,7 @@
 // Writes a replica of an existing blob to one server, without a change to the metadata. The repair from a backup uses
 // this to replace lost content.
 import { createHash } from 'node:crypto';
-import { withResolvers } from '@grp/core/compat';
+import { withResolvers } from '@grp/core/internal';
 import { dfsError } from '../../errors.ts';
 import type { BlobRecord } from '../../meta/records.ts';
 import type { Ack } from '../../model.ts';

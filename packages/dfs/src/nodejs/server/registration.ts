@@ -22,8 +22,8 @@
 //
 // This file also reports corrupt replicas ("rot"), and announces the server's retirement, during which the master moves
 // its replicas to other servers. See rules 2 and 12 in PROTOCOL.md.
-import { plural, sleep, type Clock, type Logger, type Millis, type Random } from '@grp/core';
-import { sharedAbortController } from '@grp/core/compat';
+import type { Clock, Logger, Millis, Random } from '@grp/core';
+import { plural, sleep, sharedAbortController } from '@grp/core/internal';
 import type { MetaReply, MetaRequest } from '../../messages.ts';
 import { blobIdFrom } from '../../model.ts';
 import type { BlobStore, StoredBlob } from '../store/blob-store.ts';

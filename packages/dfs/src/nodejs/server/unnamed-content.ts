@@ -21,8 +21,8 @@
 //
 // Invariant: the master hears of an unnamed blob only if the content directory has served no other store and no names
 // have been lost, or if an operator has given that content up.
-import { causeText, isRecord, type Logger } from '@grp/core';
-import { isFinalName, isExpectedStore, type StoreName } from '@grp/core/internal';
+import type { Logger } from '@grp/core';
+import { causeText, isRecord, isFinalName, isExpectedStore, type StoreName } from '@grp/core/internal';
 import type { DfsMeta } from '../../meta/meta.ts';
 import type { BlobStore, StoredBlob } from '../store/blob-store.ts';
 

@@ -7,7 +7,7 @@
 // page, when it reports them or checks them for corruption.
 //
 // The index also remembers which segments still have outdated records of a blob. See `shadow`.
-import { checkValue, is } from '@grp/core/edge';
+import { checkValue, is } from '@grp/core/internal';
 import { hexAt, wordsOf } from '../../meta/tables.ts';
 
 const isId = is.such('32 hex digits', (blob) => /^[\da-f]{32}$/i.test(blob as string));

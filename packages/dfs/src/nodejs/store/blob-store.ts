@@ -24,9 +24,17 @@
 // disk or a temporary shortage fails only the call that meets it. `StoreState.told` makes this distinction.
 import { access, constants } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { Events, GrpError, type Closable, type IterateOptions, type Listenable, type OpenOptions } from '@grp/core';
-import { withResolvers } from '@grp/core/compat';
 import {
+  GrpError,
+  type Closable,
+  type IterateOptions,
+  type Listenable,
+  type OpenOptions,
+  type Report,
+} from '@grp/core';
+import {
+  Events,
+  withResolvers,
   callbackError,
   checkOptions,
   checkValue,
@@ -39,9 +47,8 @@ import {
   required,
   warn,
   type OptionChecks,
-  type Report,
-} from '@grp/core/edge';
-import { lockFolder, makeFolder } from '@grp/storage/node';
+} from '@grp/core/internal';
+import { lockFolder, makeFolder } from '@grp/storage/internal/node';
 import { dfsError } from '../../errors.ts';
 import { isSettings } from '../../port-checks.ts';
 import { BlobReader } from './blob-reader.ts';

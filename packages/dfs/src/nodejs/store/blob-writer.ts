@@ -15,7 +15,7 @@
 // `StoreState.told` converts system errors for the caller. Unless the cause is a full disk or a temporary shortage, it
 // also stops the store.
 import { crc32 } from 'node:zlib';
-import { withResolvers } from '@grp/core/compat';
+import { withResolvers } from '@grp/core/internal';
 import { dfsError } from '../../errors.ts';
 import type { Location } from './blob-index.ts';
 import { frameBytes } from './config.ts';

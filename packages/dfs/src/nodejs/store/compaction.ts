@@ -16,7 +16,7 @@
 //   recovery uses the blob's newest record, so an old record becomes valid again if no removal record is left. A
 //   removal record names one segment, and is dropped once that segment is gone. So every segment with a record of the
 //   blob needs its own removal record. Seeing to this for an outdated record is called "disowning" it (see `#disown`).
-import { unlessMissing } from '@grp/core';
+import { unlessMissing } from '@grp/core/internal';
 import { isFull } from './errors.ts';
 import type { Borrower, Loan } from './free-space.ts';
 import type { KeptBlobs } from './kept-blobs.ts';

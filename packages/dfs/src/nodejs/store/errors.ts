@@ -1,4 +1,5 @@
-import { defineErrors, GrpError, systemErrorCode } from '@grp/core';
+import { defineErrors, GrpError } from '@grp/core';
+import { systemErrorCode } from '@grp/core/internal';
 
 /**
  * The errors of the blob store, apart from `DFS_DISK_FULL` and `DFS_STORE_UNUSABLE`, which are in src/errors.ts. Codes

@@ -12,10 +12,9 @@ import fs from 'node:fs';
 import { mkdir, readdir, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import { unlessMissing, type Millis } from '@grp/core';
-import { nextTurn } from '@grp/core/edge';
-import { diskSpace } from '@grp/storage/internal';
-import { syncFolder } from '@grp/storage/node';
+import type { Millis } from '@grp/core';
+import { unlessMissing, nextTurn } from '@grp/core/internal';
+import { diskSpace, syncFolder } from '@grp/storage/internal/node';
 import { codeOf } from './errors.ts';
 
 /** The store's directory, along with its clock and its source of randomness. `systemFolder` returns a real one. */

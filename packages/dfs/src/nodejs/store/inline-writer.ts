@@ -17,7 +17,7 @@ import {
   reporterOf,
   required,
   type OptionChecks,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import type { MetaReply, MetaRequest } from '../../messages.ts';
 import type { DfsMeta } from '../../meta/meta.ts';
 import { inlineFor, type InlineBlob } from '../../meta/reads.ts';

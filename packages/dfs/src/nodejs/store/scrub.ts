@@ -6,8 +6,17 @@
 // them.
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import { freeMemory, GrpError, type OpenOptions } from '@grp/core';
-import { checkOptions, checkValue, guarded, is, openChecks, reporterOf, type OptionChecks } from '@grp/core/edge';
+import { GrpError, type OpenOptions } from '@grp/core';
+import {
+  freeMemory,
+  checkOptions,
+  checkValue,
+  guarded,
+  is,
+  openChecks,
+  reporterOf,
+  type OptionChecks,
+} from '@grp/core/internal';
 import { isStore } from '../../port-checks.ts';
 import type { BlobReader } from './blob-reader.ts';
 import type { BlobStore } from './blob-store.ts';

@@ -14,7 +14,8 @@
 // Each lane has its own record layout. In the `packed` layout, records are padded to multiples of 8 bytes. In the
 // `blocks` layout, headers and payloads start at multiples of 4,096, as direct I/O (O_DIRECT) requires.
 import { crc32 } from 'node:zlib';
-import { invariant, unlessMissing, type Logger } from '@grp/core';
+import { invariant, type Logger } from '@grp/core';
+import { unlessMissing } from '@grp/core/internal';
 import { dfsError } from '../../errors.ts';
 import { BlobIndex, type Location } from './blob-index.ts';
 import { frameBytes, type StoreConfig } from './config.ts';

@@ -16,7 +16,7 @@
 // `fetchSockets()` waits for them. It then announces itself, and sends a "probe", to which every server responds. A
 // server that responds only to the probe lacks the namespace, and its placeholder is dismissed.
 import type { Cancel, NodeId } from '@grp/core';
-import { checkOptions, checkValue, guarded, is, openChecks, warn } from '@grp/core/edge';
+import { checkOptions, checkValue, guarded, is, openChecks, warn } from '@grp/core/internal';
 import type { Adapter, ClusterMessage } from 'socket.io-adapter';
 import type { Group, ViewChange } from '../../api.ts';
 import { gmsError } from '../../errors.ts';

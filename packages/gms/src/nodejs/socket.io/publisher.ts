@@ -15,8 +15,8 @@
 //
 // A "counted" message is one whose loss matters to other servers, such as a broadcast (`isCounted` in gaps.ts).
 import { randomInt } from 'node:crypto';
-import { GrpError, plural } from '@grp/core';
-import { settlesWithin } from '@grp/core/edge';
+import { GrpError } from '@grp/core';
+import { plural, settlesWithin } from '@grp/core/internal';
 import type { ClusterMessage, ClusterResponse } from 'socket.io-adapter';
 import type { Group, OpenedGroup } from '../../api.ts';
 import { gmsError } from '../../errors.ts';

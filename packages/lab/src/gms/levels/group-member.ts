@@ -3,9 +3,10 @@
 //
 // Only the failure detector is replaced. There are no heartbeats: as on the other levels, the run tells each member
 // whom to suspect.
-import { Events, jsonCodec, type NodeId, type Transport } from '@grp/core';
-import { createGroup, valueState, type FailureDetector } from '@grp/gms/portable';
-import { createLinks } from '@grp/link/portable';
+import { jsonCodec, type NodeId, type Transport } from '@grp/core';
+import { Events } from '@grp/core/internal';
+import { createGroup, valueState, type FailureDetector } from '@grp/gms/internal';
+import { createLinks } from '@grp/link/internal';
 import { levelPort, type LevelMember, type MemberEnvironment } from './member.ts';
 import { changed, freshWorker, type ColourChange, type WorkerState } from './messages.ts';
 import type { Described } from '../../trace/tap.ts';

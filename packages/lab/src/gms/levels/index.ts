@@ -1,7 +1,7 @@
 // The lessons on groups build up a multicast protocol in stages, called "levels". gms1 to gms4 are textbook protocols
 // (members.ts), and each stage fixes a weakness of the previous one. The last level, `full`, is grp's real protocol
 // (group-member.ts). This file lists the levels, and runs a plan under one of them.
-import { checkValue, is } from '@grp/core/edge';
+import { checkValue, is } from '@grp/core/internal';
 import { classicLevel, type StartMember } from './member.ts';
 import type { Plan } from '../../engine/plan.ts';
 import type { LabReport } from './divergence.ts';

@@ -2,7 +2,7 @@
 // level. That application is the "worker": its state is a colour, which each delivered message changes. The result
 // depends on the order of the changes, so workers that deliver different sequences end up with visibly different
 // colours.
-import { nextColour, type Colour } from '@grp/gms/portable';
+import { nextColour, type Colour } from '@grp/gms/internal';
 import type { GroupView } from '@grp/sim/checkers';
 
 /** The application's message: a request that every worker change its colour. */

@@ -1,7 +1,7 @@
 // Two tools that build on `runLevel`, which simulates a plan under one version ("level") of the group protocol:
 // - A recording saves a run as JSON. Runs are deterministic, so the plan, the level and the seed suffice to replay it.
 // - `measureLevel` repeats a standard plan with many seeds, to show how often a level breaks its guarantees.
-import { checkValue, is } from '@grp/core/edge';
+import { checkValue, is } from '@grp/core/internal';
 import { levels, runLevel } from './index.ts';
 import { parsePlan, type Plan, type Step } from '../../engine/plan.ts';
 

@@ -11,9 +11,10 @@
 // `LabRun` also plays the failure detector for all members. It reports real crashes after a short delay, and reports a
 // live member as down only when a `suspect` step says so. `RunLog` collects what the members report, for the checkers,
 // for the space-time diagram, and for the explanation of any divergence (divergence.ts).
-import { below, chance, fraction, type Millis, type Random } from '@grp/core';
-import { hexOf as toHex } from '@grp/core/wire';
-import { createWorld, History, seededRandom, TypedMessages, type World } from '@grp/sim';
+import type { Millis, Random } from '@grp/core';
+import { below, chance, fraction, hexOf as toHex } from '@grp/core/internal';
+import { createWorld, History, TypedMessages, type World } from '@grp/sim';
+import { seededRandom } from '@grp/sim/internal';
 import { groupCheckers, type GroupDelivery, type GroupEvent, type GroupView } from '@grp/sim/checkers';
 import type { Plan } from '../../engine/plan.ts';
 import { runPlan, type OwnStep, type PlannedSystem } from '../../engine/run-plan.ts';

@@ -1,5 +1,5 @@
 // Converts what this server knows about its group into `ServerReport`s, the input of the health check (`judgeGroup` in
-// `@grp/core/judgement`). The health check decides, for example, whether a node can be stopped without losing the
+// core/src/judgement.ts). The health check decides, for example, whether a node can be stopped without losing the
 // quorum.
 //
 // The reports are built from this server's Raft status and from the "facts" that its peers last sent about themselves

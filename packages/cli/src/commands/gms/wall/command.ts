@@ -18,8 +18,8 @@
 // colours after the same message. A worker is "stuck" if it keeps waiting for a message that others have delivered.
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { causeText, GrpError, sanitizeText } from '@grp/core';
-import { anySignal } from '@grp/core/compat';
+import { GrpError, sanitizeText } from '@grp/core';
+import { causeText, anySignal } from '@grp/core/internal';
 import { NodeClient } from '../../../client/http-client.ts';
 import { readRunningState } from '../../../client/cluster-state.ts';
 import { command, dirOf, GrpCommand, type GlobalFlags } from '../../../frame/base.ts';

@@ -19,7 +19,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { GrpError } from '@grp/core';
-import type { ClassicLevel } from '@grp/lab/levels';
+import type { ClassicLevel } from '@grp/lab/internal/levels';
 import { workerEntry } from '../../../entry.ts';
 import { repeat } from '../../../frame/wait.ts';
 import type { Wall, WorkerAction, WorkerSource } from './wall.ts';

@@ -4,7 +4,8 @@
 // There are two sources: `askingEach` talks to every node directly, and `askingOne` learns about the whole group
 // through a single node. Both read an event stream, to get the colour after each message, and poll the workers' status
 // twice a second. Both keep retrying after errors, so that a node reappears on the wall after a restart.
-import { causeText, GrpError, isRecord, systemErrorCode } from '@grp/core';
+import { GrpError } from '@grp/core';
+import { causeText, isRecord, systemErrorCode } from '@grp/core/internal';
 import { gmsApi } from '@grp/node/api';
 import { clusterNodes, type NodesDocument } from '../../../client/cluster-nodes.ts';
 import type { NodeClient, ResponseOf } from '../../../client/http-client.ts';

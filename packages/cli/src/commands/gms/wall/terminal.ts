@@ -1,6 +1,6 @@
 // Shows arbitrary RGB colours on a terminal, for `grp gms workers`. It falls back to the 256-colour palette, and then
 // to letters.
-import { fnv1a } from '@grp/core/wire';
+import { fnv1a } from '@grp/core/internal';
 
 /** A terminal's colour depth in bits, as in Node's `getColorDepth`. 1 means no colours. */
 export type ColourDepth = 1 | 8 | 24;

@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import { drive, systemClock, type Driver } from '@grp/core';
-import { hexOf } from '@grp/core/wire';
+import { hexOf } from '@grp/core/internal';
 import {
   createLevelMachine,
   decodeLevelMessage,
@@ -18,7 +18,7 @@ import {
   type LevelEffect,
   type LevelInput,
   type LevelMachine,
-} from '@grp/lab/levels';
+} from '@grp/lab/internal/levels';
 
 /** A message from the command to a worker. A member's name is its port, so a restarted worker is a new member. */
 export type WorkerOrder =

@@ -1,10 +1,5 @@
-/**
- * Opens a member for ordered multicast on the sockets of Node.js.
- *
- * {@link openOrdering} returns an {@link OpenedOrdering}, with which you send and receive.
- *
- * @module
- */
+// Opens a member for ordered multicast on the sockets of Node.js.
+//
 // The protocol runs in an `OrderingNode` (create-ordering.ts), which orders bytes on links that it is given. This file
 // adds the socket, the lookup of host names, and a codec that converts between bytes and the application's values.
 //
@@ -12,9 +7,7 @@
 // "settled" once its sender knows that all members have delivered it.
 import { isIP } from 'node:net';
 import {
-  causeText,
   jsonCodec,
-  parseAddress,
   systemClock,
   type Address,
   type Cancel,
@@ -25,8 +18,11 @@ import {
   type Logger,
   type OpenOptions,
   type WaitOptions,
+  type Report,
 } from '@grp/core';
 import {
+  causeText,
+  parseAddress,
   callbackError,
   callNow,
   checkOptions,
@@ -40,8 +36,7 @@ import {
   reporterOf,
   waitChecks,
   within,
-  type Report,
-} from '@grp/core/edge';
+} from '@grp/core/internal';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
 import { resolveAddress } from '@grp/transport-udp';
 import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';

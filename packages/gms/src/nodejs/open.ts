@@ -1,12 +1,6 @@
-/**
- * Opens a member of a group on the sockets of Node.js.
- *
- * {@link openGroup} returns a {@link LocalGroup}, with which you join, multicast and listen.
- *
- * @module
- */
+// Opens a member of a group on the sockets of Node.js.
 import { systemClock } from '@grp/core';
-import { guardedLogger, is, nextTurn } from '@grp/core/edge';
+import { guardedLogger, is, nextTurn } from '@grp/core/internal';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
 import { resolveSeeds } from '@grp/transport-udp';
 import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
@@ -14,8 +8,6 @@ import { memberChecks, newMemberId } from '../driver/checks.ts';
 import { groupOf } from '../group.ts';
 import { createHeartbeatDetector, heartbeatConfig, type HeartbeatConfig } from '../heartbeat.ts';
 import type { GroupOptions, LocalGroup, TypedGroupOptions } from '../api.ts';
-
-export type { LocalGroup, OpenedGroup } from '../api.ts';
 
 /** The port for seeds that do not name one. It is the default port of a node with the role `gms`. */
 const defaultPort = 7_947;
