@@ -94,6 +94,9 @@ test('another key or none reads nothing, and the key opens no other route', asyn
   for (const secrets of [{}, { keyring: keyringOf(randomBytes(32)) }]) {
     expect(await (await asker(node, secrets)).ask(self)).toMatchObject({ reach: 'unseen' });
   }
+  const stranger = async (of: Node) => (await asker(of, { keyring: keyringOf(randomBytes(32)) })).ask(self);
+  expect(await stranger(node)).toMatchObject({ hasOtherKey: true });
+  expect(await stranger(await started({}))).not.toHaveProperty('hasOtherKey');
   const { ask, channel, peer } = await asker(node, { keyring: keyringOf() });
   for (const path of ['/v1/swim/keys', `${self}/../../swim/keys`, '/v1/node/stop']) {
     expect(await ask(path)).toEqual({ reach: 'failed', reason: 'it responded with status 404', status: 404 });

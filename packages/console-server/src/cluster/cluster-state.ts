@@ -388,7 +388,7 @@ function rowOf(node: Json, { members, respondedAt, now }: RowContext): NodeRow {
     memoryBytes: optional(memoryBytes),
     cores: optional(cores),
     clock: aheadMs === undefined ? undefined : { aheadMs, setAt: number(clockSetMs) - aheadMs },
-    key: status['key'] === null ? 'none' : text(status['key']) || undefined,
+    key: node['hasOtherKey'] === true ? 'other' : keyOf(status),
     startCommand: text(status['startCommand']) || undefined,
     newestEventAt: number(status['newestEventAt']),
     isRecorded: Object.keys(documentOf(node, 'node.recording')).length > 0,
@@ -410,6 +410,8 @@ function rowOf(node: Json, { members, respondedAt, now }: RowContext): NodeRow {
     ),
   };
 }
+
+const keyOf = ({ key }: Json): string | undefined => (key === null ? 'none' : text(key) || undefined);
 
 const optional = (value: unknown): number | undefined => (typeof value === 'number' ? value : undefined);
 

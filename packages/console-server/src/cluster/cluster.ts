@@ -24,6 +24,8 @@ export interface ClusterNode {
   readonly reach: PeerResponse['reach'] | 'skipped';
   /** Why there was no response. */
   readonly reason?: string;
+  /** True if it has refused this node's cluster key. */
+  readonly hasOtherKey?: true;
   /** Its documents by name, such as `swim.members`. */
   readonly documents: Readonly<Record<string, unknown>>;
 }
@@ -101,8 +103,14 @@ export class ClusterView {
       response = await askLocalApi(peer, path, timeoutMs).catch(() => response);
     }
     if (response.reach !== 'ok') {
-      const { reach, reason, status } = response;
-      return { ...node, ...(status === misdirected && { http: null }), reach, reason };
+      const { reach, reason, status, hasOtherKey } = response;
+      return {
+        ...node,
+        ...(status === misdirected && { http: null }),
+        reach,
+        reason,
+        ...(hasOtherKey && { hasOtherKey }),
+      };
     }
     const documents = record(response.document['documents']);
     return { ...node, http: reachableUrl(peer, record(documents['node.status'])), reach: 'ok', documents };

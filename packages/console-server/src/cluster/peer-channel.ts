@@ -49,6 +49,8 @@ export type PeerResponse =
       readonly reason: string;
       /** The status, if the node responded with something other than a document. */
       readonly status?: number;
+      /** True if the node has refused our cluster key, and so has another one. */
+      readonly hasOtherKey?: true;
     };
 
 /** The callbacks for the event stream of one node. */
@@ -161,8 +163,10 @@ function eventReader(onEvent: (json: string) => void): (piece: string) => boolea
  */
 export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
   const { keyring, clock, token, label = '' } = parts;
-  const encrypt = (streams: Streams) => (keyring ? sealStreams({ streams, keyring, clock }) : streams);
-  const ports = parts.ports.map(encrypt);
+  const refusing = new Set<Address>();
+  const ports = parts.ports.map((port) =>
+    keyring ? sealStreams({ streams: notingKeyRefusals(port, refusing), keyring, clock }) : port,
+  );
   for (const port of ports) port.onAccept((stream) => serveRequest(stream, port.self, parts));
   const [dialPort] = ports;
   if (dialPort === undefined) return undefined;
@@ -200,40 +204,73 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
           },
           onClose(reason) {
             cancel();
-            resolve(failureOf(reason));
+            resolve(refusing.has(peer.address) ? otherKey : failureOf(reason));
           },
         });
       }),
-    listen(peer, { opened, event, closed }) {
-      const decoder = new TextDecoder();
-      const read = eventReader(event);
-      // The first four characters of the response, which must be `200\n`. They may arrive in several pieces.
-      let head = '';
-      let isCancelled = false;
-      // A healthy node sends keep-alive pings, so a stream that is idle for `silentMs` has failed.
-      const armIdleTimer = (): Cancel => clock.wakeAt(clock.now() + silentMs, () => stream.abort());
-      let cancelIdleTimer = armIdleTimer();
-      const stream = dial(peer, eventsPath, {
-        onData(bytes) {
-          cancelIdleTimer();
-          cancelIdleTimer = armIdleTimer();
-          const text = decoder.decode(bytes, { stream: true });
-          const wasOpen = head === '200\n';
-          head = (head + text.slice(0, 4)).slice(0, 4);
-          if (!wasOpen && head === '200\n') opened();
-          // Abort on any other status, or if `read` finds a line too long. `read` itself ignores the status line.
-          if (!'200\n'.startsWith(head) || !read(text)) stream.abort();
-        },
-        onEnd: () => stream.end(),
-        onClose() {
-          cancelIdleTimer();
-          if (!isCancelled) closed();
-        },
-      });
-      return () => {
-        isCancelled = true;
-        stream.abort();
+    listen: (peer, to) => followEvents((handlers) => dial(peer, eventsPath, handlers), clock, to),
+  };
+}
+
+/** Opens a node's event stream with `dial`, and passes its events on until it ends or is cancelled. */
+function followEvents(
+  dial: (handlers: StreamHandlers) => ByteStream,
+  clock: Clock,
+  { opened, event, closed }: PeerStream,
+): Cancel {
+  const decoder = new TextDecoder();
+  const read = eventReader(event);
+  // The first four characters of the response, which must be `200\n`. They may arrive in several pieces.
+  let head = '';
+  let isCancelled = false;
+  // A healthy node sends keep-alive pings, so a stream that is idle for `silentMs` has failed.
+  const armIdleTimer = (): Cancel => clock.wakeAt(clock.now() + silentMs, () => stream.abort());
+  let cancelIdleTimer = armIdleTimer();
+  const stream = dial({
+    onData(bytes) {
+      cancelIdleTimer();
+      cancelIdleTimer = armIdleTimer();
+      const text = decoder.decode(bytes, { stream: true });
+      const wasOpen = head === '200\n';
+      head = (head + text.slice(0, 4)).slice(0, 4);
+      if (!wasOpen && head === '200\n') opened();
+      // Abort on any other status, or if `read` finds a line too long. `read` itself ignores the status line.
+      if (!'200\n'.startsWith(head) || !read(text)) stream.abort();
+    },
+    onEnd: () => stream.end(),
+    onClose() {
+      cancelIdleTimer();
+      if (!isCancelled) closed();
+    },
+  });
+  return () => {
+    isCancelled = true;
+    stream.abort();
+  };
+}
+
+const otherKey: PeerResponse = { reach: 'unseen', reason: 'it has another cluster key', hasOtherKey: true };
+/** The first byte of a TLS alert (RFC 8446, section 5.1). */
+const tlsAlert = 21;
+
+/**
+ * Wraps the unencrypted side of a port, and keeps in `refusing` the addresses whose latest response to our handshake
+ * began with a TLS alert. A node sends that if it has a cluster key, but not ours.
+ */
+function notingKeyRefusals(port: Streams, refusing: Set<Address>): Streams {
+  return {
+    self: port.self,
+    onAccept: (accept) => port.onAccept(accept),
+    close: () => port.close(),
+    dial(to, handlers, options) {
+      let isFirst = true;
+      const onData = (bytes: Uint8Array): void => {
+        if (isFirst && bytes[0] === tlsAlert) refusing.add(to);
+        isFirst = false;
+        handlers.onData?.(bytes);
       };
+      refusing.delete(to);
+      return port.dial(to, { ...handlers, onData }, options);
     },
   };
 }
@@ -242,7 +279,7 @@ export function openPeerChannel(parts: ChannelParts): PeerChannel | undefined {
 function failureOf(end: StreamEnd): PeerResponse {
   if (end === 'refused') return { reach: 'refused', reason: 'its process has ended' };
   if (end === 'timeout' || end === 'unreachable') return { reach: 'silent', reason: 'no response in time' };
-  return { reach: 'unseen', reason: 'it has another cluster key, or runs no console' };
+  return { reach: 'unseen', reason: 'it runs no console, or only one of the two nodes has a cluster key' };
 }
 
 /** Serves an incoming stream: reads one request, and responds with a document or with this node's events. */

@@ -515,7 +515,8 @@ function nodesWithOtherKey(rows: Rows): Rows {
 
 /**
  * Reports the nodes that have a wrong cluster key, which is the shared secret that encrypts the traffic between nodes.
- * `others` are the remaining nodes. A row's `key` is a fingerprint, or `none` if the node has no key.
+ * `others` are the remaining nodes. A row's `key` is a fingerprint, `none` if the node has no key, or `other` if
+ * it has refused the asked node's key.
  */
 function keyFindings(withOtherKey: Rows, others: Rows, model: ClusterModel): readonly Finding[] {
   if (withOtherKey.length === 0) return [];
@@ -524,7 +525,7 @@ function keyFindings(withOtherKey: Rows, others: Rows, model: ClusterModel): rea
   const what = `${listText(names)} ${verb} ${withOtherKey.every(({ key }) => key === 'none') ? 'no' : 'another'} cluster key`;
   const source = others.find(isThere)?.name ?? 'another node';
   const advice = restartAdvice(model.rows, withOtherKey, `Copy the key file of ${source} to ${listText(names)}`);
-  const since = earliest(withOtherKey.map(({ startedAt }) => startedAt));
+  const since = earliest(withOtherKey.map(({ startedAt, changedAt }) => startedAt ?? changedAt));
   const effect = [`The others refuse ${names.length === 1 ? 'its' : 'their'} messages.`, spareText(model)]
     .filter(Boolean)
     .join(' ');
