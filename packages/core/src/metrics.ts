@@ -4,8 +4,6 @@
 //
 // Counters and gauges are added in sets that share their "facts": an object, such as a server's status, that is fetched
 // once for each scrape. Histograms are added one at a time, and are read synchronously.
-//
-// This module is for other packages of grp. Its names can change in any release.
 import { checkValue, is } from './edge/checks.ts';
 import { callbackError, callNow, isThenable, warn, type Report } from './edge/guard.ts';
 import { within } from './edge/handle.ts';
