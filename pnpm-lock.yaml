@@ -84,6 +84,12 @@ catalogs:
     '@opentelemetry/sdk-trace':
       specifier: 3.1.2
       version: 3.1.2
+    '@peculiar/asn1-schema':
+      specifier: 3.3.0
+      version: 3.3.0
+    '@peculiar/asn1-x509':
+      specifier: 3.3.0
+      version: 3.3.0
     '@preact/signals':
       specifier: 2.11.4
       version: 2.11.4
@@ -210,8 +216,23 @@ importers:
 
   .: {}
 
+  packages/certificates:
+    dependencies:
+      '@grp/core':
+        specifier: workspace:^
+        version: link:../core
+      '@peculiar/asn1-schema':
+        specifier: 'catalog:'
+        version: 3.3.0(asn1js@4.1.0)
+      '@peculiar/asn1-x509':
+        specifier: 'catalog:'
+        version: 3.3.0(@peculiar/asn1-schema@3.3.0(asn1js@4.1.0))(asn1js@4.1.0)
+
   packages/chat:
     dependencies:
+      '@grp/certificates':
+        specifier: workspace:^
+        version: link:../certificates
       '@grp/core':
         specifier: workspace:^
         version: link:../core
@@ -253,6 +274,9 @@ importers:
 
   packages/cli:
     dependencies:
+      '@grp/certificates':
+        specifier: workspace:^
+        version: link:../certificates
       '@grp/chat':
         specifier: workspace:^
         version: link:../chat
@@ -533,6 +557,9 @@ importers:
 
   packages/host:
     dependencies:
+      '@grp/certificates':
+        specifier: workspace:^
+        version: link:../certificates
       '@grp/core':
         specifier: workspace:^
         version: link:../core
@@ -586,6 +613,9 @@ importers:
 
   packages/kv:
     dependencies:
+      '@grp/certificates':
+        specifier: workspace:^
+        version: link:../certificates
       '@grp/core':
         specifier: workspace:^
         version: link:../core
@@ -2311,6 +2341,23 @@ packages:
     cpu: [x64]
     os: [win32]
 
+  '@peculiar/asn1-schema@3.3.0':
+    resolution: {integrity: sha512-xp/NKz0yNo1IDR/SQZkitMO5AuZOCdxrB7jkN1kNgc4rknt8WjgZ3cBHms9Nit7NmR6MKLbrcsmaCDEV77jCcQ==}
+    engines: {node: ^20.19.0 || >=22.12.0}
+    peerDependencies:
+      asn1js: ^4.0.0
+
+  '@peculiar/asn1-x509@3.3.0':
+    resolution: {integrity: sha512-rROwujPXAOQRjgFHjYgr/0roiT/gxw3OmvpKNO3tW0hyfv1AMsP4yvSmvDkZ1LDYPhdpA0rbXGrbG4PM9dZCMw==}
+    engines: {node: ^20.19.0 || >=22.12.0}
+    peerDependencies:
+      '@peculiar/asn1-schema': ^3.3.0
+      asn1js: ^4.0.0
+
+  '@peculiar/utils@4.2.0':
+    resolution: {integrity: sha512-lOZ2eXlCrB1fnceaspfy+gSOj2A/zXAZdzhvdnCx+fvbzZ/OA89wD0Mwqr4jViA83K0wAld9cCYDr0qI7EgVaA==}
+    engines: {node: ^20.19.0 || >=22.12.0}
+
   '@pinojs/redact@0.4.0':
     resolution: {integrity: sha512-k2ENnmBugE/rzQfEcdWHcCY+/FM3VLzH9cYEsbdsoqrvzAKRhUZeRNhAZvB8OitQJ1TBed3yqWtdjzS6wJKBwg==}
 
@@ -2994,6 +3041,10 @@ packages:
 
   asap@2.0.6:
     resolution: {integrity: sha512-BSHWgDSAiKs50o2Re8ppvp3seVHXSRM44cdSsT9FfNEUUZLOGWVCsiWaRPWM1Znn+mqZ1OfVZ3z3DWEzSp7hRA==}
+
+  asn1js@4.1.0:
+    resolution: {integrity: sha512-kcL7adqQpfp+n+18Hh43X5bmN97JSULs26OpJSycfQA6pWXxxPUgMZc+SqfmB3im32zno+u2qxCd7fTJxVai+A==}
+    engines: {node: ^20.19.0 || >=22.12.0}
 
   assertion-error@2.0.1:
     resolution: {integrity: sha512-Izi8RQcffqCeNVgFigKli1ssklIbpHnCYc6AknXGYoB6grJqyeby7jv12JUQgmTAnIDnbck1uxksT4dzN3PWBA==}
@@ -5704,6 +5755,19 @@ snapshots:
   '@oxlint/binding-win32-x64-msvc@1.94.0':
     optional: true
 
+  '@peculiar/asn1-schema@3.3.0(asn1js@4.1.0)':
+    dependencies:
+      '@peculiar/utils': 4.2.0
+      asn1js: 4.1.0
+
+  '@peculiar/asn1-x509@3.3.0(@peculiar/asn1-schema@3.3.0(asn1js@4.1.0))(asn1js@4.1.0)':
+    dependencies:
+      '@peculiar/asn1-schema': 3.3.0(asn1js@4.1.0)
+      '@peculiar/utils': 4.2.0
+      asn1js: 4.1.0
+
+  '@peculiar/utils@4.2.0': {}
+
   '@pinojs/redact@0.4.0': {}
 
   '@pnpm/deps.graph-sequencer@1100.0.1': {}
@@ -6197,6 +6261,10 @@ snapshots:
   argparse@2.0.1: {}
 
   asap@2.0.6: {}
+
+  asn1js@4.1.0:
+    dependencies:
+      '@peculiar/utils': 4.2.0
 
   assertion-error@2.0.1: {}
 

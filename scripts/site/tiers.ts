@@ -20,7 +20,7 @@ const builtOnThem: Tier = {
 const parts: Tier = {
   title: 'Parts',
   folders: [
-    ...'core link storage grpc memberlist-wire'.split(' '),
+    ...'core link storage grpc certificates memberlist-wire'.split(' '),
     ...'swim gms tracker raft chat http console web'.split(' ').map((role) => `${role}-server`),
   ],
 };

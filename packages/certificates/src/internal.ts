@@ -1,0 +1,4 @@
+// For other packages of grp. These names can change in any release.
+export type { Authority, Credentials } from './authority.ts';
+export { fingerprintOf, serverNameOf } from './fingerprint.ts';
+export { authorityOf } from './load.ts';

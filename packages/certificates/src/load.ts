@@ -1,0 +1,23 @@
+// Loads the library for X.509 only when a process needs an authority, because that takes tens of milliseconds.
+import type { Authority, Credentials } from './authority.ts';
+import { serverNameOf } from './fingerprint.ts';
+
+/** The options of `tls.connect` with which a client trusts its cluster, and proves that it has the cluster key. */
+export interface KeyHolderTls extends Credentials {
+  /** The certificate of the cluster's authority. */
+  readonly ca: string;
+  /** The name to ask for and to verify, whichever address the client connects to. */
+  readonly servername: string;
+}
+
+/** Derives the authority of a cluster key. */
+export async function authorityOf(clusterKey: Uint8Array): Promise<Authority> {
+  const { Authority } = await import('./authority.ts');
+  return new Authority(clusterKey);
+}
+
+/** Returns the TLS options of a client that has this cluster key. */
+export async function keyHolderTls(clusterKey: Uint8Array): Promise<KeyHolderTls> {
+  const authority = await authorityOf(clusterKey);
+  return { ...authority.issueClient(), ca: authority.certificate, servername: serverNameOf(authority.fingerprint) };
+}
