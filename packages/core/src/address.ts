@@ -68,11 +68,20 @@ function isBarePort(text: string): boolean {
 
 const loopback4 = /^127(?:\.(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3}$/;
 const loopback6 = /^(?:(?:0{1,4}:){7}|(?:(?:0{1,4}:){1,6}|:):(?:0{1,4}:){0,6})0{0,3}1$/;
+/** Matches an IPv4 address in IPv6 notation, and captures what follows `ffff:`. */
+const mapped4 = /^(?:(?:0{1,4}:){5}|(?:(?:0{1,4}:){1,4}|:):(?:0{1,4}:){0,4})ffff:(.+)$/;
+const loopback4InHex = /^7f[\da-f]{2}:[\da-f]{1,4}$/;
 
 /**
- * Whether the host is `localhost`, an address in 127.0.0.0/8, or `::1` (even with its zeros written out). Pass the host
- * without brackets or a port.
+ * Whether the host is `localhost`, `::1` (even with its zeros written out), or an address in 127.0.0.0/8, which may be
+ * in IPv6 notation (`::ffff:127.0.0.1`, `::ffff:7f00:1`). Pass the host without brackets or a port.
+ *
+ * The rules about access rely on this function, and no other function may decide what loopback is. It looks up no
+ * names, so a name that merely resolves to 127.0.0.1 is not loopback.
  */
 export function isLoopback(host: string): boolean {
-  return loopback4.test(host) || loopback6.test(host) || host.toLowerCase() === 'localhost';
+  const text = host.toLowerCase();
+  const mapped = mapped4.exec(text)?.[1];
+  if (mapped !== undefined) return loopback4.test(mapped) || loopback4InHex.test(mapped);
+  return loopback4.test(text) || loopback6.test(text) || text === 'localhost';
 }

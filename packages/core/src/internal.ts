@@ -34,6 +34,7 @@ export { wholeSeconds, type ByteRange, type ConditionalRequest, type Validators 
 export { bypassesProxy, httpModule } from './edge/http.ts';
 export { keyBytes, keyCheck } from './edge/keys.ts';
 export { PendingMap } from './edge/pending-map.ts';
+export { isInsecure, requireEncryption, requireProtection } from './edge/protection.ts';
 export { mayRetry, retryUntil, sharedTraits } from './edge/retry.ts';
 export { lookupUsualMs, resolveEarly, type EarlySeeds } from './edge/seeds.ts';
 export type { MemorySize } from './edge/sized-state.ts';

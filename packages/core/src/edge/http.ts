@@ -1,6 +1,7 @@
 // Keeps grp's HTTP and gRPC clients from sending local connections through a web proxy.
 /** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
 import type * as Https from 'node:https'; // oxlint-disable-line no-restricted-imports -- only types
+import { isLoopback } from '../address.ts';
 
 /**
  * Whether `host` refers to the local machine. Such a connection must bypass any web proxy, which could not reach the
@@ -8,9 +9,8 @@ import type * as Https from 'node:https'; // oxlint-disable-line no-restricted-i
  */
 export function bypassesProxy(host: string): boolean {
   const name = host.replace(/^\[(.*)\]$/, '$1');
-  return /^(?:(?:.+\.)?localhost\.?|(?:::ffff:)?127(?:\.\d+){3}|::ffff:7f[\da-f]{2}:[\da-f]+|::1?|0\.0\.0\.0)$/i.test(
-    name,
-  );
+  // A connection to a wildcard address or to a name below `localhost` also stays on this machine.
+  return isLoopback(name) || /^(?:(?:.+\.)?localhost\.?|::|0\.0\.0\.0)$/i.test(name);
 }
 
 /** Maps each of Node's global agents to an agent with the same options, but without a proxy. */
