@@ -2,3 +2,4 @@
 export type { Authority, Credentials } from './authority.ts';
 export { fingerprintOf, serverNameOf } from './fingerprint.ts';
 export { authorityOf } from './load.ts';
+export { parseKey, parseKeys, proveKeyFile } from './key-file.ts';
