@@ -4,7 +4,8 @@
 import { checkOptions, checkValue, is, required, secret, type OptionChecks } from './edge/checks.ts';
 import { keyBytes, keyCheck } from './edge/keys.ts';
 import { defineErrors } from './errors.ts';
-import type { Aead, Random } from './ports.ts';
+import { guarded, warn } from './edge/guard.ts';
+import type { Aead, Cancel, Random } from './ports.ts';
 import { joined } from './wire/bytes.ts';
 
 const keyError = defineErrors({
@@ -52,6 +53,7 @@ export class Keyring {
   readonly #aead: Aead;
   readonly #random: Random;
   #keys: readonly Uint8Array[] = []; // the primary first, never empty
+  readonly #listeners = new Set<() => void>();
 
   constructor(options: KeyringOptions) {
     const { aead, random, keys } = checkOptions('new Keyring', options, keyringChecks);
@@ -94,14 +96,14 @@ export class Keyring {
     if (![16, 24, 32].includes(key.length)) throw keyError('KEY_SIZE', { context: { size: key.length } });
     if (this.#find(key) !== undefined) return;
     if (this.#keys.length >= keysMax) throw keyError('KEY_LIMIT', { context: { max: keysMax } });
-    this.#keys = [...this.#keys, key];
+    this.#replace([...this.#keys, key]);
   }
 
   /** Makes a key the primary one, which encrypts. @throws GrpError KEY_UNKNOWN */
   use(key: Uint8Array): void {
     const held = this.#find(checkedKey('keyring.use', key));
     if (held === undefined) throw keyError('KEY_UNKNOWN');
-    this.#keys = [held, ...this.#keys.filter((other) => other !== held)];
+    if (held !== this.#keys[0]) this.#replace([held, ...this.#keys.filter((other) => other !== held)]);
   }
 
   /** Removes a key. @throws GrpError KEY_UNKNOWN, KEY_IN_USE */
@@ -109,7 +111,23 @@ export class Keyring {
     const held = this.#find(checkedKey('keyring.remove', key));
     if (held === undefined) throw keyError('KEY_UNKNOWN');
     if (held === this.#keys[0]) throw keyError('KEY_IN_USE');
-    this.#keys = this.#keys.filter((other) => other !== held);
+    this.#replace(this.#keys.filter((other) => other !== held));
+  }
+
+  /**
+   * Calls the listener after each `install`, `use` or `remove` that has changed the keyring, before that call returns.
+   * Returns a function that removes the listener.
+   */
+  onChange(listener: () => void): Cancel {
+    checkValue('keyring.onChange', 'the listener', listener, is.function);
+    const safe = guarded(warn, 'A listener of a keyring', listener);
+    this.#listeners.add(safe);
+    return () => void this.#listeners.delete(safe);
+  }
+
+  #replace(keys: readonly Uint8Array[]): void {
+    this.#keys = keys;
+    for (const listener of Array.from(this.#listeners)) listener();
   }
 
   #find(key: Uint8Array): Uint8Array | undefined {

@@ -78,6 +78,11 @@ export interface StreamHandlers {
    */
   onPartialRecord?(byteCount: number): void;
   /**
+   * On an outgoing encrypted stream, reports that another key has become the primary one. The stream still works, but
+   * is reset when its key is removed. To avoid that interruption, move to a new stream now. Called at most once.
+   */
+  onOldKey?(): void;
+  /**
    * Returns a non-empty buffer for the next read. `onData` then receives a view of that buffer, which saves an
    * allocation and a copy. Only outgoing TCP streams call this: when they start, and after each `onData`.
    */

@@ -119,3 +119,25 @@ describe('a keyring', () => {
     expect(keys.keys()).toHaveLength(16);
   });
 });
+
+test('a listener hears of each change, and of nothing else', () => {
+  const [first, second] = [new Uint8Array(16).fill(1), new Uint8Array(16).fill(2)];
+  const keyring = new Keyring({ aead: toyAead, random: { nextU32: () => 0 } as Random, keys: [first] });
+  const seen: string[] = [];
+  const cancel = keyring.onChange(() =>
+    seen.push(
+      keyring
+        .keys()
+        .map(([byte]) => byte)
+        .join(''),
+    ),
+  );
+  keyring.install(first);
+  keyring.use(first);
+  keyring.install(second);
+  keyring.use(second);
+  keyring.remove(first);
+  cancel();
+  keyring.install(first);
+  expect(seen).toEqual(['12', '21', '2']);
+});

@@ -130,7 +130,7 @@ export type RefusalReason = TokenRefusal | 'network' | 'tls' | 'certificate' | '
 
 /** Checks the tokens that clients send against the current tokens of a node, which can change while it runs. */
 export interface TokenCheck {
-  /** False if the node has no tokens. Every client then has all rights. */
+  /** False if every client has all rights, as on a node with neither tokens nor a cluster key. */
   readonly isNeeded: boolean;
   /** Returns why the token `sent` does not grant `right`, or undefined if the client is allowed. */
   refusalOf(sent: string | undefined, right: TokenRight): TokenRefusal | undefined;
@@ -164,8 +164,10 @@ export interface ClientPort {
 
 /** Accepts clients on one of a node's ports. It handles TLS, and checks each client's address and certificate. */
 export interface ClientListener<Socket> {
-  /** Whether connections use TLS. */
+  /** Whether clients on other hosts must use TLS. */
   readonly isSecure: boolean;
+  /** Whether the client has proved that it has the cluster key. It then has all rights, and needs no token. */
+  isKeyHolder(socket: Socket): boolean;
   /** The protocol server must check tokens itself, because each protocol sends them in its own way. */
   readonly tokens: TokenCheck;
   /**
