@@ -105,3 +105,15 @@ test('each option of openGroup takes effect', async () => {
   await expect(openGroup({ bind, signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
   await expect(openGroup({ bind, key } as never)).rejects.toMatchObject({ hint: 'Did you mean keys?' });
 });
+
+test('a member beyond loopback needs keys or insecure', async () => {
+  const everywhere = { bind: '0.0.0.0:0', advertise: '127.0.0.1' };
+  await expect(openGroup(everywhere)).rejects.toMatchObject({ code: 'PORT_UNPROTECTED', kind: 'usage' });
+  for (const options of [
+    { ...everywhere, keys: [new Uint8Array(32)] },
+    { ...everywhere, insecure: true },
+    { bind: 'localhost:0' },
+  ]) {
+    await (await openGroup(options)).close();
+  }
+});

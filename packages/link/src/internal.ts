@@ -3,3 +3,4 @@
 export * from './index.ts';
 export { LinkDriver } from './links.ts';
 export { probeDatagram } from './sealed.ts';
+export { protocolVersion } from './wire.ts';

@@ -227,3 +227,15 @@ test('an address to which the socket cannot send is reported once', async () => 
   await Promise.resolve();
   expect(errors).toMatchObject(unusable.map((to) => ({ code: 'NETWORK_ADDRESS_UNUSABLE', context: { to } })));
 });
+
+test('a port beyond loopback needs keys or insecure', async () => {
+  const everywhere = { bind: '0.0.0.0:0', advertise: '127.0.0.1' };
+  await expect(openLinks(everywhere)).rejects.toMatchObject({ code: 'PORT_UNPROTECTED', kind: 'usage' });
+  for (const options of [
+    { ...everywhere, keys: [new Uint8Array(32)] },
+    { ...everywhere, insecure: true },
+    { bind: 'localhost:0' },
+  ]) {
+    await (await openLinks(options)).close();
+  }
+});

@@ -113,7 +113,10 @@ test('each option takes effect', async () => {
   );
   expect([member.order, errors, await member.closed]).toEqual(['causal', ['CALLBACK_FAILED'], undefined]);
   expect(lines).toContain('ordering.view');
-  expect((await open({ bind: '0.0.0.0:0', advertise: '127.0.0.2' })).address).toMatch(/^127\.0\.0\.2:/);
+  const everywhere = { bind: '0.0.0.0:0', advertise: '127.0.0.2' };
+  await expect(open(everywhere)).rejects.toMatchObject({ code: 'PORT_UNPROTECTED' });
+  await open({ ...everywhere, keys: [new Uint8Array(32)] });
+  expect((await open({ ...everywhere, insecure: true })).address).toMatch(/^127\.0\.0\.2:/);
   await expect(open({ signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
 });
 

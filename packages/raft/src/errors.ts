@@ -157,7 +157,7 @@ export const raftError = defineErrors({
   RAFT_KEYS_UNSUPPORTED: {
     kind: 'usage',
     message: '$runtime cannot encrypt the streams of raft, because they use TLS with a pre-shared key.',
-    hint: 'Run the program with Node.js.',
+    hint: 'Run the program with Node.js. On a network that you trust, you can pass insecure: true instead of keys.',
   },
   RAFT_CLIENTS_REFUSED: {
     kind: 'denied',

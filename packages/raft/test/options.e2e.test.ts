@@ -153,3 +153,13 @@ test('a Map survives a snapshot of a follower, even if a founder has never run',
   expect(await again.read('state', { isStale: true })).toEqual(new Map([['ann', 0n]]));
   expect(await again.propose('bob')).toBe(2);
 });
+
+test('a server beyond loopback needs keys or insecure, and otherwise leaves its directory alone', async () => {
+  const { folder, open } = await group('a');
+  const refusal = { code: 'PORT_UNPROTECTED', kind: 'usage' };
+  await expect(open('a', { bind: '0.0.0.0:0' })).rejects.toMatchObject(refusal);
+  await expect(open('a', { servers: { a: '0.0.0.0:0' } })).rejects.toMatchObject(refusal);
+  expect(existsSync(join(folder, 'a'))).toBe(false);
+  await (await open('a', { bind: '0.0.0.0:0', insecure: true })).close();
+  await open('a', { bind: '0.0.0.0:0', keys: [new Uint8Array(32)] });
+});

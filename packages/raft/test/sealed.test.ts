@@ -1,10 +1,15 @@
 // Streams between servers of a cluster with a key.
+import { Keyring } from '@grp/core';
 import { frameOf } from '@grp/core/internal';
+import { nodeAead, sealStreams } from '@grp/transport-udp';
 import { expect, test } from 'vitest';
+import { RaftClient, RaftNetwork } from '../src/index.ts';
 import { encodeHello } from '../src/network/frames.ts';
+import { PayloadCodec } from '../src/protocol/payload.ts';
 import { group, hosts, message, port, server } from './support/servers.ts';
 
-const keys = [new Uint8Array(32).fill(1)];
+const [oldKey, newKey] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
+const keys = [oldKey];
 
 test('a server without the key gets nothing, also when it is in the configuration', async () => {
   const world = hosts('a', 'b', 'c');
@@ -54,4 +59,88 @@ test('on a slow line, a long message shows progress before its first record can 
   a.peers.send('b', { type: 'snapshot-response', term: 1, id: 'x'.repeat(20_000), nextOffset: 0, round: 0 });
   await world.run(500);
   expect(senders).toEqual(['a', 'a', 'a']);
+});
+
+/** Two connected servers with the old key. `sendFor` sends a message from a to b in each millisecond. */
+async function connectedPair() {
+  const world = hosts('a', 'b');
+  const peers = Object.fromEntries(['a', 'b'].map((name) => [name, world.address(name, port)]));
+  const a = server(world.host('a'), { peers, keys });
+  const b = server(world.host('b'), { peers, keys });
+  await world.run(1_000);
+  const sendFor = async (ms: number): Promise<void> => {
+    for (let count = 0; count < ms; count++) {
+      a.peers.send('b', message);
+      await world.run(1);
+    }
+    await world.run(10);
+  };
+  return { world, a, b, sendFor };
+}
+
+test('a rotation of the key loses no message', async () => {
+  const { a, b, sendFor } = await connectedPair();
+  for (const [step, key] of [
+    ['install', newKey],
+    ['use', newKey],
+    ['remove', oldKey],
+  ] as const) {
+    for (const { keyring } of [a, b]) keyring?.[step](key);
+    await sendFor(100);
+  }
+  expect([b.received.length, a.links, b.links]).toEqual([300, ['+b', '-b', '+b'], ['+a', '-a', '+a']]);
+});
+
+test('a link keeps its old stream until the peer has the new key', async () => {
+  const { world, a, b, sendFor } = await connectedPair();
+  a.keyring?.install(newKey);
+  a.keyring?.use(newKey);
+  await sendFor(100);
+  expect([b.received.length, a.links]).toEqual([100, ['+b']]);
+  b.keyring?.install(newKey);
+  await world.run(1_000);
+  expect(a.links).toEqual(['+b', '-b', '+b']);
+});
+
+test('a link connects again if its key is removed before it has moved', async () => {
+  const { world, a, b, sendFor } = await connectedPair();
+  for (const { keyring } of [a, b]) {
+    keyring?.install(newKey);
+    keyring?.use(newKey);
+    keyring?.remove(oldKey);
+  }
+  await world.run(100);
+  await sendFor(1);
+  expect([b.received, a.links]).toEqual([['a'], ['+b', '-b', '+b']]);
+});
+
+test('a rotation of the key fails no command of a client, even without a session', async () => {
+  const world = hosts('a', 'client');
+  const keyring = new Keyring({ aead: nodeAead(), random: world.host('a').random, keys: [oldKey, newKey] });
+  const portsOf = (name: string) => {
+    const { streams, clock } = world.host(name);
+    return { streams: sealStreams({ streams: streams(port), keyring, clock }), clock };
+  };
+  const { clock, logger } = world.host('a');
+  new RaftNetwork({ ...portsOf('a'), logger }).join({
+    group: 'raft',
+    self: 'a',
+    payloads: new PayloadCodec(),
+    receive() {},
+    connected() {},
+    disconnected() {},
+    serveClient: (_, respond) =>
+      void clock.wakeAt(clock.now() + 50, () => respond({ type: 'done', index: 0, answer: Uint8Array.of(1) })),
+  });
+  const { random } = world.host('client');
+  const client = new RaftClient({ ...portsOf('client'), random }, { servers: [world.address('a', port)] });
+  const outcomes: Promise<string>[] = [];
+  for (let count = 0; count < 60; count++) {
+    if (count === 20) keyring.use(newKey);
+    if (count === 40) keyring.remove(oldKey);
+    outcomes.push(client.propose(Uint8Array.of(1), { session: 'none' }).then(() => 'done', String));
+    await world.run(10);
+  }
+  await world.run(1_000);
+  expect(new Set(await Promise.all(outcomes))).toEqual(new Set(['done']));
 });

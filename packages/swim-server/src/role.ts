@@ -22,6 +22,7 @@ import {
   type InternalRoleContext,
 } from '@grp/host/internal';
 import { createSwim, type Swim, type SwimEvent, Joiner } from '@grp/swim/internal';
+import { requireUnlisted } from './key-file.ts';
 import type { SwimRoleOptions } from './options.ts';
 import { portsTag } from './ports-tag.ts';
 import { noteMemberEvent, tapDatagrams } from './record.ts';
@@ -120,7 +121,7 @@ function createMember(
   const { name, options, ports, parts, clock, random, logger, recorder } = context;
   // `given` holds the options as the user passed them.
   const { given, keyring } = options;
-  const { label, preset } = given;
+  const { label, preset, keyFile } = given;
   const { transport, streams, meter } = context.network();
   const advertised = Object.entries(ports).map(([role, port]) => [role, advertisedPort(options, role, port)] as const);
   const tags = { ...ownTags, ...defined({ ports: portsTag(Object.fromEntries(advertised)) }) };
@@ -135,6 +136,7 @@ function createMember(
         random: random.fork('swim'),
         logger,
         keyring,
+        ...(keyFile !== undefined && { beforeKeyRemoval: (key: Uint8Array) => requireUnlisted(keyFile, key) }),
         resolve: (seeds) => parts.resolveSeeds(seeds, { defaultPort }),
       },
       { name, tags, label, preset, config, onError: given.onError },

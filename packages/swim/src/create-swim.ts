@@ -71,14 +71,21 @@ import {
   textCheck,
 } from './driver/checks.ts';
 import { swimConfig, type SwimConfig, type SwimOptions, type SwimPorts, swimPresets } from './config.ts';
-import type { Effect, Input } from './protocol/effects.ts';
+import type { Effect, Input, Removal } from './protocol/effects.ts';
 import { swimError } from './errors.ts';
 import { isBackgroundJoin, joinStall, LastingJoins } from './driver/joiner.ts';
 import { SwimMachine } from './protocol/machine.ts';
 import { checkJoined, Requests, resolveLiteral } from './driver/requests.ts';
 import { userEventBytes } from './serf/events.ts';
 import { filterProblem } from './serf/filters.ts';
-import { eventBytesMax, passOnBytesMax, queryBytesMax, responseBytes, responseBytesMax } from './serf/limits.ts';
+import {
+  eventBytesMax,
+  passOnBytesMax,
+  objectionLengthMax,
+  queryBytesMax,
+  responseBytes,
+  responseBytesMax,
+} from './serf/limits.ts';
 import { StreamEdge } from './driver/streams.ts';
 import { isLive, metaBytesMax, startTag, writeMeta } from './membership/members.ts';
 
@@ -162,6 +169,7 @@ export class SwimNode implements OpenedSwim {
       // This jumps if the host was suspended while its monotonic clock stood still, which the machine must notice.
       wallLeadMs: () => clock.wallMs() - clock.now() - wallOrigin,
       keyring,
+      checksRemovals: ports.beforeKeyRemoval !== undefined,
     });
     this.#driver = drive<Input, Effect>({
       machine: this.#machine,
@@ -353,10 +361,30 @@ export class SwimNode implements OpenedSwim {
       if (this.#ports.keyring === undefined) throw swimError('SWIM_NO_KEYRING');
       if (action !== 'list') checkValue(call, 'the key', key, keyCheck);
       const timedOut = (timeoutMs: number): Error => swimError('SWIM_TIMEOUT', { context: { timeoutMs } });
-      return within(checkOptions(call, options, waitChecks), { clock: this.#ports.clock, timedOut }, () =>
-        this.#requests.manageKeys(action, key === undefined ? undefined : keyBytes(key)),
-      );
+      return within(checkOptions(call, options, waitChecks), { clock: this.#ports.clock, timedOut }, (signal) => {
+        const bytes = key === undefined ? undefined : keyBytes(key);
+        return action === 'remove' ? this.#removeKey(bytes, signal) : this.#requests.manageKeys(action, bytes);
+      });
     });
+  }
+
+  /** Removes a key from all members, unless one of them objects in the trial (see serf/keys.ts). */
+  async #removeKey(key: Uint8Array | undefined, signal: AbortSignal | undefined): Promise<KeyReport> {
+    const trial = await this.#requests.manageKeys('list', key);
+    if (Object.keys(trial.errors).length > 0) return { ...trial, keys: {} };
+    signal?.throwIfAborted();
+    return this.#requests.manageKeys('remove', key);
+  }
+
+  /** Asks the port `beforeKeyRemoval` whether a key may be removed, and passes the outcome to the machine. */
+  async #checkRemoval(queryKey: string, removal: Removal): Promise<void> {
+    let objection: string | undefined;
+    try {
+      await this.#ports.beforeKeyRemoval?.(new Uint8Array(removal.key));
+    } catch (cause) {
+      objection = causeText(cause).slice(0, objectionLengthMax);
+    }
+    this.#push({ type: 'removal-checked', queryKey, removal, objection });
   }
 
   /**
@@ -516,6 +544,7 @@ export class SwimNode implements OpenedSwim {
       };
       return this.#events.emit({ type: 'query', name, payload, from, respond });
     }
+    if (output.type === 'check-removal') return void this.#checkRemoval(output.queryKey, output.removal);
     if (output.type === 'query-result') return this.#requests.settle(output.ticket, output.result);
     if (output.type === 'key-report') return this.#requests.settle(output.ticket, output.report);
     if (output.type === 'refused') {

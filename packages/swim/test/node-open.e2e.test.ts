@@ -81,3 +81,15 @@ test('each option of openSwim takes effect', async () => {
   await (await openSwim({ ...common, config: { probeIntervalMs: 401 } })).close(); // too short for the preset lan
   await expect(openSwim({ ...common, signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
 });
+
+test('a member beyond loopback needs keys or insecure', async () => {
+  const everywhere = { bind: '0.0.0.0:0', advertise: '127.0.0.1' };
+  await expect(openSwim(everywhere)).rejects.toMatchObject({ code: 'PORT_UNPROTECTED', kind: 'usage' });
+  for (const options of [
+    { ...everywhere, keys: [new Uint8Array(32)] },
+    { ...everywhere, insecure: true },
+    { bind: 'localhost:0' },
+  ]) {
+    await (await openSwim(options)).close();
+  }
+});

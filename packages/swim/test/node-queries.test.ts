@@ -1,3 +1,4 @@
+import { decodeSerf, encodeSerf } from '@grp/memberlist-wire';
 import { describe, expect, test } from 'vitest';
 import type { QueryResult } from '../src/index.ts';
 import { Cluster, type ClusterOptions } from './support/cluster.ts';
@@ -157,5 +158,60 @@ describe('keys', () => {
     expect(all.isWhole()).toBe(true);
     expect(all.eventsOf('suspect', 'down')).toEqual([]);
     expect((await report(keys.install(new Uint8Array(5)))).errors['n2']).toContain('5');
+  });
+
+  /** Three members that have the keys 7 and 8, and encrypt with 8. `holders` counts those that have the key 7. */
+  async function rotating(ports: ClusterOptions['ports'] = () => ({})) {
+    const all = cluster({ key: key(7), ports });
+    const { keys } = all.node('n1');
+    const report = async <Value>(request: Promise<Value>): Promise<Value> => {
+      await all.world.run(10_000);
+      return request;
+    };
+    await report(keys.install(key(8)));
+    await report(keys.use(key(8)));
+    const holders = async () => (await report(keys.list())).keys[Buffer.from(key(7)).toString('base64')] ?? 0;
+    return { all, keys, report, holders };
+  }
+
+  test('are removed from no member while one objects', async () => {
+    const stored = new Set(['n3']);
+    const { keys, report, holders } = await rotating(({ name }) => ({
+      async beforeKeyRemoval([first]) {
+        if (first === 7 && stored.has(name)) throw new Error('It is stored.');
+      },
+    }));
+    const done = { answered: 3, members: 3, keys: {}, errors: {} };
+    expect(await report(keys.remove(key(7)))).toEqual({ ...done, errors: { n3: 'It is stored.' } });
+    expect(await holders()).toBe(3);
+    expect(await report(keys.remove(key(9)))).toEqual(done);
+    stored.clear();
+    expect(await report(keys.remove(key(7)))).toEqual(done);
+    expect(await holders()).toBe(0);
+  });
+
+  test('are removed from no member while one encrypts with them', async () => {
+    const { all, keys, report, holders } = await rotating();
+    const payload = encodeSerf({ type: 'key-request', key: key(7) });
+    await report(all.node('n1').query('_serf_use-key', { payload, names: ['n2'] }));
+    expect((await report(keys.remove(key(7)))).errors).toEqual({ n2: 'The primary key cannot be removed.' });
+    expect(await holders()).toBe(3);
+  });
+
+  test('stay on a member that objects, if a Serf agent removes them without a trial', async () => {
+    const { all, report, holders } = await rotating(({ name }) =>
+      name === 'n3' ? { beforeKeyRemoval: () => Promise.reject(new Error('It is stored.')) } : {},
+    );
+    const payload = encodeSerf({ type: 'key-request', key: key(7) });
+    const { responses } = await report(all.node('n1').query('_serf_remove-key', { payload }));
+    const refusal = decodeSerf(responses.find(({ from }) => from === 'n3')!.payload);
+    expect([refusal, await holders()]).toMatchObject([{ result: false, message: 'It is stored.' }, 1]);
+  });
+
+  test('are removed although a member is silent', async () => {
+    const { all, keys, report } = await rotating();
+    all.world.pause('n3');
+    expect((await report(keys.remove(key(7)))).errors).toEqual({});
+    expect(Object.keys((await report(keys.list())).keys)).toHaveLength(1);
   });
 });

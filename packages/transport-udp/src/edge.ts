@@ -18,6 +18,7 @@ import {
   keyCheck,
   openChecks,
   required,
+  requireProtection,
   secret,
   type OptionChecks,
 } from '@grp/core/internal';
@@ -64,6 +65,20 @@ export function keyringOf(keys: readonly (Uint8Array | string)[] | undefined): K
 }
 
 /**
+ * Returns the check with which an opener refuses to listen beyond loopback without the option `keys`. The check takes
+ * the resolved address, and throws PORT_UNPROTECTED.
+ */
+export function keyRequirement(options: {
+  readonly keys?: unknown;
+  readonly insecure?: boolean | undefined;
+}): (address: string) => void {
+  const { keys, insecure } = options;
+  const hint =
+    'Create a key with "grp keygen cluster.key", and give it to every member in the option keys. On a network that you trust, pass insecure: true.';
+  return (address) => requireProtection({ address, isProtected: keys !== undefined, insecure, hint });
+}
+
+/**
  * Wraps a listener so that its errors go to `report`, as `guarded` does, but rethrows an `InvariantError`. grp's own
  * protocols also run in a network's listeners, and a broken invariant in one of them must still end the process.
  */
@@ -83,7 +98,7 @@ const handlersCheck: Check = is.such(
   'an object with handlers such as onData',
   (value) =>
     is.objectWith().holds(value) &&
-    ['onOpen', 'onData', 'onPartialRecord', 'onEnd', 'onDrain', 'onClose', 'readInto'].every((name) =>
+    ['onOpen', 'onData', 'onPartialRecord', 'onOldKey', 'onEnd', 'onDrain', 'onClose', 'readInto'].every((name) =>
       ['undefined', 'function'].includes(typeof (value as Record<string, unknown>)[name]),
     ),
 );
@@ -141,6 +156,7 @@ export function guardedHandlers(report: Report, handlers: StreamHandlers, stream
     onOpen: guard(() => handlers.onOpen?.()),
     onData: guard((bytes: Uint8Array) => handlers.onData?.(bytes)),
     onPartialRecord: guard((byteCount: number) => handlers.onPartialRecord?.(byteCount)),
+    onOldKey: guard(() => handlers.onOldKey?.()),
     onEnd: guard(() => handlers.onEnd?.()),
     onDrain: guard(() => handlers.onDrain?.()),
     onClose: guardedListener(report, 'A handler of a stream', (reason) => handlers.onClose?.(reason)),

@@ -10,9 +10,17 @@ export {
   systemInterfaces,
 } from './host-address.ts';
 export { lookUp } from './lookup.ts';
-export { openDatagrams } from './network.ts';
+export { openChecked, openDatagrams } from './network.ts';
 export { pathBytes } from './options.ts';
-export { acceptedBy, checkDial, checkOpenOptions, guardedHandlers, keyringOf, keysCheck } from './edge.ts';
+export {
+  acceptedBy,
+  checkDial,
+  checkOpenOptions,
+  guardedHandlers,
+  keyRequirement,
+  keyringOf,
+  keysCheck,
+} from './edge.ts';
 export { networkError } from './errors.ts';
 export type { SessionEvents } from './sealed/session.ts';
 export { SealedStream, type SealingPort } from './sealed/stream.ts';

@@ -62,14 +62,23 @@ export async function openNetwork(options: NetworkOptions): Promise<OpenedNetwor
   return opening(signal, () => bindNetwork(checked, bindPair));
 }
 
-/** Like `openNetwork`, but does not bind the TCP port. The caller must have checked the options. */
-export function openDatagrams({ signal, ...checked }: NetworkOptions): Promise<OpenedNetwork> {
-  return opening(signal, () => bindNetwork(checked, bindDatagrams));
+/** Receives the resolved `host:port` before it is bound, and throws to refuse it. */
+export type BindCheck = (address: Address) => void;
+
+/** Like `openNetwork`, but first calls `check`. The caller must have checked the options. */
+export function openChecked({ signal, ...checked }: NetworkOptions, check: BindCheck): Promise<OpenedNetwork> {
+  return opening(signal, () => bindNetwork(checked, bindPair, check));
+}
+
+/** Like `openChecked`, but does not bind the TCP port. */
+export function openDatagrams({ signal, ...checked }: NetworkOptions, check?: BindCheck): Promise<OpenedNetwork> {
+  return opening(signal, () => bindNetwork(checked, bindDatagrams, check));
 }
 
 async function bindNetwork(
   options: Omit<NetworkOptions, 'signal'>,
   bindPort: typeof bindDatagrams,
+  check?: BindCheck,
 ): Promise<OpenedNetwork> {
   const { bind, advertise, allow, clock = systemClock(), logger: anyLogger, onError, ...given } = options;
   const logger = guardedLogger(anyLogger);
@@ -78,6 +87,7 @@ async function bindNetwork(
   const settings: NetworkSettings = networkConfig.resolve(numbers);
   const origins = new Origins(allowList(allow));
   const wanted = await resolveBind(bind);
+  check?.(formatAddress(wanted.host, wanted.port));
   const advertised = await resolveAdvertised(advertise, wanted);
   // Connected sockets need Linux. When several sockets share a port, other systems do not deliver each datagram to the
   // socket that is connected to its sender.

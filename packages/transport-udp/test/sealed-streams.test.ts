@@ -42,17 +42,54 @@ describe('sealed streams', () => {
     expect([await strange.client.closed, strange.server.bytes, strange.refused]).toEqual(['reset', 0, ['no-key']]);
   });
 
-  test('do not open with a key that the acceptor has removed, but stay open', async () => {
+  test('are reset when the acceptor removes their key, and do not open with it again', async () => {
     const acceptor = ring(keyB, keyA);
-    const { pair, server, stream } = open(ring(keyA), acceptor);
+    const { pair, server, client, stream } = open(ring(keyA), acceptor);
     stream.write(Buffer.from('x'));
     await server.until(1);
     acceptor.remove(keyA);
+    stream.write(Buffer.from('y'));
+    expect([await server.closed, await client.closed, server.bytes]).toEqual(['reset', 'reset', 1]);
     const late = new Heard();
     sealStreams({ streams: pair, keyring: ring(keyA) }).dial(far, late.handlers);
     expect(await late.closed).toBe('reset');
+  });
+
+  test.each(['open', 'in their handshake'])('are reset when the dialer removes their key while %s', async (when) => {
+    const dialer = ring(keyA, keyB);
+    const { server, client, stream } = open(dialer, ring(keyA));
+    stream.write(Buffer.from('x'));
+    if (when === 'open') await server.until(1);
+    dialer.use(keyB);
+    dialer.remove(keyA);
+    expect(await client.closed).toBe('reset');
+  });
+
+  test('stay open when another key is removed', async () => {
+    const [dialer, acceptor] = [ring(keyA, keyB), ring(keyB, keyA)];
+    const { server, stream } = open(dialer, acceptor);
+    stream.write(Buffer.from('x'));
+    await server.until(1);
+    acceptor.use(keyA);
+    for (const keyring of [dialer, acceptor]) keyring.remove(keyB);
     stream.write(Buffer.from('y'));
     expect((await server.until(2)).toString()).toBe('xy');
+  });
+
+  test('tell the dialer once that another key is primary, and stay open', async () => {
+    const keyring = ring(keyA);
+    const { server, client, stream } = open(keyring, keyring);
+    const told: string[] = [];
+    client.handlers.onOldKey = () => void told.push('dialer');
+    server.handlers.onOldKey = () => void told.push('acceptor');
+    stream.write(Buffer.from('x'));
+    await server.until(1);
+    keyring.install(keyB);
+    expect(told).toEqual([]);
+    keyring.use(keyB);
+    keyring.install(new Uint8Array(16));
+    stream.write(Buffer.from('y'));
+    expect([(await server.until(2)).toString(), told]).toEqual(['xy', ['dialer']]);
   });
 
   test.each([16, 24])('open with a key of %i bytes', async (size) => {

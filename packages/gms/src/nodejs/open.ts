@@ -12,7 +12,7 @@ import type { GroupOptions, LocalGroup, TypedGroupOptions } from '../api.ts';
 /** The port for seeds that do not name one. It is the default port of a node with the role `gms`. */
 const defaultPort = 7_947;
 
-/** Options of `openGroup`. All except `bind` have a default. */
+/** Options of `openGroup`. `bind` is required, and so is `keys` if other hosts can reach that address. */
 export interface OpenGroupOptions extends Omit<OpenLinksOptions, 'config' | 'streams'>, GroupOptions {
   /** Settings of the failure detector (`heartbeatConfig`), such as `suspectMs`. Use the same values on all members. */
   readonly heartbeat?: Partial<HeartbeatConfig> | undefined;
@@ -40,6 +40,7 @@ export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGro
     ...memberChecks,
     heartbeat: is.recordOf(is.anything),
     keys: keysCheck,
+    insecure: is.boolean,
     oldHandshake: is.oneOf('refuse'),
   };
   const { heartbeat, ...checked } = checkOpenOptions('openGroup', options, checks);

@@ -1,12 +1,14 @@
 import type { Address, Report } from '@grp/core';
 import { guardedLogger, is, nextTurn, reporterOf } from '@grp/core/internal';
-import { openNetwork, sealStreams, type NetworkOptions } from '@grp/transport-udp';
+import { sealStreams, type NetworkOptions } from '@grp/transport-udp';
 import {
   checkOpenOptions,
   Endpoints,
+  keyRequirement,
   keyringOf,
   keysCheck,
   networkError,
+  openChecked,
   openDatagrams,
   runtimeWithoutTls,
 } from '@grp/transport-udp/internal';
@@ -14,13 +16,18 @@ import type { LinkSettings } from '../config.ts';
 import { LinkDriver, type OpenedLinks } from '../links.ts';
 import { sealTransport } from '../sealed.ts';
 
-/** Where the links listen, and how their traffic is protected. Only `bind` is required. */
+/** Where the links listen, and how their traffic is protected. A `bind` that other hosts can reach needs `keys`. */
 export interface OpenLinksOptions extends NetworkOptions {
   /**
    * Keys that encrypt all messages. Each has 16, 24 or 32 bytes, and may be given as base64. All peers need the same
    * keys. The first key encrypts, and any of them can decrypt.
    */
   readonly keys?: readonly (Uint8Array | string)[] | undefined;
+  /**
+   * Allows a `bind` beyond loopback without `keys`, which lets anybody who can reach the port read and send messages.
+   * The default is false, unless the environment variable `GRP_INSECURE` is 1. It has no effect if there are keys.
+   */
+  readonly insecure?: boolean | undefined;
   readonly config?: Partial<LinkSettings> | undefined;
   /** Whether to use TCP, on the same port number, for peers that get many messages. Default: false. */
   readonly streams?: boolean | undefined;
@@ -31,7 +38,7 @@ export interface OpenLinksOptions extends NetworkOptions {
 /**
  * Opens a UDP socket and returns reliable links that run on it. Call `close()` to release the socket, so that the
  * process can exit.
- * @throws GrpError with the codes of `openNetwork` and `createLinks`, or KEY_SIZE if a key has the wrong length
+ * @throws GrpError PORT_UNPROTECTED, KEY_SIZE, and the errors of `openNetwork` and `createLinks`
  * @example
  * const links = await openLinks({ bind: '127.0.0.1:0' });
  * links.on('message', ({ from, message }) => links.send(from, message));
@@ -40,16 +47,18 @@ export interface OpenLinksOptions extends NetworkOptions {
 export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks> {
   const checked = checkOpenOptions('openLinks', options, {
     keys: keysCheck,
+    insecure: is.boolean,
     config: is.recordOf(is.anything),
     streams: is.boolean,
     oldHandshake: is.oneOf('refuse'),
   });
-  const { keys, config, oldHandshake: _, streams: wantsStreams = false, ...given } = checked;
+  const { keys, insecure, config, oldHandshake: _, streams: wantsStreams = false, ...given } = checked;
   const { onError } = given;
   const keyring = keyringOf(keys);
   // Streams are only an optimization, so a runtime that cannot encrypt them (Bun, Deno) falls back to datagrams.
   const usesStreams = wantsStreams && (keyring === undefined || runtimeWithoutTls() === undefined);
-  const { transport, streams } = await (usesStreams ? openNetwork : openDatagrams)({ connect: true, ...given });
+  const open = usesStreams ? openChecked : openDatagrams;
+  const { transport, streams } = await open({ connect: true, ...given }, keyRequirement({ keys, insecure }));
   try {
     return new LinkDriver({
       transport: keyring === undefined ? transport : sealTransport({ transport, keyring }),

@@ -62,7 +62,7 @@ import { commonEvents, Listeners } from '../listeners.ts';
 /** A member of a view: its `host:port`, or an object with that address and the `id` that the member was opened with. */
 export type OpenedOrderingMember = string | OrderingMemberInput;
 
-/** The options of `openOrdering`. Only `bind` is required. */
+/** The options of `openOrdering`. `bind` is required, and so is `keys` if other hosts can reach that address. */
 export interface OpenOrderingOptions
   extends Omit<OpenLinksOptions, 'config' | 'streams'>, Pick<OrderingOptions, 'sequencer' | 'config'> {
   /** The order of delivery (default `total`). All members must use the same order. */
@@ -124,6 +124,7 @@ const membersCheck = is.listOf(
 
 const checks = {
   keys: keysCheck,
+  insecure: is.boolean,
   oldHandshake: is.oneOf('refuse'),
   streams: is.boolean,
   order: { ...orderingChecks.order, isRequired: false },
@@ -138,7 +139,8 @@ const checks = {
  * Opens a UDP socket and creates a member of an ordered group on it.
  * @throws GrpError with the same codes as `openLinks`, `createOrdering` and `setView`
  * @example
- * const group = await openOrdering<string>({ bind: '10.0.0.1:7100', members: ['10.0.0.1:7100', '10.0.0.2:7100'] });
+ * const members = ['127.0.0.1:7100', '127.0.0.1:7101'];
+ * const group = await openOrdering<string>({ bind: '127.0.0.1:7100', members });
  * group.on('message', ({ sender, payload }) => console.log(sender, payload));
  * group.send('hello');
  * await group.settled();

@@ -493,6 +493,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
         },
         named: (connection) => this.#checkStore(connection),
         opened: () => this.#emit('connected', address),
+        oldKey: (connection) => connection === this.#current && this.#retireCurrent(),
         gone: (connection, wasOpen) => {
           this.#old.delete(connection);
           this.#servers.failed(address);

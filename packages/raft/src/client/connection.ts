@@ -80,6 +80,8 @@ interface ConnectionListener {
    */
   readonly named: (connection: ClientConnection) => void;
   readonly opened: () => void;
+  /** Called when the connection's key is no longer the primary one. Removing that key will break the connection. */
+  readonly oldKey: (connection: ClientConnection) => void;
   /** Called when the connection has broken or could not be opened, but not after `close`. */
   readonly gone: (connection: ClientConnection, wasOpen: boolean) => void;
 }
@@ -171,6 +173,7 @@ export class ClientConnection {
         // On an encrypted stream, this reports bytes that have arrived but cannot be decrypted yet.
         onPartialRecord: (byteCount) => this.#notePartialFrame(byteCount),
         onDrain: () => this.#requests.drained(),
+        onOldKey: () => listener.oldKey(this),
         // A server that has closed its side sends no more responses. The operating system also does this for a process
         // that is killed.
         onEnd: () => {
@@ -420,7 +423,7 @@ export function storeNameAt(
 ): Promise<string | undefined> {
   return new Promise((resolve) => {
     const end = (): void => resolve(connection.storeName);
-    const listener = { named: end, learn: end, gone: end, settle() {}, opened() {} };
+    const listener = { named: end, learn: end, gone: end, settle() {}, opened() {}, oldKey() {} };
     const connection = new ClientConnection(dial, address, { ...hello, checksStore: true }, listener);
     signal.addEventListener('abort', () => connection.close());
   });

@@ -13,6 +13,10 @@
 // In a large group, a link that has had no message for 5 s can become "dormant": it sends no keep-alives and expects
 // none. If it has already sent keep-alives on the current stream, the peer closes that stream as silent, but the
 // replacement stays open. The next message wakes the link, so a stream that has since died is replaced within 1.5 s.
+//
+// When the cluster's key is rotated, all streams with the old key are reset at about the same moment. A follower that
+// heard nothing while its leader dialed again might start an election. So as soon as a new key is in use, the link
+// opens a "successor" stream, and keeps sending on the old stream until the successor is open.
 import type { ByteStream, Cancel, Clock, Logger } from '@grp/core';
 import { frameOf } from '@grp/core/internal';
 import type { ByteWriter } from '@grp/core/wire';
@@ -60,11 +64,15 @@ interface Connection {
   /** The peer has sent something since the last tick. */
   isHeard: boolean;
   silentTicks: number;
+  /** The stream was opened with a key that is no longer the primary one. */
+  hasOldKey: boolean;
 }
 
 export class Link {
   readonly #options: LinkOptions;
   #connection: Connection | undefined;
+  /** The stream that is being dialed to replace `#connection`, which is open but has an old key. */
+  #successor: Connection | undefined;
   #address = '';
   isOpen = false;
   #isClosed = false;
@@ -129,6 +137,7 @@ export class Link {
     // keep-alive is never skipped, because it makes the peer watch this stream for silence.
     if (connection.hasResponded && !(connection.hasSent && connection.isWatched)) this.#keepAlive(connection);
     connection.hasSent = false;
+    this.#replaceOldKey();
   }
 
   /** Discards all unsent messages, including those in the kernel's buffer, by aborting the stream and reconnecting. */
@@ -140,6 +149,7 @@ export class Link {
     this.#isClosed = true;
     this.isOpen = false;
     this.#cancelRedial();
+    this.#dropSuccessor();
     this.#connection?.frames.flush();
     this.#connection?.stream.end();
   }
@@ -168,21 +178,41 @@ export class Link {
   }
 
   #dial(): void {
-    const { hello, dial, onOpen } = this.#options;
     this.#cancelRedial();
     this.#address = this.#nextAddress();
+    this.#connection = this.#connect();
+  }
+
+  /** Dials a successor if the open stream has an old key. If that attempt fails, the next tick repeats it. */
+  #replaceOldKey(): void {
+    if (this.isOpen && this.#connection?.hasOldKey === true) this.#successor ??= this.#connect();
+  }
+
+  #dropSuccessor(): void {
+    const successor = this.#successor;
+    this.#successor = undefined;
+    successor?.stream.abort();
+  }
+
+  /** Opens a stream to `#address`. Its events are ignored once it is neither the link's stream nor the successor. */
+  #connect(): Connection {
+    const { hello, dial } = this.#options;
     const stream = dial(
       this.#address,
       {
-        onOpen: () => {
-          this.isOpen = !this.#isClosed;
-          if (this.isOpen) onOpen();
-        },
-        onData: () => this.#onData(connection),
+        onOpen: () => this.#onOpen(connection),
+        onData: () => connection === this.#connection && this.#onData(connection),
         onDrain: () => connection.frames.drained(),
+        onOldKey: () => {
+          connection.hasOldKey = true;
+          this.#replaceOldKey();
+        },
         // The kernel ends the stream when the peer's process exits. Abort it, so that the link dials again.
         onEnd: () => stream.abort(),
-        onClose: () => this.#onClose(connection),
+        onClose: () => {
+          if (connection === this.#connection) this.#onClose(connection);
+          else if (connection === this.#successor) this.#successor = undefined;
+        },
       },
       { timeoutMs: dialTimeoutMs },
     );
@@ -198,9 +228,26 @@ export class Link {
       hasSent: false,
       isHeard: false,
       silentTicks: 0,
+      hasOldKey: false,
     };
-    this.#connection = connection;
     stream.write(frameOf(hello()));
+    return connection;
+  }
+
+  #onOpen(connection: Connection): void {
+    const { onOpen, onBroken } = this.#options;
+    if (connection === this.#successor) {
+      this.#connection?.frames.flush();
+      this.#connection?.stream.end();
+      this.#connection = connection;
+      this.#successor = undefined;
+      // Report this like any other reconnection. The old stream may not deliver its last messages, and the new stream
+      // may lead to a process that has restarted.
+      onBroken();
+    }
+    if (connection !== this.#connection) return;
+    this.isOpen = !this.#isClosed;
+    if (this.isOpen) onOpen();
   }
 
   /** The peer sends only keep-alives, so the bytes need no parsing. Any byte shows that it is reading the stream. */
@@ -220,6 +267,7 @@ export class Link {
     const wasOpen = this.isOpen;
     this.#connection = undefined;
     this.isOpen = false;
+    this.#dropSuccessor();
     if (this.#isClosed) return;
 
     // Move on to the next address if this stream never worked.

@@ -8,7 +8,7 @@ import { raftError } from '../errors.ts';
 export interface KeyOptions {
   /**
    * Keys of 16, 24 or 32 bytes, each given as base64 or as bytes. The first key is used to encrypt, and all of them are
-   * accepted for decryption. Without a key, anyone who can connect to the port can read and write.
+   * accepted for decryption. A server that other hosts can reach needs a key.
    */
   readonly keys?: readonly (string | Uint8Array)[];
   /** Has no effect, because encrypted streams always use TLS. */

@@ -50,7 +50,8 @@ import {
   Registry,
 } from '@grp/core/internal';
 import { raftBackup, replaceFile, memoryLimits } from '@grp/storage/internal/node';
-import { openNetwork } from '@grp/transport-udp';
+import { openNetwork, resolveAddress } from '@grp/transport-udp';
+import { keyRequirement } from '@grp/transport-udp/internal';
 import { responseTimeoutMs, stepsCheck, type WaitOptions } from '../checks.ts';
 import type { ClientReadOptions, RaftClient } from '../client/client.ts';
 import { needsOtherCode, raftError, stopped } from '../errors.ts';
@@ -146,7 +147,7 @@ export interface RaftServer<Command, Answer, Query, Result = Answer> extends Lis
  * Starts one server of a group. If its directory is empty, it first spends up to 3 seconds asking the other servers
  * whether the group already exists. It does not wait for a majority, but `propose` and `read` do.
  * @throws GrpError RAFT_SERVER_UNNAMED, RAFT_FOLDER_TAKEN, RAFT_FOLDER_INCOMPLETE, RAFT_DATA_LOST, DISK_LOCKED,
- * NETWORK_PORT_IN_USE, ADDRESS_INVALID, CONFIG_INVALID, ARGUMENT_INVALID
+ * PORT_UNPROTECTED, NETWORK_PORT_IN_USE, ADDRESS_INVALID, CONFIG_INVALID, ARGUMENT_INVALID
  * @example
  * let total = 0;
  * const server = await openRaft({
@@ -323,6 +324,8 @@ async function openParts<Command, Answer, Query, Result>(
   const { clock, logger, report, ends } = opening;
   const { id, group, servers, autopilot = false } = options;
   const encrypt = protection('openRaft', options); // leaves the streams unchanged if there is no key
+  const bind = await resolveAddress(options.bind ?? (servers[id] as string));
+  keyRequirement(options)(bind);
 
   // Lock the directory, and check that it belongs to this server. Without autopilot, a log whose identity files were
   // lost keeps the option `id` as its server id.
@@ -331,7 +334,7 @@ async function openParts<Command, Answer, Query, Result>(
   await claimFolder(folder, options, !autopilot);
 
   // Open the port.
-  const port = await openNetwork({ bind: options.bind ?? (servers[id] as string), logger });
+  const port = await openNetwork({ bind, logger });
   ends.push(() => port.close());
   const streams = encrypt(port.streams);
   const network = new RaftNetwork({ streams, clock, logger, resolve });

@@ -41,8 +41,13 @@ export interface OpenRaftOptions<Command, Answer, Query, Result = Answer> extend
   readonly memory?: StateMemory<Command> | undefined;
   /** Encodes commands, responses, queries and snapshots (default JSON). */
   readonly codec?: Codec;
-  /** `host:port` to listen on (default: this server's address in `servers`). */
+  /** `host:port` to listen on (default: this server's address in `servers`). Beyond loopback, it needs `keys`. */
   readonly bind?: string;
+  /**
+   * Allows a `bind` beyond loopback without `keys`, which lets anybody who can reach the port read and write.
+   * The default is false, unless the environment variable `GRP_INSECURE` is 1. It has no effect if there are keys.
+   */
+  readonly insecure?: boolean | undefined;
   /** The name of the group (default `raft`). */
   readonly group?: string;
   /** The time limit for `propose` and `read`, including all retries (default 5 s). */
@@ -83,6 +88,7 @@ const optionChecks: OptionChecks<OpenRaftOptions<unknown, unknown, unknown, unkn
   memory: memoryCheck,
   codec: codecCheck,
   bind: is.string,
+  insecure: is.boolean,
   timeoutMs: is.timeout,
   onFault: is.function,
 };

@@ -15,6 +15,7 @@ export interface Server {
   readonly received: string[];
   readonly heard: string[];
   readonly links: string[];
+  readonly keyring: Keyring | undefined;
 }
 
 interface ServerOptions {
@@ -49,7 +50,7 @@ export function server(host: Host, options: ServerOptions = {}): Server {
     heard: (peer, address) => heard.push(`${peer} ${address}`),
   });
   joined.configure({ voters: [], outgoing: [], learners: [], addresses: peers });
-  return { network, peers: joined, received, heard, links };
+  return { network, peers: joined, received, heard, links, keyring };
 }
 
 export function hosts(...nodes: readonly string[]): World<undefined> {

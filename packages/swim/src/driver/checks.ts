@@ -43,6 +43,7 @@ export const portChecks: OptionChecks<SwimPorts> & Readonly<Record<string, Check
   logger: openChecks.logger,
   meter: is.objectWith('drop'),
   keyring: secret(is.objectWith('seal', 'open')),
+  beforeKeyRemoval: is.function,
   resolve: is.function,
   // Allow the other properties of a network from `openNetwork`, so that it can be passed as the ports.
   ...Object.fromEntries(['self', 'bound', 'faults', 'close', 'closed'].map((name) => [name, is.anything])),

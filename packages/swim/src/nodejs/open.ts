@@ -1,6 +1,6 @@
-import { guardedLogger } from '@grp/core/internal';
-import { openNetwork, resolveSeeds, type NetworkOptions } from '@grp/transport-udp';
-import { checkOpenOptions, keyringOf, keysCheck } from '@grp/transport-udp/internal';
+import { guardedLogger, is } from '@grp/core/internal';
+import { resolveSeeds, type NetworkOptions } from '@grp/transport-udp';
+import { checkOpenOptions, keyRequirement, keyringOf, keysCheck, openChecked } from '@grp/transport-udp/internal';
 import type { OpenedSwim } from '../api.ts';
 import { memberChecks } from '../driver/checks.ts';
 import { SwimNode } from '../create-swim.ts';
@@ -9,19 +9,24 @@ import type { SwimOptions } from '../config.ts';
 /** The standard port of HashiCorp's memberlist. It is used for seeds that are given without a port. */
 const defaultPort = 7_946;
 
-/** The options of a member. Only `bind` is required. */
+/** The options of a member. `bind` is required, and so is `keys` if other hosts can reach that address. */
 export interface OpenSwimOptions extends NetworkOptions, SwimOptions {
   /**
    * Encrypts all messages. Each key has 16, 24 or 32 bytes, and may be given in base64. The first key encrypts, and any
    * of them can decrypt. All members need a common key.
    */
   readonly keys?: readonly (Uint8Array | string)[] | undefined;
+  /**
+   * Allows a `bind` beyond loopback without `keys`, which lets anybody who can reach the port join the cluster.
+   * The default is false, unless the environment variable `GRP_INSECURE` is 1. It has no effect if there are keys.
+   */
+  readonly insecure?: boolean | undefined;
 }
 
 /**
  * Opens the sockets and starts one member of a swim cluster. The member is alone until it joins others or they join it.
  * `leave()` and `close()` release the sockets, so that the process can exit.
- * @throws GrpError KEY_SIZE, and the errors of `openNetwork` and `createSwim`
+ * @throws GrpError PORT_UNPROTECTED, KEY_SIZE, and the errors of `openNetwork` and `createSwim`
  * @example
  * const swim = await openSwim({ name: 'ann', bind: '127.0.0.1:0' });
  * swim.on('down', ({ member }) => console.log(`${member.name} has failed`));
@@ -29,10 +34,10 @@ export interface OpenSwimOptions extends NetworkOptions, SwimOptions {
  * await swim.leave();
  */
 export async function openSwim(options: OpenSwimOptions): Promise<OpenedSwim> {
-  const checked = checkOpenOptions('openSwim', options, { ...memberChecks, keys: keysCheck });
-  const { name, tags, label, preset, config, keys, ...given } = checked;
+  const checked = checkOpenOptions('openSwim', options, { ...memberChecks, keys: keysCheck, insecure: is.boolean });
+  const { name, tags, label, preset, config, keys, insecure, ...given } = checked;
   const keyring = keyringOf(keys);
-  const network = await openNetwork(given);
+  const network = await openChecked(given, keyRequirement({ keys, insecure }));
   const { clock, onError } = given;
   try {
     const ports = {

@@ -47,8 +47,22 @@ export type Input =
       readonly type: 'manage-keys';
       readonly ticket: number;
       readonly action: 'list' | 'install' | 'use' | 'remove';
+      /** With `list`, a key makes the query the trial of its removal (serf/keys.ts). */
       readonly key: Uint8Array | undefined;
+    }
+  /** The response to the output `check-removal`. `objection` says why the key must stay, if it must. */
+  | {
+      readonly type: 'removal-checked';
+      readonly queryKey: string;
+      readonly removal: Removal;
+      readonly objection: string | undefined;
     };
+
+/** A member's request to remove an encryption key. A trial only asks whether the removal would succeed. */
+export interface Removal {
+  readonly key: Uint8Array;
+  readonly isTrial: boolean;
+}
 
 export type MemberEventKind = 'join' | 'alive' | 'suspect' | 'down' | 'leave' | 'update' | 'forget';
 
@@ -117,6 +131,8 @@ export type SerfOutput =
       readonly payload: Uint8Array;
       readonly from: string;
     }
+  /** Asks the driver whether a key may be removed. It responds with the input `removal-checked`. */
+  | { readonly type: 'check-removal'; readonly queryKey: string; readonly removal: Removal }
   /** The query with this ticket has ended, because its deadline has come or all selected members have responded. */
   | { readonly type: 'query-result'; readonly ticket: number; readonly result: QueryResult }
   /** Like `query-result`, but for the input `manage-keys`. */

@@ -57,6 +57,7 @@ import { endRelay, expireRelay, onIndirectPing } from '../detection/relay.ts';
 import { announceSelf, leaveRound, setMeta, startLeave } from '../membership/self.ts';
 import { sendEvent } from '../serf/events.ts';
 import { sendPruneIntent } from '../serf/intents.ts';
+import { respondToRemoval } from '../serf/keys.ts';
 import { manageKeys, receiveSerf } from '../serf/layer.ts';
 import { askQuery, cancelQuery, expireQueries, respond, takeEarlyQueries } from '../serf/queries.ts';
 import { checkSleep, wakeUp } from '../detection/sleep.ts';
@@ -184,6 +185,8 @@ function onInput(swim: SwimState, input: Input | Wake): void {
       return respond(swim, input.queryKey, input.payload);
     case 'manage-keys':
       return manageKeys(swim, input.ticket, input.action, input.key);
+    case 'removal-checked':
+      return respond(swim, input.queryKey, respondToRemoval(swim, input.removal, input.objection));
   }
 }
 

@@ -45,6 +45,8 @@ export interface MachineOptions {
    */
   readonly wallLeadMs?: (() => number) | undefined;
   readonly keyring?: Keyring | undefined;
+  /** Whether to emit `check-removal` and await the response before a key is removed. Default: false. */
+  readonly checksRemovals?: boolean | undefined;
 }
 
 /** Everything that one member knows. The fields that come from `MachineOptions` are described there. */
@@ -55,6 +57,7 @@ export class SwimState {
   readonly datagramBytes: number;
   /** The keys that encrypt this node's traffic. Any member can change them with a key query (serf/keys.ts). */
   readonly keyring: Keyring | undefined;
+  readonly checksRemovals: boolean;
   readonly wallLeadMs: () => number;
   /** What `wallLeadMs` returned in the previous step. */
   lastWallLeadMs = 0;
@@ -120,6 +123,7 @@ export class SwimState {
     this.wallLeadMs = options.wallLeadMs ?? (() => 0);
     this.datagramBytes = datagramBytes;
     this.keyring = keyring;
+    this.checksRemovals = options.checksRemovals ?? false;
     this.list = new MemberList(name, random.fork('list'));
     this.self = this.list.add({ name, address, incarnation, meta, versions }, 'alive', 0);
     this.random = random.fork('runtime');

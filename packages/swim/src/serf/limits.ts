@@ -12,6 +12,8 @@ export const eventAcceptBytesMax = 9_216;
 export const queryBytesMax = 1_024;
 /** The largest encoded response that this node sends. The limit also applies to a response wrapped for a relay. */
 export const responseBytesMax = 1_024;
+/** The longest objection to the removal of a key, in UTF-16 units. It fits into a response at 3 bytes for each. */
+export const objectionLengthMax = 280;
 /** The encoded size of a response from the member `from`, assuming the largest 32-bit time and id. */
 export function responseBytes(from: string, payload: Uint8Array): number {
   return encodeSerf({ type: 'query-response', time: 0xffff_ffff, id: 0xffff_ffff, from, flags: 0, payload }).length;

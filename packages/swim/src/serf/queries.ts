@@ -20,7 +20,7 @@ import type { QueryOptions } from '../api.ts';
 import { listedMembers } from '../membership/departure.ts';
 import type { SwimState } from '../protocol/state.ts';
 import { encodeFilters, readFilters } from './filters.ts';
-import { respondToInternal, reportKeys } from './keys.ts';
+import { removalIn, reportKeys, respondToInternal, respondToRemoval } from './keys.ts';
 import { isLamportTime } from './lamport.ts';
 import {
   openQueriesMax,
@@ -286,16 +286,24 @@ function handleQuery(swim: SwimState, query: QueryMessage, deadline = deadlineOf
   const payload = query.payload.slice();
   const openQuery: OpenQuery = { time, id, source, relayCount, deadline };
   if ((flags & queryFlags.acknowledge) !== 0) sendResponse(swim, openQuery, queryFlags.acknowledge, new Uint8Array());
-  if (name.startsWith(internalPrefix)) {
-    const command = name.slice(internalPrefix.length);
-    const response = respondToInternal(swim, command, payload);
-    if (response !== undefined) sendResponse(swim, openQuery, 0, response);
-    return;
+  if (!name.startsWith(internalPrefix)) {
+    return output(swim, { type: 'query', queryKey: keepOpen(swim, openQuery), name, payload, from: source.name });
   }
+  const command = name.slice(internalPrefix.length);
+  const removal = removalIn(command, payload);
+  if (removal !== undefined && swim.checksRemovals) {
+    return output(swim, { type: 'check-removal', queryKey: keepOpen(swim, openQuery), removal });
+  }
+  const response = removal === undefined ? respondToInternal(swim, command, payload) : respondToRemoval(swim, removal);
+  if (response !== undefined) sendResponse(swim, openQuery, 0, response);
+}
+
+/** Remembers a query whose response comes later, and returns the key with which to call `respond`. */
+function keepOpen(swim: SwimState, query: OpenQuery): string {
   const queryKey = queryKeyOf(query);
   if (swim.queries.openQueries.size >= openQueriesMax) makeRoom(swim);
-  swim.queries.openQueries.set(queryKey, openQuery);
-  output(swim, { type: 'query', queryKey, name, payload, from: source.name });
+  swim.queries.openQueries.set(queryKey, query);
+  return queryKey;
 }
 
 /** Frees a slot in `openQueries` by removing the expired queries, or else the oldest one. */

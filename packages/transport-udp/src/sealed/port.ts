@@ -35,6 +35,7 @@ import {
 } from '@grp/core/internal';
 import { acceptedBy, checkDial, clockCheck, guardedHandlers, streamReports } from '../edge.ts';
 import { networkError } from '../errors.ts';
+import { KeyWatch } from './key-watch.ts';
 import { markOf, type Refusal } from './session.ts';
 import { SealedStream, type Accepting, type Dialling, type SealingPort } from './stream.ts';
 import { acceptTls, dialTls, runtimeWithoutTls, tlsContext, tlsMark } from './tls.ts';
@@ -64,7 +65,7 @@ export interface SealStreamsOptions {
 const sealChecks: OptionChecks<SealStreamsOptions> = {
   // A program that only accepts streams needs no `dial`.
   streams: required(is.objectWith('onAccept')),
-  keyring: required(secret(is.objectWith('keys'))),
+  keyring: required(secret(is.objectWith('keys', 'onChange'))),
   oldHandshake: is.oneOf('refuse'),
   onRefused: is.function,
   clock: clockCheck,
@@ -90,7 +91,8 @@ const quietMs = 60_000;
  * cannot be replayed, reordered or redirected to another stream.
  *
  * The side that connects uses its primary key, and the other side accepts any key in its keyring, so keys can be
- * rotated without interruption. A removed key cannot open new streams, but existing streams stay open.
+ * rotated without interruption. When a key is removed from the keyring, the incoming and outgoing streams that were
+ * opened with it are reset. The handler `onOldKey` lets the side that connects replace a stream before that.
  *
  * `onAccept` reports a stream only after the peer has proved that it has a key. Unencrypted streams are refused.
  * @throws GrpError NETWORK_TLS_UNSUPPORTED on Bun and Deno
@@ -108,9 +110,13 @@ export function sealStreams(wanted: SealStreamsOptions): Streams {
   let listener: Accept | undefined;
   let cancelInner: Cancel | undefined;
   const unproven = new Set<SealedStream>(); // oldest first
+  const watch = new KeyWatch(keyring);
   const port: SealingPort = {
     clock,
-    closed: (stream) => unproven.delete(stream),
+    closed(stream) {
+      unproven.delete(stream);
+      watch.delete(stream);
+    },
     proven(stream) {
       unproven.delete(stream);
       const handlers = acceptedBy(report, () => listener?.(stream));
@@ -124,13 +130,13 @@ export function sealStreams(wanted: SealStreamsOptions): Streams {
     },
   };
 
-  const { accepting, start } = handshakesOf(keyring);
+  const handshakes = handshakesOf(keyring, watch);
   const onIncoming = (inner: ByteStream): StreamHandlers => {
     const stream = new SealedStream(port, inner.peer);
     const [oldest] = unproven;
     if (unproven.size >= unprovenMax) oldest?.abort();
     unproven.add(stream);
-    return stream.accept(inner, accepting);
+    return stream.accept(inner, handshakes.incoming(stream));
   };
 
   const sealed: Streams = {
@@ -142,7 +148,7 @@ export function sealStreams(wanted: SealStreamsOptions): Streams {
       stream.dial({
         connect: (innerHandlers) => streams.dial(to, innerHandlers, dialOptions),
         timeoutMs: dialOptions.timeoutMs ?? dialMsDefault,
-        start,
+        start: handshakes.outgoing(stream),
       });
       return stream;
     },
@@ -164,23 +170,32 @@ export function sealStreams(wanted: SealStreamsOptions): Streams {
   return sealed;
 }
 
+interface Handshakes {
+  outgoing(stream: SealedStream): Dialling['start'];
+  incoming(stream: SealedStream): Accepting;
+}
+
 /**
- * Returns how outgoing and incoming connections start their sessions. Each connection reads the keyring anew, so a
- * change of keys applies to all later connections.
+ * Returns how outgoing and incoming streams start their sessions. Each handshake reads the keyring anew, and tells
+ * `watch` which key it uses.
  */
-function handshakesOf(keyring: Keyring): Pick<Dialling, 'start'> & { readonly accepting: Accepting } {
+function handshakesOf(keyring: Keyring, watch: KeyWatch): Handshakes {
   let context: SecureContext | undefined;
   const sharedContext = (): SecureContext => (context ??= tlsContext());
   return {
-    start: (connection, events) => dialTls(connection, events, sharedContext(), keyring.keys()[0] as Uint8Array),
-    accepting: {
+    outgoing: (stream) => (connection, events) => {
+      const key = keyring.keys()[0] as Uint8Array;
+      watch.add(stream, key);
+      return dialTls(connection, events, sharedContext(), key);
+    },
+    incoming: (stream) => ({
       timeoutMs: handshakeMs,
       markBytes: tlsMark.length,
       start(connection, events, mark) {
-        if (tlsMark.equals(mark)) return acceptTls(connection, events, sharedContext(), keyring.keys());
-        return oldMark.equals(mark) ? 'old-handshake' : 'no-key';
+        if (!tlsMark.equals(mark)) return oldMark.equals(mark) ? 'old-handshake' : 'no-key';
+        return acceptTls(connection, events, sharedContext(), { keyring, onKey: (key) => watch.add(stream, key) });
       },
-    },
+    }),
   };
 }
 

@@ -106,6 +106,7 @@ export class SealedStream implements ByteStream {
   #isEnding = false;
   /** The peer has ended its side, and the owner's `onEnd` has been called. */
   #hasPeerEnded = false;
+  #hasReportedOldKey = false;
   /** Why the stream is closing. The first cause wins. */
   #closeReason: StreamEnd | undefined;
 
@@ -175,6 +176,13 @@ export class SealedStream implements ByteStream {
 
   abort(): void {
     this.fail('aborted');
+  }
+
+  /** Calls the owner's `onOldKey`, unless the stream is incoming. Only the dialer can replace a stream. */
+  reportOldKey(): void {
+    if (this.#accepting !== undefined || this.#hasReportedOldKey || this.#closeReason !== undefined) return;
+    this.#hasReportedOldKey = true;
+    this.#handlers.onOldKey?.();
   }
 
   #failAfter(timeoutMs: Millis, reason: StreamEnd): void {

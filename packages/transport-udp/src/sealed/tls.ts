@@ -15,7 +15,7 @@
 import { constants, hkdfSync } from 'node:crypto';
 import { Duplex } from 'node:stream';
 import { connect, createSecureContext, TLSSocket, type SecureContext, type TlsOptions } from 'node:tls';
-import type { ByteStream } from '@grp/core';
+import type { ByteStream, Keyring } from '@grp/core';
 import { freeMemory } from '@grp/core/internal';
 import { markOf, noBytes, type Refusal, type Session, type SessionEvents } from './session.ts';
 
@@ -76,17 +76,19 @@ export function dialTls(
 
 /**
  * Starts the session of an incoming connection, whose mark has already been read. The dialer names the key that it
- * uses, which may be any of `keys`.
+ * uses, which may be any key that the keyring holds at that moment. `onKey` receives it before the session opens.
  */
 export function acceptTls(
   connection: ByteStream,
   events: SessionEvents,
   context: SecureContext,
-  keys: readonly Uint8Array[],
+  { keyring, onKey }: { readonly keyring: Keyring; readonly onKey: (key: Uint8Array) => void },
 ): Session {
   const pskCallback: TlsOptions['pskCallback'] = (_socket, identity) => {
-    const key = keys.find((one) => identityOf(one) === identity);
-    return key === undefined ? null : preSharedKeyOf(key);
+    const key = keyring.keys().find((one) => identityOf(one) === identity);
+    if (key === undefined) return null;
+    onKey(key);
+    return preSharedKeyOf(key);
   };
   const options = { isServer: true, secureContext: context, pskCallback };
   const session = new TlsSession(connection, events, limits);

@@ -81,6 +81,8 @@ export class Connection {
   #lastRequest: number;
   /** Why the connection has ended. Undefined while it is usable. */
   #problem: string | undefined;
+  /** Whether `retire` was called. */
+  #isRetired = false;
 
   /**
    * @param session creates the session, with the callbacks that it must call
@@ -113,6 +115,11 @@ export class Connection {
     return this.#problem !== undefined || this.session.isCut;
   }
 
+  /** Whether new requests may use this connection. */
+  get isUsable(): boolean {
+    return !this.isGone && !this.#isRetired;
+  }
+
   /** The number of open requests. */
   get busyCount(): number {
     return this.#requests.size;
@@ -135,7 +142,15 @@ export class Connection {
 
   /** Ends a request. Frames that still arrive for it are ignored. */
   end(request: number): void {
-    if (this.#requests.delete(request) && this.#requests.size === 0) this.#onFree();
+    if (!this.#requests.delete(request) || this.#requests.size > 0) return;
+    if (this.#isRetired) this.discard();
+    else this.#onFree();
+  }
+
+  /** Lets the open requests finish, and then closes the connection. */
+  retire(): void {
+    this.#isRetired = true;
+    if (this.#requests.size === 0) this.discard();
   }
 
   /** Closes the connection of a cancelled transfer, whose content in flight would otherwise delay later requests. */
@@ -301,7 +316,7 @@ export class Peer {
   /** Returns `known` if it is still open and leads to the right store, and otherwise a new connection. */
   #usable(known: Connection | undefined): Connection {
     known?.session.checkStore();
-    return known === undefined || known.isGone ? this.#connect(() => {}) : known;
+    return known?.isUsable === true ? known : this.#connect(() => {});
   }
 
   /**
@@ -312,7 +327,7 @@ export class Peer {
     for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
       idle.cancel();
       idle.connection.session.checkStore();
-      if (!idle.connection.isGone) return idle.connection;
+      if (idle.connection.isUsable) return idle.connection;
     }
     const connection: Connection = this.#connect(() => this.#keepForReuse(connection));
     return connection;
@@ -477,6 +492,8 @@ export class Peer {
           cancel();
           cancel = keepAlive(session, after, () => this.patienceMs);
         },
+        // The connection will be reset when its key is removed, so later requests get a new one.
+        onOldKey: () => connection.retire(),
         onClose: (end, why) => {
           cancel();
           this.#all.delete(connection);

@@ -40,8 +40,8 @@ export interface GmsAdapterOptions {
  * If this server misses messages, `onError` receives GMS_ADAPTER_GAP, and the server closes its clients' transports so
  * that they reconnect.
  * @example
- * const group = await openGroup({ bind: '10.0.0.1:7947', quorum: 'none' });
- * await group.join(['10.0.0.1:7947', '10.0.0.2:7947'], { expect: 1 });
+ * const group = await openGroup({ bind: '127.0.0.1:7947', quorum: 'none' });
+ * await group.join(['127.0.0.1:7947', '127.0.0.1:7957'], { expect: 1 });
  * io.adapter(gmsAdapter(group));
  */
 export function gmsAdapter(

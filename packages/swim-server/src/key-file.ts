@@ -1,0 +1,20 @@
+// A node's keyring lives in memory, and a restart fills it from the key file again. So a key that is removed while the
+// file still lists it would come back. The member calls `requireUnlisted` before each removal to prevent that.
+import { stat } from 'node:fs/promises';
+import { causeText, equalBytes } from '@grp/core/internal';
+import { readKeyFile } from '@grp/host/internal';
+
+/** Rejects if the key file lists the key, or cannot be read. The error's message goes to the member that asked. */
+export async function requireUnlisted(keyFile: string, key: Uint8Array): Promise<void> {
+  const listed = await storedKeys(keyFile).catch((cause: unknown) => {
+    throw new Error(`Its key file may still list the key, but cannot be read: ${causeText(cause)}`, { cause });
+  });
+  if (listed.some((one) => equalBytes(one, key))) {
+    throw new Error('Its key file still lists the key, so a restart would bring it back. Replace that file first.');
+  }
+}
+
+/** Returns no keys for a pipe, as in `--key-file <(COMMAND)`, because it stores nothing and can be read only once. */
+async function storedKeys(keyFile: string): Promise<readonly Uint8Array[]> {
+  return (await stat(keyFile)).isFile() ? readKeyFile(keyFile) : [];
+}
