@@ -1,5 +1,6 @@
 // For other packages of grp. These names can change in any release.
 export type { Authority, Credentials } from './authority.ts';
 export { fingerprintOf, serverNameOf } from './fingerprint.ts';
-export { authorityOf } from './load.ts';
+export { authorityOf, keyHolderTlsOf, loadDerivation } from './load.ts';
 export { parseKey, parseKeys, proveKeyFile } from './key-file.ts';
+export { findAuthority, fingerprintCheck, issuingAuthority } from './trust.ts';

@@ -10,14 +10,23 @@ export interface KeyHolderTls extends Credentials {
   readonly servername: string;
 }
 
+/** Loads the library for X.509, and returns a function that derives the authority of a cluster key without waiting. */
+export async function loadDerivation(): Promise<(clusterKey: Uint8Array) => Authority> {
+  const { Authority } = await import('./authority.ts');
+  return (clusterKey) => new Authority(clusterKey);
+}
+
 /** Derives the authority of a cluster key. */
 export async function authorityOf(clusterKey: Uint8Array): Promise<Authority> {
-  const { Authority } = await import('./authority.ts');
-  return new Authority(clusterKey);
+  return (await loadDerivation())(clusterKey);
+}
+
+/** Returns the TLS options of a client that has the key of this authority. */
+export function keyHolderTlsOf(authority: Authority): KeyHolderTls {
+  return { ...authority.issueClient(), ca: authority.certificate, servername: serverNameOf(authority.fingerprint) };
 }
 
 /** Returns the TLS options of a client that has this cluster key. */
 export async function keyHolderTls(clusterKey: Uint8Array): Promise<KeyHolderTls> {
-  const authority = await authorityOf(clusterKey);
-  return { ...authority.issueClient(), ca: authority.certificate, servername: serverNameOf(authority.fingerprint) };
+  return keyHolderTlsOf(await authorityOf(clusterKey));
 }

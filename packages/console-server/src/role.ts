@@ -11,9 +11,9 @@
 // docs/adr/0017-nodes-judge-the-cluster.md.
 import { resolve } from 'node:path';
 import { invariant } from '@grp/core';
-import { defined } from '@grp/core/internal';
+import { isLoopback, defined } from '@grp/core/internal';
 import type { RunningRole } from '@grp/host';
-import { diskContents, isLoopback, type InternalRoleContext } from '@grp/host/internal';
+import { diskContents, type InternalRoleContext } from '@grp/host/internal';
 import { httpApi } from '@grp/http-server';
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
 import { clusterModel } from './cluster/cluster-state.ts';
@@ -63,11 +63,15 @@ export function openConsoleRole(
   const others = (): readonly string[] =>
     peers()
       .slice(0, askedMax)
-      .flatMap((peer) => urlOf(peer, tls === undefined ? 'http' : 'https') ?? []);
+      .flatMap((peer) => urlOf(peer, context.clients.listener('http').schemeAt(peer.host)) ?? []);
   history.sample(() => readFigures(host.registry));
   const positions = watchPositions(clock, () => positionsOf(host));
   return {
-    status: () => ({ earlierPositions: positions.earlier(), isApiLocal: isLoopback(options.http.host) }),
+    status: () => ({
+      earlierPositions: positions.earlier(),
+      isApiLocal: isLoopback(options.http.host),
+      isApiSecure: api.isSecure,
+    }),
     routes() {
       const disk = () => diskContents(context.dataDir?.folder);
       const overview = createOverview({ cluster, clock, history, name, get });

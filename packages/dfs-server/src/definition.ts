@@ -2,7 +2,7 @@ import { tryParseAddress, is, filesGroup } from '@grp/core/internal';
 import type { DfsClient } from '@grp/dfs/node';
 import { defineRole } from '@grp/host';
 import { invalidOption } from '@grp/host/api';
-import type { InternalRoleContext } from '@grp/host/internal';
+import { requireProtectedPort, type InternalRoleContext } from '@grp/host/internal';
 import { swim } from '@grp/swim-server';
 import { dfsServerConfig } from './config.ts';
 import { dfsHelp, type DfsRoleOptions } from './options.ts';
@@ -34,10 +34,11 @@ export const dfs = defineRole<DfsRoleOptions, DfsClient>({
     offline: async () => (await import('./role.ts')).offlineMetadata(),
   },
   needs: [swim],
-  check(_host, { s3 }) {
-    if (s3 !== undefined && tryParseAddress(s3) === undefined) {
-      throw invalidOption('s3', `${JSON.stringify(s3)} is not host:port`);
-    }
+  async check(host, { s3 }) {
+    if (s3 === undefined) return;
+    const at = tryParseAddress(s3);
+    if (at === undefined) throw invalidOption('s3', `${JSON.stringify(s3)} is not host:port`);
+    await requireProtectedPort(host, { name: 'S3', at, isForClients: true });
   },
   module: import.meta.url,
   open: async (context: InternalRoleContext, options) => (await import('./role.ts')).openDfsRole(context, options),

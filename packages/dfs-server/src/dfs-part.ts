@@ -65,7 +65,6 @@ import {
 import type { RoleStop, Unready } from '@grp/host';
 import {
   encrypted,
-  isLoopback,
   listenError,
   type Endpoints,
   type InternalRoleContext,
@@ -230,7 +229,8 @@ export class DfsPart {
     this.replicas = new OwnReplicas({ node: name, store, clock, stallMs: clientConfig.resolve(own.client).stallMs });
     const objects = this.#openObjectStore();
     // Do not ask S3 clients for a TLS certificate. They authenticate by signing requests, and most cannot send one.
-    const listener = context.clients.listener('s3', { asksCertificate: false });
+    const names = domains?.flatMap((domain) => [domain, `*.${domain}`]);
+    const listener = context.clients.listener('s3', { asksCertificate: false, names });
     this.s3 =
       own.s3 === undefined
         ? undefined
@@ -260,8 +260,7 @@ export class DfsPart {
    * @throws GrpError NODE_PORT_IN_USE, NODE_ADDRESS_UNUSABLE
    */
   async checkS3(): Promise<{ readonly endpoints: Endpoints; summary(): S3Summary } | undefined> {
-    const { options, own } = this.#context;
-    const { tls } = options;
+    const { clients, own } = this.#context;
     const at = own.s3 === undefined ? undefined : parseAddress(own.s3);
     const { s3: server } = this;
     if (at === undefined || server === undefined) return undefined;
@@ -275,15 +274,13 @@ export class DfsPart {
     let opening: Promise<number> | undefined;
     this.#openS3 = () => (opening ??= server.listen(at.host, port));
 
-    const url = `${tls === undefined ? 'http' : 'https'}://${formatAddress(at.host, port)}`;
+    const url = `${clients.listener('s3').schemeAt(at.host)}://${formatAddress(at.host, port)}`;
     const summary = () => {
       const { requests } = server.status();
       const sum = (wanted: typeof requests): number => wanted.reduce((total, [, count]) => total + count, 0);
       return { url, requests: sum(requests), failed: sum(requests.filter(([{ status }]) => Number(status) >= 500)) };
     };
-    // `exposes` names what would cross the network unencrypted.
-    const isPlain = tls === undefined && !isLoopback(at.host);
-    return { endpoints: { s3: { port, ...(isPlain && { exposes: 'The content of files' }) } }, summary };
+    return { endpoints: { s3: { port } }, summary };
   }
 
   /** Returns the first reason why this node is not ready, or undefined if it is ready. */

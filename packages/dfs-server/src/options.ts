@@ -23,7 +23,7 @@ export interface DfsRoleOptions {
    * majority of the servers each time.
    */
   readonly reads?: 'lease' | 'majority' | undefined;
-  /** The `host:port` on which to serve S3 clients (default: none). If `tlsCert` is set, they must use TLS. */
+  /** The `host:port` on which to serve S3 clients (default: none). Clients on other hosts must use TLS. */
   readonly s3?: string | undefined;
   /** The DNS names of the S3 server. For each NAME, clients can address the bucket `photos` as `photos.NAME`. */
   readonly s3Domains?: readonly string[] | undefined;

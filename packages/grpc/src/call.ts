@@ -52,6 +52,8 @@ export function hasGrpcType(headers: Headers): boolean {
 export interface CallOptions {
   /** The client's IP address. */
   readonly peer: string;
+  /** Whether the client has proved to the node's listener that it has the cluster key. */
+  readonly isKeyHolder?: boolean;
   /** The maximum size of a request message, both before and after decompression. */
   readonly requestBytesMax: number;
   /** The connection's share of the server's memory. `take` charges bytes to it, and `free` refunds them. */
@@ -96,6 +98,11 @@ export class GrpcCall implements StreamHandlers {
   /** The client's IP address. */
   get peer(): string {
     return this.#options.peer;
+  }
+
+  /** Whether the client has proved to the node's listener that it has the cluster key. */
+  get isKeyHolder(): boolean {
+    return this.#options.isKeyHolder === true;
   }
 
   /** The method that was called, as `/package.Service/Method`. */

@@ -24,6 +24,11 @@ const exchangeBytes = 32_768;
 /** The overhead that is charged for each chunk of the request body, on top of its bytes. */
 const partBytes = 512;
 
+type Client = Pick<CallOptions, 'peer' | 'isKeyHolder'>;
+
+/** The in-memory connections that carry the request of a client that has the cluster key. */
+export const ofKeyHolders = new WeakSet<object>();
+
 /** Proxies one request and its response. The request body is charged to the client's memory until the exchange ends. */
 export class HttpExchange implements StreamHandlers {
   readonly #stream: Http2Stream;
@@ -33,13 +38,13 @@ export class HttpExchange implements StreamHandlers {
   #response: IncomingMessage | undefined;
   #heldBytes = 0;
 
-  constructor(stream: Http2Stream, server: Server, { peer, memory }: Pick<CallOptions, 'peer' | 'memory'>) {
+  constructor(stream: Http2Stream, server: Server, { memory, ...client }: Client & Pick<CallOptions, 'memory'>) {
     this.#stream = stream;
     this.#memory = memory;
     if (!this.#hold(exchangeBytes)) return;
 
     try {
-      this.#request = requestTo(server, stream.headers, peer);
+      this.#request = requestTo(server, stream.headers, client);
       this.#request.on('response', (response) => this.#respond(response));
       this.#request.on('error', () => {
         if (this.#response?.complete !== true) this.#fail(500);
@@ -108,8 +113,8 @@ export class HttpExchange implements StreamHandlers {
   }
 }
 
-/** Starts an HTTP/1.1 request to `server` over an in-memory connection that appears to come from `peer`. */
-function requestTo(server: Server, headers: Headers, peer: string): ClientRequest {
+/** Starts an HTTP/1.1 request to `server` over an in-memory connection that appears to come from the client. */
+function requestTo(server: Server, headers: Headers, { peer, isKeyHolder }: Client): ClientRequest {
   const passed = [...headers].filter(([name]) => !name.startsWith(':') && !hopHeaders.has(name));
   if (!headers.has('content-length')) passed.push(['transfer-encoding', 'chunked']);
 
@@ -122,6 +127,7 @@ function requestTo(server: Server, headers: Headers, peer: string): ClientReques
       near.on('close', () => far.destroy());
       // End `near` instead of destroying it, so that what the server has already written can still be read.
       far.on('close', () => near.push(null));
+      if (isKeyHolder === true) ofKeyHolders.add(far);
       server.emit('connection', Object.assign(far, { remoteAddress: peer }));
       return near;
     },

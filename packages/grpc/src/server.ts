@@ -13,13 +13,13 @@
 // short time slice, called a "turn", so that a busy client cannot starve other clients or the rest of the process.
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
-import type { RequestListener, Server as HttpServer } from 'node:http';
+import type { IncomingMessage, RequestListener, Server as HttpServer } from 'node:http';
 import { createServer, isIP, type AddressInfo, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
 import type { Address, Cancel, Clock, Millis, ClientListener, ClientPort } from '@grp/core';
 import { parseAddress, checkOptions, checkValue, is, required, secret, type OptionChecks } from '@grp/core/internal';
 import { type CallHandlers, type CallOptions, GrpcCall, hasGrpcType } from './call.ts';
-import { HttpExchange } from './http-exchange.ts';
+import { HttpExchange, ofKeyHolders } from './http-exchange.ts';
 import { type GrpcStatus, StatusError, status } from './status.ts';
 import { Http2Connection, outputBytes, turnMs } from './http2/connection.ts';
 import { preface } from './http2/frames.ts';
@@ -177,6 +177,11 @@ export class GrpcServer {
       if (next.ca) Object.assign(server, clientCheck);
     }
     this.#tls = next;
+  }
+
+  /** Whether a request to `http1` comes from a client that has proved to `listener` that it has the cluster key. */
+  isKeyHolder({ socket }: IncomingMessage): boolean {
+    return ofKeyHolders.has(socket) || this.#options.listener?.isKeyHolder(socket) === true;
   }
 
   /** Returns the calls that are in progress. */
@@ -445,7 +450,8 @@ class GrpcConnection {
     const { memory } = this.#http2;
     const isLate = (): boolean => this.#http2.isLate;
     const [inTurn, later, peer] = [this.#queueDecompression, this.#queueResponse, socket.remoteAddress ?? ''];
-    this.#callOptions = { peer, requestBytesMax, errorOf, memory, later, inTurn, isLate };
+    const isKeyHolder = options.listener?.isKeyHolder(socket) === true;
+    this.#callOptions = { peer, isKeyHolder, requestBytesMax, errorOf, memory, later, inTurn, isLate };
 
     socket.on('data', (bytes) => {
       if (this.#http2.isOver) return;

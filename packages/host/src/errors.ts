@@ -47,8 +47,8 @@ export const nodeError = defineErrors({
   NODE_OPTION_INVALID: { kind: 'usage', message: '$option: $problem.' },
   NODE_TOKEN_NEEDED: {
     kind: 'usage',
-    message: 'Other hosts can reach the HTTP API on $host, so it needs a token or client certificates.',
-    hint: 'Set --token-file or --tls-client-ca (and --tls-cert and --tls-key), or listen on 127.0.0.1.',
+    message: 'Other hosts can reach the HTTP API on $host, so it needs a cluster key, a token or client certificates.',
+    hint: 'Create a key with "grp keygen cluster.key", copy it to every host, and pass --key-file. Or set --token-file or --tls-client-ca, or listen on 127.0.0.1.',
   },
   NODE_FILE_UNREADABLE: { kind: 'not-found', message: 'Cannot read $file: $problem.', hint: 'Check the path.' },
   NODE_FILE_PERMISSIONS: {
@@ -271,6 +271,21 @@ export const httpError = defineErrors({
     kind: 'denied',
     message: 'A valid bearer token is needed.',
     hint: "Send the header authorization: Bearer TOKEN, with the token from the node's token file.",
+  },
+  NODE_KEY_NEEDED: {
+    kind: 'denied',
+    message: 'This node serves only clients that have its cluster key.',
+    hint: 'Pass --key-file to the command (in a program, the option keyFile). For other clients, such as curl, start the node with --token-file, and send a token.',
+  },
+  NODE_TLS_NEEDED: {
+    kind: 'denied',
+    message: 'This node serves other hosts only over TLS.',
+    hint: 'Pass --key-file to the command (in a program, the option keyFile). Other clients use https, and trust the certificate that "grp node ca" prints.',
+  },
+  NODE_KEY_NONE: {
+    kind: 'not-found',
+    message: 'This node has no cluster key, so it has no certificate authority.',
+    hint: 'Create a key with "grp keygen cluster.key", and start the node with --key-file.',
   },
   NODE_RIGHT_MISSING: {
     kind: 'denied',

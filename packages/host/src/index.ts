@@ -19,7 +19,7 @@ export type { HttpReply, HttpRequest, Router } from './http/router.ts';
 export { serve } from './http/serve.ts';
 export type { ClusterMember, Membership } from './roles/membership.ts';
 export type { Registry } from '@grp/core/internal';
-export type { Clients } from './options/options.ts';
+export type { Clients, ClusterAuthority, ListenerOptions, NodeListener } from './options/options.ts';
 export type { Impaired, Unready } from './health/codes.ts';
 export type { RolePort, RoleStop } from './network/ports.ts';
 export type { Replicated, ReplicatedMachine } from './raft/replicate.ts';

@@ -1,4 +1,5 @@
 // For other packages of grp. These names can change in any release.
+export { parseKey, proveKeyFile } from '@grp/certificates/internal';
 export { isOwnHost, isWildcard } from '@grp/transport-udp/internal';
 export { readOwnText, openDataDir } from './data/data-dir.ts';
 export { diskContents, type DiskContents } from './data/disk-contents.ts';
@@ -25,7 +26,9 @@ export {
   type ClientTimeout,
   type Query,
 } from './http/serve.ts';
-export { isLoopback, listenError, refuseSlow, refuseUnreadable } from './http/sockets.ts';
+export { isLoopback } from '@grp/core/internal';
+export { requireProtectedPort } from './network/protection.ts';
+export { listenError, refuseSlow, refuseUnreadable } from './http/sockets.ts';
 export { isVouchedFor, vouchFor } from './http/visitors.ts';
 export { readCpuSeconds, load, machineOf, percentile, round } from './health/measuring.ts';
 export {
@@ -48,7 +51,7 @@ export { arrangeRoles, isReplicated, listedRoles, withDefault } from './roles/ro
 export type { InternalRoleContext, OfflineState } from './roles/role.ts';
 export { checkSettings, checksOf, optionsOfSection, loadTables, type DeclaredOptions } from './roles/role-options.ts';
 export type { Endpoints, Forgetting, Obstacle, Peer, RetireProgress } from './roles/running-role.ts';
-export { keyFingerprint, parseKey, readKeyFile, readTokenFile } from './options/secrets.ts';
+export { keyFingerprint, readKeyFile, readTokenFile } from './options/secrets.ts';
 export type { TlsFiles } from './clients/tls-files.ts';
 export { Tokens } from './clients/tokens.ts';
 export type { NodeState } from './health/status.ts';

@@ -2,7 +2,8 @@ import { chmod, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { writeAtomically } from '../src/data/data-dir.ts';
-import { parseKey, readKeyFile, readTokenFile } from '../src/options/secrets.ts';
+import { parseKey } from '@grp/certificates/internal';
+import { readKeyFile, readTokenFile } from '../src/options/secrets.ts';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 const key = (size: number, fill = 0xfb): Buffer => Buffer.alloc(size, fill);

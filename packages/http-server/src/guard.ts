@@ -2,21 +2,22 @@
 //
 // A node often listens on loopback without a token, where any web page in the operator's browser could send it
 // requests. So every request, even to an unknown route, passes these checks in order:
-// 1. If the API listens on loopback, the `Host` header must name loopback too. This prevents DNS rebinding, in which a
+// 1. If the connection lacks TLS although it should have it, only the health probes and `keyFilePath` are served.
+// 2. If the API listens on loopback, the `Host` header must name loopback too. This prevents DNS rebinding, in which a
 //    foreign page points its own domain at 127.0.0.1 and thereby becomes same-origin with the node.
-// 2. The request must not come from a page of another origin, judging by `Origin` and `Sec-Fetch-Site`.
-// 3. If the node has tokens, the request needs one with the route's "right": `metrics`, `read` or `all`, in increasing
-//    order. If the node has none, programs may do anything, but pages in a browser may only read.
+// 3. The request must not come from a page of another origin, judging by `Origin` and `Sec-Fetch-Site`.
+// 4. If the node has tokens or a cluster key, the client must have proved in its TLS handshake that it has the key, or
+//    send a token with the route's "right": `metrics`, `read` or `all`, in increasing order. This applies on loopback
+//    too, where the caller may be another user, a proxy, or a web service that was tricked into the request. If the node
+//    has neither, programs may do anything, but pages in a browser may only read.
 //
 // The exceptions are explained at `cannotBeRebinding`, `isLink` and `isLivenessProbe`. A route declares what it
 // requires in its Fastify `config`.
-import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import type { Logger, ClientListener, TokenRefusal, TokenRight } from '@grp/core';
-import { tryParseAddress } from '@grp/core/internal';
-import type { HttpRequest } from '@grp/host';
+import type { Logger, TokenRefusal, TokenRight } from '@grp/core';
+import { isLoopback, tryParseAddress } from '@grp/core/internal';
+import type { HttpRequest, NodeListener } from '@grp/host';
 import { httpError } from '@grp/host/api';
-import { isLoopback } from '@grp/host/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 
 declare module 'fastify' {
@@ -34,8 +35,15 @@ declare module 'fastify' {
   }
 }
 
-/** The parts of the node's client listener that check tokens and record refusals. */
-export type Gate = Pick<ClientListener<Socket>, 'tokens' | 'refused'>;
+/** The parts of the node's client listener that check credentials and record refusals. */
+export interface Gate extends Pick<NodeListener, 'tokens' | 'refused' | 'isKeyHolder' | 'isOnlyForProbes'> {
+  readonly hasKey?: boolean;
+  /** True if the node needs credentials, but has no tokens that a client could send. */
+  readonly isOnlyForKeyHolders?: boolean;
+}
+
+/** The route of key-file-route.ts. */
+export const keyFilePath = '/v1/node/key-file';
 
 /**
  * Installs the checks and the audit log. Call it before the routes are added.
@@ -44,7 +52,12 @@ export type Gate = Pick<ClientListener<Socket>, 'tokens' | 'refused'>;
 export function guardApi(app: FastifyInstance, host: string, gate: Gate, logger: Logger): void {
   const checkHost = isLoopback(host);
   app.addHook('onRequest', async (request, reply) => {
-    const { headers } = request;
+    const { headers, socket } = request;
+    if (gate.isOnlyForProbes(socket) && !isProbe(request) && request.routeOptions.url !== keyFilePath) {
+      if (isFirstTry(request, gate)) throw httpError('NODE_KEY_NEEDED');
+      gate.refused(socket.remoteAddress, 'tls', 'it sent a request without TLS');
+      throw httpError('NODE_TLS_NEEDED');
+    }
     if (checkHost && !isLocalName(headers.host) && !cannotBeRebinding(request, gate)) {
       throw httpError('NODE_HOST_REFUSED');
     }
@@ -72,12 +85,28 @@ export function guardApi(app: FastifyInstance, host: string, gate: Gate, logger:
   });
 }
 
-/** Returns why the request's token does not allow its route, or undefined if the request is allowed. */
-export function refusalOf(request: FastifyRequest, { tokens }: Gate): TokenRefusal | undefined {
+/** Returns why the request's credentials do not allow its route, or undefined if the request is allowed. */
+export function refusalOf(request: FastifyRequest, { tokens, isKeyHolder }: Gate): TokenRefusal | undefined {
+  if (isKeyHolder(request.socket)) return undefined;
   const { isOpen, admits } = request.routeOptions.config;
   const refusal = isOpen === true ? undefined : tokens.refusalOf(sentToken(request), rightOf(request));
   const isRead = request.method === 'GET' || request.method === 'HEAD';
   return refusal !== undefined && isRead && admits?.(request) === true ? undefined : refusal;
+}
+
+/** Whether the request's credentials allow it to see the node's status, whichever route it is for. */
+export function maySeeStatus(request: FastifyRequest, { tokens, isKeyHolder, isOnlyForProbes }: Gate): boolean {
+  if (isOnlyForProbes(request.socket)) return false;
+  return isKeyHolder(request.socket) || tokens.refusalOf(sentToken(request), 'metrics') === undefined;
+}
+
+/**
+ * Whether this may be the first try of a command on this machine, which looks for the key file only after a refusal.
+ * Such a refusal is routine, so it is neither logged nor counted.
+ */
+function isFirstTry(request: FastifyRequest, { hasKey = false }: Gate): boolean {
+  const isPlain = !(request.socket instanceof TLSSocket);
+  return hasKey && isPlain && sentToken(request) === undefined && isFromThisMachine(request);
 }
 
 /** Returns the right that a request needs. An unknown route needs the weakest, so that any valid token gets a 404. */
@@ -94,8 +123,10 @@ function rightOf(request: FastifyRequest): TokenRight {
 function refuse(request: FastifyRequest, gate: Gate, refusal: TokenRefusal): Error {
   const name = gate.tokens.nameOf(sentToken(request));
   const route = `${request.method} ${request.routeOptions.url ?? 'of an unknown route'}`;
-  gate.refused(request.socket.remoteAddress, refusal, name === undefined ? route : `${route} with the token ${name}`);
-  if (refusal !== 'right') return httpError('NODE_TOKEN_REFUSED');
+  const detail = name === undefined ? route : `${route} with the token ${name}`;
+  if (!isFirstTry(request, gate)) gate.refused(request.socket.remoteAddress, refusal, detail);
+  if (refusal !== 'right')
+    return httpError(gate.isOnlyForKeyHolders === true ? 'NODE_KEY_NEEDED' : 'NODE_TOKEN_REFUSED');
   return httpError('NODE_RIGHT_MISSING', { context: { name: name ?? '', right: rightOf(request) } });
 }
 
@@ -112,7 +143,9 @@ function changeOf(request: FastifyRequest, gate: Gate, fields: readonly string[]
   const { socket, method, routeOptions } = request;
   const input = { ...(request.query as object), ...(request.body as object) } as Readonly<Record<string, unknown>>;
   const token = gate.tokens.nameOf(sentToken(request));
-  const certificate = socket instanceof TLSSocket ? socket.getPeerCertificate().subject?.CN : undefined;
+  // Anybody can present a certificate with any name, so log only one that the node has verified.
+  const isVerified = socket instanceof TLSSocket && (socket.authorized || gate.isKeyHolder(socket));
+  const certificate = isVerified ? socket.getPeerCertificate().subject?.CN : undefined;
   const values = fields.filter((name) => input[name] !== undefined).map((name) => [name, input[name]] as const);
   return {
     request: `${method} ${routeOptions.url}`,
@@ -123,6 +156,15 @@ function changeOf(request: FastifyRequest, gate: Gate, fields: readonly string[]
   };
 }
 
+/** Whether a request comes straight from a program on this machine, as far as the node can tell. */
+export function isFromThisMachine({ socket, headers }: FastifyRequest): boolean {
+  return isLoopback(socket.remoteAddress ?? '') && isLocalName(headers.host);
+}
+
+function isProbe({ routeOptions }: FastifyRequest): boolean {
+  return routeOptions.url === '/livez' || routeOptions.url === '/readyz';
+}
+
 function isLocalName(header: string | undefined): boolean {
   const parsed = header === undefined ? undefined : tryParseAddress(header, 80);
   return parsed !== undefined && isLoopback(parsed.host);
@@ -130,12 +172,13 @@ function isLocalName(header: string | undefined): boolean {
 
 /**
  * Whether a request is safe to accept although its `Host` is not loopback. There are two such cases:
- * - It has a valid token, which a foreign page would not know. This lets clients come through a proxy.
+ * - It has a valid token or the cluster key, which a foreign page would not know. This lets clients come through a
+ *   proxy or a tunnel.
  * - It is a health probe without a `Host` header, as some load balancers send. Browsers always send the header.
  */
-function cannotBeRebinding(request: FastifyRequest, { tokens }: Gate): boolean {
-  const isProbe = request.headers.host === undefined && ['/livez', '/readyz'].includes(request.routeOptions.url ?? '');
-  return isProbe || (tokens.isNeeded && tokens.nameOf(sentToken(request)) !== undefined);
+function cannotBeRebinding(request: FastifyRequest, { tokens, isKeyHolder }: Gate): boolean {
+  if (request.headers.host === undefined && isProbe(request)) return true;
+  return isKeyHolder(request.socket) || (tokens.isNeeded && tokens.nameOf(sentToken(request)) !== undefined);
 }
 
 /** Whether the `Origin` header matches the request's host and port. A request without the header passes too. */

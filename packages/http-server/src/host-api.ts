@@ -5,8 +5,20 @@
 // This empty import lets the generated .d.ts file name the type of the verdict that `checkStop` returns.
 // oxlint-disable-next-line import/no-empty-named-blocks, unicorn/require-module-specifiers -- see above
 import type {} from '@grp/core/internal';
-import type { HostStatus, TokenRight } from '@grp/host';
-import { asDocument, get, number, optional, post, text, texts, toggle, whole, type Registry } from '@grp/host/api';
+import type { ClusterAuthority, HostStatus, TokenRight } from '@grp/host';
+import {
+  asDocument,
+  get,
+  httpError,
+  number,
+  optional,
+  post,
+  text,
+  texts,
+  toggle,
+  whole,
+  type Registry,
+} from '@grp/host/api';
 import type { FaultSet } from '@grp/host/internal';
 import type { Departure } from '@grp/host/internal/raft';
 import type { FastifyRequest } from 'fastify';
@@ -40,6 +52,22 @@ export const hostApi = {
         { title: 'TAKES', text: ({ takes }) => takenText(takes) },
         { title: 'WHAT IT DOES', text: ({ summary }) => summary ?? '' },
       ]),
+  }),
+  ca: get('/v1/node/ca', {
+    summary: 'Print the certificate authority that clients of the cluster trust',
+    right: 'metrics',
+    description:
+      'The nodes derive this authority from the cluster key, and it signs their certificates. It is not secret. Give it to programs such as curl, etcdctl, S3 clients and Prometheus. During a rotation, there is one authority for each installed key.',
+    examples: {
+      'Save it, for curl --cacert ca.pem': 'grp node ca > ca.pem',
+      'From another host, with the fingerprints': 'grp node ca --node server1 --key-file cluster.key --json',
+    },
+    answer(node: NodeHandle) {
+      const authorities = node.authorities();
+      if (authorities.length === 0) throw httpError('NODE_KEY_NONE');
+      return asDocument('node.ca', { authorities });
+    },
+    text: ({ authorities }) => authorities.map(({ certificate }) => certificate.trim()).join('\n'),
   }),
   stop: post('/v1/node/stop', {
     summary: 'Stop a node gracefully',
@@ -142,6 +170,9 @@ export interface NodeHandle {
   readonly faults: FaultSet;
   readonly registry: Pick<Registry, 'contentType' | 'metrics'>;
   readonly routes: () => readonly RouteFacts[];
+  authorities(): readonly ClusterAuthority[];
+  /** Whether `/metrics` needs no credentials, although the rest of the API does. */
+  readonly hasOpenMetrics?: boolean;
   /** Whether this request may see why the node is not ready, in `/readyz?verbose`. */
   readonly isTrusted: (request: FastifyRequest) => boolean;
 }

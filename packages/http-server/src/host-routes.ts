@@ -18,12 +18,12 @@ export function nodeRoutes(app: FastifyInstance, node: Omit<NodeHandle, 'routes'
   app.get('/livez', { config: live }, async () => asDocument('node.livez', { status: 'live' }));
   readyRoute(app, node);
   const metrics = { summary: 'Show the metrics in the text format of Prometheus', right: 'metrics' } as const;
-  app.get('/metrics', { config: metrics }, async (_request, reply) =>
+  app.get('/metrics', { config: { ...metrics, isOpen: node.hasOpenMetrics === true } }, async (_request, reply) =>
     reply.type(node.registry.contentType).send(await node.registry.metrics()),
   );
 }
 
-/** Adds `/readyz`. `?verbose` adds the reasons why the node is not ready, but needs a token if the node has any. */
+/** Adds `/readyz`. `?verbose` adds the reasons why the node is not ready, but only for a client with access to the API. */
 function readyRoute(app: FastifyInstance, node: Pick<NodeHandle, 'status' | 'isTrusted'>): void {
   const summary = 'Readiness probe: 200 or 503. Needs no token. With the token, `verbose` adds the reasons';
   const options = { config: { summary, isOpen: true } };

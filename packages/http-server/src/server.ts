@@ -18,12 +18,11 @@ import {
   type Clock,
   type HostPort,
   type Logger,
-  type ClientListener,
   type ClientPort,
   type Report,
 } from '@grp/core';
 import { httpStatuses, callbackError, settlesWithin } from '@grp/core/internal';
-import type { HostConfig } from '@grp/host';
+import type { HostConfig, NodeListener } from '@grp/host';
 import { httpError, HttpStreams } from '@grp/host/api';
 import { listenError, refuseSlow, refuseUnreadable } from '@grp/host/internal';
 import { fastify, type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
@@ -40,6 +39,7 @@ declare module 'fastify' {
 // The error codes that have a more specific HTTP status than the default for their kind.
 const finerStatuses: Readonly<Record<string, number>> = {
   NODE_TOKEN_REFUSED: 401,
+  NODE_KEY_NEEDED: 401,
   NODE_METHOD_WRONG: 405,
   NODE_BODY_TOO_LARGE: 413,
   NODE_MEDIA_TYPE: 415,
@@ -180,7 +180,7 @@ const loopbackOfWildcard: Readonly<Record<string, string>> = { '0.0.0.0': '127.0
  * Opens the port through the host's client listener, and passes its connections to `app`.
  * @throws GrpError NODE_PORT_IN_USE, NODE_ADDRESS_UNUSABLE
  */
-export async function listen(app: FastifyInstance, at: HostPort, listener: ClientListener<Socket>): Promise<Listening> {
+export async function listen(app: FastifyInstance, at: HostPort, listener: NodeListener): Promise<Listening> {
   const { server } = app;
   let clientPort: ClientPort | undefined;
   app.addHook('onClose', async () => {
@@ -204,8 +204,8 @@ export async function listen(app: FastifyInstance, at: HostPort, listener: Clien
     address: () => ({ address: at.host, family: at.host.includes(':') ? 'IPv6' : 'IPv4', port }),
   });
   await app.listen({ host: '127.0.0.1', port });
-  const scheme = listener.isSecure ? 'https' : 'http';
-  return { port, url: `${scheme}://${formatAddress(loopbackOfWildcard[at.host] ?? at.host, port)}` };
+  const host = loopbackOfWildcard[at.host] ?? at.host;
+  return { port, url: `${listener.schemeAt(host)}://${formatAddress(host, port)}` };
 }
 
 interface ServerOptions {

@@ -37,17 +37,19 @@ const snapshotTimeoutMs = 600_000;
 
 /**
  * Creates the server for etcd clients. It exposes the same store as the HTTP API, so it listens on the same host and
- * requires the same tokens.
+ * requires the same credentials.
  */
 export function etcdServer(context: RoleContext, { group, service }: EtcdServerParts): EtcdServer {
   const { options, clock, logger } = context;
+  const listener = context.clients.listener('kv');
   return new EtcdServer({
     bind: formatAddress(options.http.host, options.portOf('kv')),
     service,
     cluster: etcdCluster(group),
     clock,
     logger,
-    listener: context.clients.listener('kv'),
+    // The URLs in etcd's list of members use this scheme. On loopback, clients need no TLS for a derived certificate.
+    listener: { ...listener, isSecure: listener.schemeAt(options.http.host) === 'https' },
   });
 }
 

@@ -30,7 +30,7 @@ const isThread = is.either(
  * @throws GrpError the errors of `createHost`; KV_UNAVAILABLE if the other servers did not start in time
  * @example
  * const seeds = ['10.0.0.1:7946', '10.0.0.2:7946', '10.0.0.3:7946'];
- * await using kv = await openKv({ bind: '10.0.0.1:7946', join: seeds, expect: 3, dataDir: 'data' });
+ * await using kv = await openKv({ bind: '10.0.0.1:7946', join: seeds, expect: 3, dataDir: 'data', keyFile: 'cluster.key' });
  * await kv.put('colour', 'blue');
  */
 export async function openKv(given: OpenKvOptions): Promise<Kv> {

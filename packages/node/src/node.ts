@@ -42,7 +42,7 @@ export interface Node extends Omit<Host, 'status' | 'service'> {
  * Creates a node: opens its sockets and the HTTP API, and builds its roles. Call `start()` to join the cluster.
  * @throws GrpError for an invalid option (kind `usage`), a port or directory in use (`conflict`), or an unreadable file
  * @example
- * const node = await createNode({ roles: ['swim'], join: ['10.0.0.1:7946'] });
+ * const node = await createNode({ roles: ['swim'], bind: '0.0.0.0', join: ['10.0.0.1'], keyFile: 'cluster.key' });
  * await node.start();
  * console.log(node.swim?.members().map(({ name }) => name));
  * await node.close();
@@ -83,7 +83,7 @@ export interface OpenKvOptions
  * @throws GrpError as `createNode`; KV_UNAVAILABLE if the other servers did not start in time
  * @example
  * const seeds = ['10.0.0.1:7946', '10.0.0.2:7946', '10.0.0.3:7946'];
- * await using kv = await openKv({ bind: '10.0.0.1:7946', join: seeds, expect: 3, dataDir: 'data' });
+ * await using kv = await openKv({ bind: '10.0.0.1:7946', join: seeds, expect: 3, dataDir: 'data', keyFile: 'cluster.key' });
  * await kv.put('colour', 'blue');
  */
 export async function openKv(options: OpenKvOptions): Promise<Kv> {

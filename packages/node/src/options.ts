@@ -45,7 +45,7 @@ export interface NodeOptions extends Omit<HostOptions, 'roles' | 'config'> {
    * Whether everybody with a chat account can read and change all files of the role dfs on that page (default false).
    */
   readonly webFiles?: boolean | undefined;
-  /** `host:port` for S3 clients of the role dfs (default: none). With `tlsCert`, they need TLS. */
+  /** `host:port` for S3 clients of the role dfs (default: none). Clients on other hosts must use TLS. */
   readonly s3?: string | undefined;
   /** The DNS names of the S3 server. Clients can then address the bucket `photos` as `photos.NAME`. */
   readonly s3Domains?: readonly string[] | undefined;

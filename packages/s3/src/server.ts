@@ -460,7 +460,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     const call: Call = {
       method,
       ...target,
-      url: this.#originOf(headers) + path,
+      url: this.#originOf(headers, request.socket) + path,
       query: parametersFor(sent, authorization),
       headers,
       payload,
@@ -473,8 +473,8 @@ export class S3Server implements Closable, Listenable<S3Event> {
   }
 
   /** Returns the scheme and host that the client used, even if a proxy in between has terminated TLS. */
-  #originOf(headers: IncomingMessage['headers']): string {
-    const isSecure = this.#listener?.isSecure ?? this.#hasTls;
+  #originOf(headers: IncomingMessage['headers'], socket: Socket): string {
+    const isSecure = 'encrypted' in socket;
     const scheme = isSecure || headers['x-forwarded-proto'] === 'https' ? 'https' : 'http';
     return `${scheme}://${headers.host ?? 'localhost'}`;
   }

@@ -8,7 +8,7 @@ import { hostConfig, serve, type HostConfig, type HostStatus } from '@grp/host';
 import { EventHub } from '@grp/host/api';
 import { createMetrics, FaultSet, Tokens } from '@grp/host/internal';
 import { Departure } from '@grp/host/internal/raft';
-import { eventRoutes, nodeRoutes, createServer, guardApi, sentToken } from '@grp/http-server/internal';
+import { eventRoutes, nodeRoutes, createServer, guardApi, maySeeStatus } from '@grp/http-server/internal';
 import { swimApi } from '@grp/swim-server/api';
 import { swimMetrics, SwimRequests } from '@grp/swim-server/internal';
 import type { Faults, FaultSettings } from '@grp/transport-udp';
@@ -61,7 +61,7 @@ export function testApi({ host = '127.0.0.1', token, config: given = {} }: TestA
   // A test sets `ready`. `joined` counts the successful joins, and `stops` records the requests to stop the node.
   const state = { ready: true, joined: 0, stops: [] as unknown[] };
   const tokens = new Tokens(token === undefined ? [] : [{ secret: token, name: 'test', right: 'all' }]);
-  const gate = { tokens, refused: () => {} };
+  const gate = { tokens, refused: () => {}, isKeyHolder: () => false, isOnlyForProbes: () => false };
   const server = createServer({ guard: (app) => guardApi(app, host, gate, logger), config, clock, logger });
   const swimEvents: Record<string, number> = {};
   const notReady = (): HostStatus['notReady'] =>
@@ -105,7 +105,8 @@ export function testApi({ host = '127.0.0.1', token, config: given = {} }: TestA
     registry,
     departure: async () =>
       new Departure({ name: status().name, groups: () => [], roles: new Map(), members: () => [] }),
-    isTrusted: (request) => tokens.refusalOf(sentToken(request), 'metrics') === undefined,
+    authorities: () => [],
+    isTrusted: (request) => maySeeStatus(request, gate),
   });
   eventRoutes(server.app, hub, config.eventClientsMax);
   serve(server.app, swimApi, new SwimRequests({ swim, config, onJoined: () => state.joined++ }));

@@ -6,10 +6,9 @@
 // Both reach the other nodes over the peer channel (peer-channel.ts).
 import type { IncomingMessage } from 'node:http';
 import type { Cancel, Clock } from '@grp/core';
-import { parseRecord } from '@grp/core/internal';
+import { isLoopback, parseRecord } from '@grp/core/internal';
 import type { HostConfig } from '@grp/host';
 import { EventHub, httpModule, readWhole, type EventSink, type Subscription } from '@grp/host/api';
-import { isLoopback } from '@grp/host/internal';
 import { decodeResponse, misdirected, responseBytesMax, type PeerChannel, type PeerResponse } from './peer-channel.ts';
 import { urlOf, type PeerAddress } from './peers.ts';
 import { record, type Json } from './read.ts';
@@ -133,12 +132,13 @@ async function askLocalApi(peer: PeerAddress, path: string, timeoutMs: number): 
  * Returns the URL at which this node's clients can use a peer's HTTP API, or null if it listens only on the loopback
  * interface of another host.
  * @param status the peer's status. Its `http` is meant for clients on the peer's host, so it is a loopback URL even if
- *   the API listens on all addresses. Without `isApiLocal`, the API is assumed to be reachable.
+ *   the API listens on all addresses. Without `isApiLocal`, the API is assumed to be reachable. `isApiSecure`
+ *   means that other hosts need TLS, even if that URL has none.
  */
-function reachableUrl(peer: PeerAddress, { http, isApiLocal }: Json): string | null {
+function reachableUrl(peer: PeerAddress, { http, isApiLocal, isApiSecure }: Json): string | null {
   if (typeof http !== 'string') return null;
   if (isLoopback(peer.host)) return http;
-  return isApiLocal === true ? null : (urlOf(peer, schemeOf(http)) ?? null);
+  return isApiLocal === true ? null : (urlOf(peer, isApiSecure === true ? 'https' : schemeOf(http)) ?? null);
 }
 
 function schemeOf(url: string): 'http' | 'https' {

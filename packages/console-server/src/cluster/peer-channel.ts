@@ -26,10 +26,9 @@ import type {
   Streams,
   TokenCheck,
 } from '@grp/core';
-import { parseAddress, parseRecord } from '@grp/core/internal';
+import { isLoopback, parseAddress, parseRecord } from '@grp/core/internal';
 import type { EventHub, Subscription } from '@grp/host/api';
 import { sealStreams } from '@grp/transport-udp';
-import { isLoopback } from '@grp/transport-udp/internal';
 import { isProvenPeer, provePeer } from './peers.ts';
 
 /**

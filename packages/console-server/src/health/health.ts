@@ -597,6 +597,11 @@ const warningRules: Readonly<
     'restart it with this flag, and check the result:',
     'grp doctor',
   ],
+  insecure: [
+    (name) => `${name} is insecure`,
+    'restart it with --key-file, and without --insecure and GRP_INSECURE. To create the key of a cluster:',
+    'grp keygen cluster.key',
+  ],
   certificate: [
     (name) => `${name} needs a new certificate`,
     'replace the files of --tls-cert and --tls-key, and let the node read them:',

@@ -184,8 +184,8 @@ function JobHead({ job, store }: { readonly job: Job; readonly store: LiveStore 
       <p role="status">{isBusy.value ? 'Asking the store.' : statusText.value}</p>
       {!store.hasToken.value && (
         <p class="faint">
-          The buttons need a node with <code>--token-file</code>. Without it, use the commands:{' '}
-          <Command text={`grp job run ${job.name}`} />
+          The buttons need a node with <code>--key-file</code> or <code>--token-file</code>. Without either, use the
+          commands: <Command text={`grp job run ${job.name}`} />
           <Command text={`grp job ${toggle} ${job.name}`} />
         </p>
       )}

@@ -112,7 +112,7 @@ function Cluster({ state, store, theme }: LiveProps & { readonly state: ClusterO
   );
 }
 
-/** Asks for the access token after the node has refused a request. */
+/** Explains both ways in after the node has refused a request, and asks for a token. */
 function TokenForm({ store }: { readonly store: LiveStore }): JSX.Element {
   const typed = useSignal('');
   const failover = store.failover.value;
@@ -124,15 +124,18 @@ function TokenForm({ store }: { readonly store: LiveStore }): JSX.Element {
         if (typed.value !== '') store.setToken(typed.value.trim());
       }}
     >
-      <h2>This node wants a token</h2>
+      <h2>This node wants a key or a token</h2>
       {failover !== undefined && (
         <p>
           The page lost its connection to {failover.from} at {clockText(failover.since)}, so it has moved to this node.
         </p>
       )}
       <p>
-        {store.hasToken.value ? 'The one that was given is not the right one. ' : ''}It is the line in the file that the
-        node was started with; <code>grp console --token-file FILE</code> opens this page with it. It stays in this tab.
+        If you have the cluster key, open this page with <code>grp console --key-file cluster.key</code>.
+      </p>
+      <p>
+        {store.hasToken.value ? 'The token that was given is not the right one. ' : ''}If the node has a token file,
+        enter one of its tokens, or run <code>grp console --token-file FILE</code>. The token stays in this tab.
       </p>
       <label class="tools">
         Token

@@ -105,14 +105,23 @@ function LeaveOrDelete({ chat, room, self, details: { members, invitedOnly } }: 
 
 const validityDays = [1, 7, 30];
 
+interface MadeInvitation {
+  readonly invitation: string;
+  /** Those of the cluster's certificate authorities. */
+  readonly fingerprints?: readonly string[];
+}
+
 /** Creates and revokes invitation links, with which people can create an account and join the room. */
 function Invitations({ chat, room, self, details }: PeopleProps): JSX.Element {
   const [days, setDays] = useState(7);
   const [link, setLink] = useState<string>();
   const invite = async (): Promise<void> => {
-    const made = await chat.change<{ readonly invitation: string }>('/api/invitations', { room, days });
+    const made = await chat.change<MadeInvitation>('/api/invitations', { room, days });
     if (made === undefined) return;
-    const url = new URL(hashOf({ part: 'invitation', token: made.invitation }), location.href).href;
+    // With the fingerprints, `grp chat` can verify the nodes when it is given this link.
+    const { invitation: token, fingerprints = [] } = made;
+    const query = fingerprints.length === 0 ? '' : `?fingerprint=${fingerprints.join(',')}`;
+    const url = new URL(query + hashOf({ part: 'invitation', token }), location.href).href;
     setLink(url);
     await navigator.clipboard?.writeText(url).catch(() => {});
   };

@@ -1,5 +1,6 @@
 // When the node that serves the console stops responding, the page moves to the console of another node. This file
 // builds and parses the URL for that move, which tells the new page why it was opened.
+import { isLoopback, tryParseAddress } from '@grp/core/internal';
 import type { NodeSummary } from '@grp/node/api';
 
 /** Why the page has moved to this console. */
@@ -36,8 +37,8 @@ export function failoverUrl(url: string, { from, since }: Failover, token: strin
  * passed on only to this machine, or over HTTPS, where the server has to present a certificate.
  */
 function maySendToken(url: string): boolean {
-  const isLocal = /^https?:\/\/(?:127(?:\.\d{1,3}){3}|localhost|\[::1\])(?::\d{1,5})?$/.test(url);
-  return isLocal || url.startsWith('https:');
+  const host = tryParseAddress(url.replace(/^http:\/\//, ''), 80)?.host;
+  return url.startsWith('https:') || (host !== undefined && isLoopback(host));
 }
 
 /** Parses the fragment that `failoverUrl` wrote. Returns undefined if the page was not opened by a failover. */

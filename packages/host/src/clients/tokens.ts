@@ -1,18 +1,26 @@
-import { hash } from 'node:crypto';
+import { hash, randomBytes } from 'node:crypto';
 import type { Cancel, Token, TokenCheck, TokenRefusal, TokenRight } from '@grp/core';
 import { includesRight } from '@grp/core/internal';
 
 /**
  * The access tokens that a node currently accepts from clients. A reload replaces them, but a node that was started
- * without a token file never gets any. `TokenCheck` documents the methods that protocol servers use.
+ * without a token file never gets any for them. `TokenCheck` documents the methods that protocol servers use.
  */
 export class Tokens implements TokenCheck {
   /** Keyed by the SHA-256 digest of the secret, so that the duration of a lookup reveals nothing about the secrets. */
   #tokens: ReadonlyMap<string, Token>;
   readonly #listeners = new Set<() => void>();
 
-  constructor(tokens: readonly Token[] = []) {
-    this.#tokens = byDigest(tokens);
+  /**
+   * The token for the node's requests to itself, if it needs credentials and has no token file. It never leaves the
+   * process, so only key holders get in from outside.
+   */
+  readonly #internal: readonly Token[];
+
+  constructor(tokens: readonly Token[] = [], { isAlwaysNeeded = false } = {}) {
+    const needsOwn = isAlwaysNeeded && tokens.length === 0;
+    this.#internal = needsOwn ? [{ secret: randomBytes(32).toString('base64url'), name: 'node', right: 'all' }] : [];
+    this.#tokens = byDigest([...tokens, ...this.#internal]);
   }
 
   get isNeeded(): boolean {
@@ -52,7 +60,7 @@ export class Tokens implements TokenCheck {
    */
   replace(tokens: readonly Token[]): readonly string[] {
     const before = [...this.#tokens.values()];
-    this.#tokens = byDigest(tokens);
+    this.#tokens = byDigest([...tokens, ...this.#internal]);
     const withdrawn = before.filter(({ secret, right }) => this.refusalOf(secret, right) !== undefined);
     if (withdrawn.length > 0) for (const listener of this.#listeners) listener();
     return withdrawn.map(({ name }) => name);

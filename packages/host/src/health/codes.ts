@@ -75,8 +75,8 @@ const warnings = {
   'disk-slow': {},
   /** Stored content is corrupt. */
   damage: { isLasting: true },
-  /** The TLS certificate expires soon, or has expired. */
-  certificate: {},
+  /** The TLS certificate expires soon, has expired, or lacks an address that clients are given. */
+  certificate: { isLasting: true },
   /** The replicas in a Raft group disagree about the state, or about the result of a command. */
   replicas: {},
   /** A running node of the cluster has a different Raft group with the same name. */
@@ -91,6 +91,8 @@ const warnings = {
   retiring: { isLasting: true },
   /** The option `allow` is set but `allowClients` is not, so the client ports still accept every network. */
   'open-clients': { isLasting: true },
+  /** The option `insecure` or the variable `GRP_INSECURE` has lifted the rules that protect the node's ports. */
+  insecure: { isLasting: true },
 } satisfies Record<string, HealthTraits>;
 
 /** A warning: a problem that does not keep a role from working. */

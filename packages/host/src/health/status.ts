@@ -67,6 +67,8 @@ export interface HostStatus {
   readonly process?: ProcessStatus;
   /** The fingerprint of the cluster key with which the node encrypts; null without a key. */
   readonly key?: string | null;
+  /** Whether the node runs with the option `insecure`, which lifts the rules that protect its ports. */
+  readonly insecure?: boolean;
   /** The command that starts a node of this cluster, with `{name}` for its name; null if it is unknown. */
   readonly startCommand?: string | null;
   /** The time of the newest event in the node's history, in Unix ms. */
@@ -123,6 +125,9 @@ interface ReadinessParts {
   readonly disk: Pick<DataDisk, 'problem' | 'warning'> | undefined;
   /** Returns the TLS files currently in use for clients, if any, so that an expiring certificate is noticed. */
   readonly tls?: () => TlsFiles | undefined;
+  /** Returns a warning if the certificate is not valid for an address that clients are given. */
+  readonly lackingAddress?: () => Impaired | undefined;
+  readonly isInsecure?: boolean;
   /** Returns a warning if the client ports are open to more networks than the options suggest. */
   readonly openClients?: () => Impaired | undefined;
   /**
@@ -142,6 +147,10 @@ interface ReadinessParts {
 }
 
 const stillStarting: Unready = { code: 'starting', reason: 'it is still starting' };
+const insecureWarning: Impaired = {
+  code: 'insecure',
+  reason: 'it runs with --insecure or GRP_INSECURE, so its ports may let anybody in',
+};
 /** The warning for a role for which `ReadinessParts.isAwaited` is true. */
 const awaitedWarning = (role: string): Impaired => ({
   code: 'unfounded',
@@ -279,7 +288,11 @@ export class Readiness {
       { role: 'disk', found: disk?.warning() } as const,
       { role: 'node', found: this.process.warning() } as const,
       { role: 'node', found: this.#parts.openClients?.() } as const,
-      { role: 'node', found: tls && certificateWarning(tls, clock.wallMs()) } as const,
+      {
+        role: 'node',
+        found: tls && (certificateWarning(tls, clock.wallMs()) ?? this.#parts.lackingAddress?.()),
+      } as const,
+      { role: 'node', found: this.#parts.isInsecure === true ? insecureWarning : undefined } as const,
     ];
     return this.#withSince(
       'warnings',

@@ -4,8 +4,6 @@ import { formatAddress, systemClock, type Clock, type HostPort } from '@grp/core
 import { problemOf, systemErrorCode } from '@grp/core/internal';
 import { httpError, nodeError } from '../errors.ts';
 
-export { isLoopback } from '@grp/transport-udp/internal';
-
 /** The system errors which mean that this process cannot listen on an address, although it is not in use. */
 const unusable: readonly string[] = ['EACCES', 'EADDRNOTAVAIL', 'ENOTFOUND', 'EAI_AGAIN', 'EAFNOSUPPORT'];
 

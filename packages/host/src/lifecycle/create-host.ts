@@ -35,7 +35,8 @@ import { arrangeRoles, isReplicated, listedRoles } from '../roles/role-list.ts';
  * the cluster.
  * @throws GrpError for an invalid option (kind `usage`), a port or directory in use (`conflict`), or an unreadable file
  * @example
- * await using host = await createHost({ join: ['10.0.0.1:7946'], dataDir: 'data', roles: [swim(), kv()] });
+ * const cluster = { bind: '0.0.0.0', join: ['10.0.0.1'], keyFile: 'cluster.key' };
+ * await using host = await createHost({ ...cluster, dataDir: 'data', roles: [swim(), kv()] });
  * await host.start();
  * await host.ready();
  * await host.service(kv)?.put('colour', 'blue');

@@ -16,9 +16,18 @@
 // A role is "replicated" if it keeps its state in a Raft group. The "membership" is the list of the cluster's nodes,
 // which one role, such as `swim`, provides to the others.
 import { invariant, type NodeId, type Report } from '@grp/core';
-import { defined, type Events, checkValue, is, reporterOf, settlesWithin, within, Registry } from '@grp/core/internal';
+import {
+  defined,
+  type Events,
+  checkValue,
+  is,
+  parseAddress,
+  reporterOf,
+  settlesWithin,
+  within,
+  Registry,
+} from '@grp/core/internal';
 import manifest from '../../package.json' with { type: 'json' };
-import { unprotectedPorts } from '../network/addresses.ts';
 import type { RoleCapacity } from '../health/capacity.ts';
 import { ClientPorts } from '../clients/client-ports.ts';
 import { ConnectionGuard } from '../network/connection-guard.ts';
@@ -147,7 +156,8 @@ export class OpenHost {
     this.#events = new EventHub(clock, config);
     this.#report = reporterOf({ onError: given.onError, logger });
     this.#listeners = hostEvents(this.#report);
-    this.#clients = new ClientPorts(options, clock, () => this.#allPorts());
+    const advertised = networks.advertised && parseAddress(networks.advertised.address).host;
+    this.#clients = new ClientPorts(options, clock, () => this.#allPorts(), advertised);
 
     this.#lifecycle = new Lifecycle({
       clock,
@@ -183,6 +193,8 @@ export class OpenHost {
       disk,
       tls: () => this.#clients.tls(),
       openClients: () => this.#clients.warning(),
+      lackingAddress: () => this.#clients.addressWarning(),
+      isInsecure: options.isInsecure,
       isAwaited: (role) => this.#isAwaited(role),
       // If other members are known, the node has found its cluster, so the seeds don't explain why it isn't ready.
       silentSeeds: () => ((this.#membership?.members().length ?? 0) > 1 ? undefined : this.#seeds.silent()),
@@ -224,11 +236,11 @@ export class OpenHost {
   async open(): Promise<Host> {
     const { name, options, opened, history } = this.#resources;
     const control = this.#control();
+    opened.push({ what: 'ports for clients', run: () => this.#clients.stop() });
     this.#remembered = await rememberedAddresses(this.#context());
     this.#connections?.start();
     opened.push({ what: 'connection guard', run: async () => this.#connections?.stop() });
-    this.#clients.start();
-    opened.push({ what: 'ports for clients', run: () => this.#clients.stop() });
+    await this.#clients.start();
 
     for (const role of options.roles) await this.#openRole(role, control);
     opened.push({ what: 'event streams', run: async () => this.#events.close() });
@@ -570,20 +582,11 @@ export class OpenHost {
     return { ...this.#ports, ...Object.fromEntries(endpointPorts) };
   }
 
-  /** Logs the node's ports, and warns about those that other machines can reach without protection. */
   #logListening(): void {
     const { options } = this.#resources;
     const urls = this.#urls();
     const ports = Object.entries(this.#allPorts()).filter(([name]) => !(name in urls));
     options.logger.log('info', 'node.listening', { ...urls, ...Object.fromEntries(ports) });
-    const unprotected = unprotectedPorts({ ...options, hostOf: (role) => this.#clients.hostOf(role) }, this.#ports);
-    if (unprotected !== undefined) options.logger.log('warn', 'node.unprotected', unprotected);
-    for (const [name, { exposes }] of Object.entries(this.#endpoints)) {
-      if (exposes === undefined) continue;
-      options.logger.log('warn', `node.${name}-plain`, {
-        hint: `${exposes} crosses the network unencrypted: use TLS.`,
-      });
-    }
   }
 
   #status(): HostStatus {
@@ -617,6 +620,7 @@ export class OpenHost {
       faults: networks.faults.get(),
       process: this.#readiness.process.status(),
       key: key === undefined ? null : keyFingerprint(Buffer.from(key).toString('base64')),
+      insecure: options.isInsecure,
       startCommand: this.#startCommand,
       newestEventAt: history.newestEventAt,
     };

@@ -6,10 +6,9 @@
 // addresses, which override the offsets: `peer` for Raft, and `client` for a role whose port has `isInClusterFile`.
 import { readFile } from 'node:fs/promises';
 import { createServer as createTcpServer } from 'node:net';
-import { formatAddress, invariant, type HostPort } from '@grp/core';
+import { invariant, type HostPort } from '@grp/core';
 import { parseAddress } from '@grp/core/internal';
 import { decodeText } from '@grp/core/internal/text';
-import { isLoopback } from '@grp/transport-udp/internal';
 import { unreadable } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 import type { HostOptions } from '../host.ts';
@@ -102,28 +101,5 @@ export function roleAddresses(
       invariant(port !== undefined, 'a role that listens has a port in its definition');
       return listed(role)?.port ?? offsetPort(base, port.offset);
     },
-  };
-}
-
-/**
- * Describes the ports that other hosts can reach without encryption, and how to protect them, for a warning in the log.
- * Returns undefined if there are no such ports.
- * @param numbers the port on which each role listens
- */
-export function unprotectedPorts(
-  { keyring, tls, hostOf, ports }: Pick<ResolvedOptions, 'keyring' | 'tls' | 'hostOf' | 'ports'>,
-  numbers: Readonly<Record<string, number>>,
-): { readonly ports: string; readonly hint: string } | undefined {
-  const protectionOf = (role: string) => ports.get(role)?.protectedBy;
-  const open = Object.entries(numbers).filter(([role]) => {
-    const isProtected = protectionOf(role) === 'key' ? keyring !== undefined : tls !== undefined;
-    return protectionOf(role) !== undefined && !isProtected && !isLoopback(hostOf(role));
-  });
-  if (open.length === 0) return undefined;
-  const needed = new Set(open.map(([role]) => protectionOf(role)));
-  const flags = [needed.has('key') && '--key-file', needed.has('tls') && '--tls-cert and --tls-key'].filter(Boolean);
-  return {
-    ports: open.map(([role, port]) => `${role} ${formatAddress(hostOf(role), port)}`).join(', '),
-    hint: `Anybody on the network can read and change this traffic: give ${flags.join(', and ')}.`,
   };
 }

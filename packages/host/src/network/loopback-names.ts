@@ -8,10 +8,9 @@
 // listens on all interfaces instead, and advertises a real address.
 import { isIP } from 'node:net';
 import { formatAddress, systemClock, type Logger } from '@grp/core';
-import { parseAddress, systemErrorCode, tryParseAddress, settlesWithin } from '@grp/core/internal';
+import { isLoopback, parseAddress, systemErrorCode, tryParseAddress, settlesWithin } from '@grp/core/internal';
 import { lookUp } from '@grp/transport-udp/internal';
 import { nodeError } from '../errors.ts';
-import { isLoopback } from '../http/sockets.ts';
 import { defaultPort } from '../roles/membership.ts';
 import type { CommonOptions } from '../options/options.ts';
 import { reachableHost } from './own-address.ts';

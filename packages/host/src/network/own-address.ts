@@ -13,15 +13,8 @@ import { stat } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import type { Cancel, Clock, GrpError, Logger } from '@grp/core';
-import { parseRecord, problemOf, tryParseAddress } from '@grp/core/internal';
-import {
-  chooseHostAddress,
-  hostAddresses,
-  isBridge,
-  isInNetwork,
-  isLoopback,
-  isOwnHost,
-} from '@grp/transport-udp/internal';
+import { isLoopback, parseRecord, problemOf, tryParseAddress } from '@grp/core/internal';
+import { chooseHostAddress, hostAddresses, isBridge, isInNetwork, isOwnHost } from '@grp/transport-udp/internal';
 import { readText, writeAtomically, type DataDir } from '../data/data-dir.ts';
 import { nodeError } from '../errors.ts';
 import { defaultPort } from '../roles/membership.ts';

@@ -9,8 +9,8 @@ export interface RolePort {
   /** The role listens on the node's base port plus this offset. grp itself uses the offsets 0 to 8. */
   readonly offset: number;
   /**
-   * What encrypts the port's traffic: the cluster key or TLS. The node logs a warning if other hosts can reach the port
-   * and that protection is not configured.
+   * What encrypts the port's traffic: the cluster key or TLS. If other hosts can reach the port, the node starts only
+   * with a cluster key or with the option `insecure`. For a port for clients, `tlsCert` is enough too.
    */
   readonly protectedBy?: 'key' | 'tls';
   /**
@@ -30,6 +30,17 @@ export interface RolePort {
   readonly connects?: boolean;
   /** The maximum number of incoming streams, in total and from one IP address (default: the network's limits). */
   readonly streams?: { readonly maxStreams: number; readonly maxStreamsPerPeer: number };
+}
+
+/**
+ * Whether a port serves clients rather than other nodes. See `RolePort.isForClients` for the default. A port that no
+ * role has declared, such as that of S3, serves clients.
+ */
+export function isForClients(port: RolePort | undefined): boolean {
+  if (port === undefined) return true;
+  return (
+    port.isForClients ?? (port.protectedBy === undefined ? port.isOpenedByRole === true : port.protectedBy === 'tls')
+  );
 }
 
 /** The offset of the HTTP API's port from the base port. */

@@ -3,8 +3,8 @@
 import { GrpError, type Logger } from '@grp/core';
 
 /** The flags that are replaced. Each has an option of the same name in camel case. */
-const flags = `advertise allow allow-clients bind data-dir dfs-replicas expect http join key-file label name never-vote
-  s3 tls-cert tls-client-ca tls-key token-file web web-behind-proxy`.split(/\s+/);
+const flags = `advertise allow allow-clients bind data-dir dfs-replicas expect http insecure join key-file label name
+  never-vote s3 tls-cert tls-client-ca tls-key token-file web web-behind-proxy`.split(/\s+/);
 
 /**
  * Matches either a whole command or a single flag. Commands are matched only so that the flags in them stay unchanged,

@@ -7,7 +7,10 @@
 // A role is a service that a node runs, such as `swim`, `kv` or the HTTP API. "Host" in a name such as `HostContext`
 // means the node itself, which hosts the roles.
 import type { Socket } from 'node:net';
+import type { SecureContext } from 'node:tls';
+import type { KeyHolderTls } from '@grp/certificates';
 import type {
+  Cancel,
   Clock,
   ConfigOf,
   HostPort,
@@ -78,19 +81,32 @@ export interface CommonOptions extends OpenOptions {
    * one process can use it. Without it, the node writes nothing to disk.
    */
   readonly dataDir?: string | undefined;
-  /** The cluster keys, as base64 or bytes. The first key encrypts outgoing messages, and any of them can decrypt. */
+  /**
+   * The cluster keys, as base64 or bytes. The first key encrypts outgoing messages, and any of them can decrypt. A node
+   * needs a key to listen beyond loopback. It also derives its certificate for clients from the key.
+   */
   readonly keys?: readonly (string | Uint8Array)[] | undefined;
   /** Instead of `keys`: a file with one key in each line. `reload` reads it again. */
   readonly keyFile?: string | undefined;
   /** Instead of `keys`: a keyring, whose keys the program can change while the node runs. */
   readonly keyring?: Keyring | undefined;
+  /**
+   * Lets the node listen beyond loopback without a key (default: the variable `GRP_INSECURE`, or else false). A node
+   * with a key then also accepts clients without TLS unless it has `tlsCert`, and an API on loopback needs no key.
+   */
+  readonly insecure?: boolean | undefined;
   /** Has no effect, because encrypted streams always use TLS. It is refused on a node without a cluster key. */
   readonly oldHandshake?: 'refuse' | undefined;
   /** The name of the cluster. Members with different labels ignore each other. */
   readonly label?: string | undefined;
   /** The set of timings for the membership protocol and for Raft elections (default `lan`). */
   readonly preset?: 'local' | 'lan' | 'wan' | undefined;
-  /** A file with a certificate in PEM. With it and `tlsKey`, the ports for clients use TLS. */
+  /**
+   * Further DNS names or IP addresses for the certificate that the node derives from its key, such as those of a load
+   * balancer. The certificate always has `localhost`, the machine's name and addresses, and the host in `advertise`.
+   */
+  readonly tlsNames?: readonly string[] | undefined;
+  /** A file with a certificate in PEM, which the ports for clients present instead of the derived one. */
   readonly tlsCert?: string | undefined;
   /** The file with the private key of `tlsCert`, in PEM. */
   readonly tlsKey?: string | undefined;
@@ -105,8 +121,8 @@ export interface CommonOptions extends OpenOptions {
   readonly startCommand?: string | undefined;
   /**
    * A file with the tokens that clients of the HTTP API and of `kv` must send. Each line has the form
-   * `TOKEN [name=NAME] [right=all|read|metrics]`. If the HTTP API does not listen on loopback, either this option or
-   * `tlsClientCa` is required.
+   * `TOKEN [name=NAME] [right=all|read|metrics]`. If the HTTP API does not listen on loopback, the node needs a
+   * cluster key, this option or `tlsClientCa`.
    */
   readonly tokenFile?: string | undefined;
   /** For tests: the share of sent datagrams that are lost, from 0 to 1. */
@@ -179,6 +195,8 @@ export interface ResolvedOptions<Role extends ListedRole = ListedRole> {
   readonly advertiseReason?: string | undefined;
   /** The cluster keys. Undefined if the node does not encrypt its traffic with other nodes. */
   readonly keyring: Keyring | undefined;
+  /** Whether the option `insecure` or the variable `GRP_INSECURE` is set. */
+  readonly isInsecure: boolean;
   /** The DNS names in the options `advertise`, `bind` and `http`. */
   readonly names: readonly string[];
   /** The tokens that the token file had at the start. A reload does not update this list. */
@@ -192,17 +210,66 @@ export interface ResolvedOptions<Role extends ListedRole = ListedRole> {
   readonly logger: Logger;
 }
 
+/** How a port for clients differs from the usual one. */
+export interface ListenerOptions {
+  /**
+   * Whether the port asks clients for a certificate (default true). It then recognizes the holders of the cluster key,
+   * and enforces `tlsClientCa`.
+   */
+  readonly asksCertificate?: boolean | undefined;
+  /** Whether a proxy in front of the port handles TLS. The port is then plain, unless the node has `tlsCert`. */
+  readonly isBehindProxy?: boolean | undefined;
+  /**
+   * Whether clients that need TLS may still connect without it, to send health probes. This applies only on a node with
+   * a cluster key, and with `tlsClientCa` only on loopback. The server must check `isOnlyForProbes`.
+   */
+  readonly servesProbes?: boolean | undefined;
+  /** Further DNS names for the certificate that the node derives from its key. */
+  readonly names?: readonly string[] | undefined;
+}
+
+/** The listener of one of a node's ports for clients. */
+export interface NodeListener extends ClientListener<Socket> {
+  /** Returns the scheme for a URL of this port that names `host`. */
+  schemeAt(host: string): 'http' | 'https';
+  /** Whether a connection lacks TLS, and was accepted only because of `servesProbes`. */
+  isOnlyForProbes(socket: Socket): boolean;
+}
+
+/** The certificate authority that is derived from a cluster key. Nothing in it is secret. */
+export interface ClusterAuthority {
+  /** The SHA-256 hash of its public key, in hex. It is the same on all nodes. */
+  readonly fingerprint: string;
+  /** Its certificate in PEM. The bytes differ between nodes, but each verifies the certificates of all nodes. */
+  readonly certificate: string;
+}
+
 /** Opens a node's ports for clients. Its listeners enforce `allowClients`, handle TLS, and record refused clients. */
 export interface Clients {
   /**
    * Returns the listener for one port. The node closes the port when it stops.
    * @param name identifies the port in the log and the metrics, for example the name of the role
-   * @param options `asksCertificate`: whether clients need a certificate if the node has `tlsClientCa` (default true)
    */
-  listener(name: string, options?: { readonly asksCertificate?: boolean }): ClientListener<Socket>;
+  listener(name: string, options?: ListenerOptions): NodeListener;
   readonly tokens: Omit<Tokens, 'replace'>;
-  /** Returns the current TLS files, or undefined if the node does not use TLS. */
+  /** Returns the current content of `tlsCert` and its related files, or undefined if the node has no such option. */
   tls(): TlsFiles | undefined;
+  /**
+   * Returns the authority of each installed cluster key, with that of the primary key first. The list is empty without
+   * a key, and until the node has a port for clients.
+   */
+  authorities(): readonly ClusterAuthority[];
+  /** Calls `listener` when the result of `authorities` may have changed. */
+  onAuthorities(listener: () => void): Cancel;
+  /** Returns the TLS options with which this node connects to another node as a key holder, if it has an authority. */
+  keyHolderTls(): KeyHolderTls | undefined;
+  /**
+   * For a declared port that handles TLS itself: returns the current certificate for a client that has sent this name
+   * (SNI). Returns undefined if the node has neither a key nor `tlsCert`.
+   */
+  secureContext(servername?: string): SecureContext | undefined;
+  /** For a declared port that handles TLS itself: whether a client with this IP address may do without TLS. */
+  acceptsPlain(host: string): boolean;
   /**
    * Converts an address of this node to the form to give to clients. If the node's certificate is valid for one of its
    * DNS names, that name replaces the IP address, so that clients can verify the certificate.

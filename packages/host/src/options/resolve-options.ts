@@ -5,21 +5,21 @@
 // fails early. host-options.ts has already checked the names and types.
 import { isIP } from 'node:net';
 import { Keyring, type HostPort } from '@grp/core';
-import { tryParseAddress, guardedLogger, keyBytes, asPassed } from '@grp/core/internal';
+import { tryParseAddress, guardedLogger, isInsecure, keyBytes, asPassed } from '@grp/core/internal';
 import { allowList } from '@grp/transport-udp/internal';
 import { ownAddresses, readCluster, roleAddresses } from '../network/addresses.ts';
+import { isCertifiable } from '../clients/derived-certificates.ts';
 import { readTls, readTrust } from '../clients/tls-files.ts';
 import { Tokens } from '../clients/tokens.ts';
 import { hostConfig } from '../config.ts';
 import { invalidOption } from '../roles/define-role.ts';
-import { nodeError } from '../errors.ts';
 import { hostSettings } from './host-options.ts';
 import type { HostOptions } from '../host.ts';
-import { isLoopback } from '../http/sockets.ts';
 import { reachableAddresses } from '../network/loopback-names.ts';
 import { isSeed } from '../roles/membership.ts';
 import type { ResolvedOptions } from './options.ts';
 import { httpOffset, type HostParts } from '../network/ports.ts';
+import { requireProtectedPorts } from '../network/protection.ts';
 import { blamed } from '../roles/role-guard.ts';
 import { arrangeRoles, isReplicated, collectPorts } from '../roles/role-list.ts';
 import { checkSettings } from '../roles/role-options.ts';
@@ -52,10 +52,6 @@ export async function resolveOptions(
   allowList(given.allowClients); // throws for an invalid range
   const tokens = given.tokenFile === undefined ? [] : await readTokens(given.tokenFile);
   const tls = await readTls(given);
-  // An HTTP API that other hosts can reach must authenticate its clients, by token or by certificate.
-  if (tokens.length === 0 && tls?.ca === undefined && !isLoopback(http.host)) {
-    throw nodeError('NODE_TOKEN_NEEDED', { context: { host: http.host } });
-  }
   const { hostOf, portOf } = roleAddresses(given, base, cluster, ports);
   const options = {
     given,
@@ -73,10 +69,13 @@ export async function resolveOptions(
     token: new Tokens(tokens).own(),
     tls,
     keyring: await loadKeyring(given, parts),
+    isInsecure: isInsecure(given.insecure),
     trust: await readTrust(given),
     config: hostConfig.resolve(given.config),
     logger,
   };
+  checkTlsNames(options);
+  await requireProtectedPorts(options);
   for (const { definition, options: own } of roles) {
     await blamed(definition.name, async () => {
       await checkSettings(definition, own as {});
@@ -90,6 +89,19 @@ export async function resolveOptions(
 function namesOf({ advertise, bind }: HostOptions, http: HostPort): readonly string[] {
   const hosts = [advertise, bind].flatMap((address) => tryParseAddress(address ?? '', 1)?.host ?? []);
   return [...hosts, http.host].filter((host) => isIP(host) === 0);
+}
+
+function checkTlsNames({ given: { tlsNames = [] }, keyring, tls }: ResolvedOptions): void {
+  if (tlsNames.length === 0) return;
+  const wrong = tlsNames.find((name) => !isCertifiable(name));
+  if (wrong !== undefined) {
+    throw invalidOption('tlsNames', `${JSON.stringify(wrong)} is not a DNS name or an IP address. Give no port or URL`);
+  }
+  if (tls !== undefined)
+    throw invalidOption('tlsNames', 'this node has a certificate of its own: add the names to that');
+  if (keyring === undefined) {
+    throw invalidOption('tlsNames', 'this node has no cluster key to derive a certificate from: give it a key file');
+  }
 }
 
 function checkSeeds(seeds: readonly string[]): readonly string[] {

@@ -10,10 +10,9 @@
 // 7951 may be reachable from outside at 8951 or at 7951. If a server cannot find out, it reports both ports, and the
 // other servers test them (see forwarded-ports.ts). The address as seen from outside is called the "outer" address.
 import { formatAddress, type Clock, type HostPort, type Millis } from '@grp/core';
-import { defined, tryParseAddress, type NodeName, type ServerId } from '@grp/core/internal';
+import { isLoopback, defined, tryParseAddress, type NodeName, type ServerId } from '@grp/core/internal';
 import type { RaftNetwork, RaftStatus } from '@grp/raft';
 import { allServers, type PeerFacts } from '@grp/raft/internal';
-import { isLoopback } from '../http/sockets.ts';
 import { addressesOfRole, type Membership } from '../roles/membership.ts';
 import { PeerForwarding } from '../network/forwarded-ports.ts';
 import { advertisedPort } from '../network/ports.ts';

@@ -56,7 +56,7 @@ export interface RoleDefinition<Options = never, Service = unknown> extends Decl
    */
   readonly isFrontEnd?: boolean;
   /** Checks the options before anything is opened. @throws GrpError NODE_OPTION_INVALID */
-  check?(host: ResolvedOptions<Role>, options: Options): void;
+  check?(host: ResolvedOptions<Role>, options: Options): void | Promise<void>;
   /** Builds the role. It must not contact other nodes before `start`. */
   open(context: RoleContext, options: Options): RunningRole<Service> | Promise<RunningRole<Service>>;
 }

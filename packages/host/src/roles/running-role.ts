@@ -50,11 +50,6 @@ interface Endpoint {
   readonly port: number;
   /** The node's status shows this URL under the endpoint's name. */
   readonly url?: string;
-  /**
-   * What crosses the network unencrypted because the port has no TLS, such as `The token`. The host logs a warning that
-   * begins with these words.
-   */
-  readonly exposes?: string;
 }
 
 /** The additional ports of a role, by name. */

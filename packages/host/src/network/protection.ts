@@ -1,0 +1,71 @@
+// Keeps a node from opening a port to other hosts without protection. `resolveOptions` calls this before the node
+// touches its data directory. The rule itself is `requireProtection` of @grp/core, which all openers share.
+import { lookup } from 'node:dns/promises';
+import { isIP } from 'node:net';
+import { formatAddress, type HostPort } from '@grp/core';
+import { isLoopback, requireProtection } from '@grp/core/internal';
+import { nodeError } from '../errors.ts';
+import { listenError } from '../http/sockets.ts';
+import type { ResolvedOptions } from '../options/options.ts';
+import { isForClients } from './ports.ts';
+
+type Secrets = Pick<ResolvedOptions, 'keyring' | 'tls' | 'isInsecure'>;
+
+const hint =
+  'Create a key with "grp keygen cluster.key", copy it to every host, and pass --key-file. On a network that you trust, pass --insecure.';
+
+/** A port that a node is about to open. */
+interface PlannedPort {
+  /** Names the port in the error, such as `swim`. */
+  readonly name: string;
+  readonly at: HostPort;
+  /** A port for clients is also protected by the node's own certificate. */
+  readonly isForClients: boolean;
+}
+
+/**
+ * Throws if other hosts could reach the port, although the node has no secret that protects it.
+ * @throws GrpError PORT_UNPROTECTED, NODE_ADDRESS_UNUSABLE if the host's name does not resolve
+ */
+export async function requireProtectedPort({ keyring, tls, isInsecure }: Secrets, port: PlannedPort): Promise<void> {
+  const isProtected = keyring !== undefined || (port.isForClients && tls !== undefined);
+  if (isProtected || isInsecure) return; // Don't wait for a lookup whose result cannot matter.
+  for (const host of await addressesOf(port.at)) {
+    const address = formatAddress(host, port.at.port);
+    requireProtection({ address, isProtected, insecure: isInsecure, what: `the ${port.name} port`, hint });
+  }
+}
+
+async function addressesOf(at: HostPort): Promise<readonly string[]> {
+  if (isIP(at.host) !== 0 || isLoopback(at.host)) return [at.host];
+  const found = await lookup(at.host, { all: true }).catch((cause: unknown) => {
+    throw listenError(cause, at);
+  });
+  return found.map(({ address }) => address);
+}
+
+/**
+ * Checks the ports that the roles declare, and the HTTP API. A role checks any other port in its `check`.
+ * @throws GrpError PORT_UNPROTECTED, NODE_TOKEN_NEEDED, NODE_ADDRESS_UNUSABLE
+ */
+export async function requireProtectedPorts(options: ResolvedOptions): Promise<void> {
+  const { ports, hostOf, portOf, http, keyring, tokens, tls } = options;
+  for (const [name, port] of ports) {
+    const at = { host: hostOf(name), port: portOf(name) };
+    await requireProtectedPort(options, { name, at, isForClients: isForClients(port) });
+  }
+  if (isLoopback(http.host)) return;
+  // The API gives access to everything, so even an insecure node must know who its clients are.
+  if (keyring === undefined && tokens.length === 0 && tls?.ca === undefined) {
+    throw nodeError('NODE_TOKEN_NEEDED', { context: { host: http.host } });
+  }
+  await requireProtectedPort(options, { name: 'HTTP', at: http, isForClients: true });
+}
+
+/**
+ * Whether the node's APIs are closed to anonymous clients because of its cluster key, even if it has no tokens. With a
+ * client CA, the handshake has already kept such clients out.
+ */
+export function needsCredentials({ keyring, tls, isInsecure, http }: Secrets & Pick<ResolvedOptions, 'http'>): boolean {
+  return keyring !== undefined && tls?.ca === undefined && !(isInsecure && isLoopback(http.host));
+}
