@@ -22,6 +22,7 @@ const checks: OptionChecks<EtcdClientOptions> = {
   ),
   user: is.string,
   password: secret(is.string),
+  insecure: is.boolean,
   timeoutMs: is.timeout,
   clock: clockCheck,
   random: randomCheck,
@@ -34,19 +35,19 @@ const meant = { servers: 'endpoints', hosts: 'endpoints', username: 'user', cred
  *
  * The client connects at its first request. That request fails with KV_UNAVAILABLE if no server can be reached, or with
  * KV_DENIED if etcd rejects the login.
- * @throws GrpError KV_OPTION_INVALID
+ * @throws GrpError KV_OPTION_INVALID; SECRET_UNENCRYPTED for a password and an endpoint beyond loopback without TLS
  * @example
  * await using kv = connectEtcd({ endpoints: ['https://etcd1:2379'], tls: { ca }, user: 'app', password });
  */
 export function connectEtcd(given: EtcdClientOptions): Kv {
   const options = checkOptions('connectEtcd', given, checks, { meant });
-  const { endpoints, tls, user, password, clock, signal, logger, onError } = options;
+  const { endpoints, tls, user, password, insecure, clock, signal, logger, onError } = options;
   signal?.throwIfAborted();
   // A worker thread renews leases while the event loop is blocked. This tells it how to create its own client.
   const leaseRoute = async (): Promise<LeaseRoute | undefined> => {
     if (clock !== undefined) return undefined; // a custom clock cannot be passed to another thread
     const { route } = await import('./lease-etcd.ts');
-    return { module: route.module, target: () => ({ endpoints, tls, user, password }) };
+    return { module: route.module, target: () => ({ endpoints, tls, user, password, insecure }) };
   };
   return new Kv(Object.assign(new EtcdBackend({ ...options }), { leaseRoute }), { clock, logger, onError });
 }

@@ -36,6 +36,7 @@ import {
   GrpcReads,
   create,
   encodeShape,
+  requireEncryption,
 } from '@grp/core/internal';
 import { Client, connectivityState, credentials, Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import type { ReadOptions } from '../backend.ts';
@@ -64,8 +65,10 @@ export interface EtcdClientOptions extends OpenOptions {
   readonly tls?: boolean | EtcdClientTls | undefined;
   /** The user to log in as. Requires `password`. */
   readonly user?: string | undefined;
-  /** The password of `user`. */
+  /** The password of `user`. It is sent to other hosts only with TLS. */
   readonly password?: string | undefined;
+  /** Allows sending the password to other hosts without TLS (default: the variable `GRP_INSECURE`). */
+  readonly insecure?: boolean | undefined;
   /** The timeout of a request, including all its retries (default 10 s). */
   readonly timeoutMs?: number | undefined;
   readonly clock?: Clock;
@@ -511,13 +514,17 @@ function parseEndpoint(endpoint: string): string {
  */
 function createClientFactory(
   address: string,
-  { endpoints, tls: tlsOption }: EtcdClientOptions,
+  { endpoints, tls: tlsOption, password, insecure }: EtcdClientOptions,
   reads: GrpcReads,
 ): () => Client {
   const anyUsesScheme = (scheme: string): boolean => endpoints.some((endpoint) => endpoint.trim().startsWith(scheme));
   const tls = tlsOption ?? anyUsesScheme('https://');
   if (anyUsesScheme(tls === false ? 'https://' : 'http://')) {
     throw invalidOption('tls', 'all endpoints must use TLS, or none');
+  }
+  if (tls === false && password !== undefined) {
+    const hint = 'Use https:// endpoints, with tls: { ca }. On a network that you trust, pass insecure: true.';
+    requireEncryption({ address, secret: 'password', insecure, hint });
   }
 
   const { host } = parseAddress(address);

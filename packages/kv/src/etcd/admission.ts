@@ -13,6 +13,8 @@ export interface Asking {
   readonly metadata: ReadonlyMap<string, string>;
   /** The client's IP address. */
   readonly peer: string;
+  /** Whether the client has proved that it has the cluster key, which gives it all rights. */
+  readonly isKeyHolder: boolean;
 }
 
 /** Checks tokens and records refused calls. This is the node's listener, or the result of `gateOf`. */
@@ -55,7 +57,7 @@ export function isOpen(path: string): boolean {
 
 /** Returns undefined if the call is allowed. Otherwise, records the refusal and returns the error for the client. */
 export function refusalOf({ tokens, refused }: Gate, call: Asking): StatusError | undefined {
-  if (!tokens.isNeeded) return undefined;
+  if (!tokens.isNeeded || call.isKeyHolder) return undefined;
   const { path, metadata } = call;
   const right = rights.get(path);
   // Clients send the token that `Authenticate` returned, in either of these two headers.

@@ -26,6 +26,8 @@ export interface GatewayParts {
    * @throws StatusError
    */
   readonly admit: (call: Asking, response: ServerResponse) => void;
+  /** Whether a request comes from a client that has the cluster key. */
+  readonly isKeyHolder: (request: IncomingMessage) => boolean;
   /** Called for each failed request, so that the server can record wrong passwords. */
   readonly onFailed: (cause: unknown, peer: string) => void;
   /** Adds the header to a response, and returns the parts of the encoded message. */
@@ -136,7 +138,8 @@ async function respond(parts: GatewayParts, request: IncomingMessage, response: 
   if (mayComeFromWebPage(headers)) {
     throw refusal(status.INVALID_ARGUMENT, 'requests must not come from a web page; use the type application/json');
   }
-  parts.admit({ path: `/${path}`, metadata: metadataOf(headers), peer: request.socket.remoteAddress ?? '' }, response);
+  const client = { peer: request.socket.remoteAddress ?? '', isKeyHolder: parts.isKeyHolder(request) };
+  parts.admit({ path: `/${path}`, metadata: metadataOf(headers), ...client }, response);
 
   // Convert the body to protobuf, call the handler, and convert its response to JSON.
   const json = await readBody(request, parts.requestBytesMax);

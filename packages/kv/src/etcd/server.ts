@@ -181,6 +181,7 @@ export class EtcdServer {
         this.#jsonCalls.set(response, call);
         response.once('close', () => this.#jsonCalls.delete(response));
       },
+      isKeyHolder: (request) => this.#server.isKeyHolder(request),
       onFailed: (cause, peer) => this.#recordFailedLogin(cause, peer),
       encode: (response) => this.#encode(response),
       watch: (write, fail) => this.#newWatch((...parts) => write(Buffer.concat(parts)), fail),

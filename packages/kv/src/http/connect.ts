@@ -1,7 +1,16 @@
 // `connectKv`, the entry point for applications that use a remote store through its HTTP API. This file validates the
 // options, normalizes the server addresses, and wraps a `KvHttpClient` (client.ts) in the public `Kv` API.
 import { silentLogger, systemRandom, type Clock, type OpenOptions, type Random } from '@grp/core';
-import { pick, checkOptions, is, openChecks, required, type OptionChecks, isBareHost } from '@grp/core/internal';
+import {
+  pick,
+  checkOptions,
+  is,
+  openChecks,
+  required,
+  requireEncryption,
+  type OptionChecks,
+  isBareHost,
+} from '@grp/core/internal';
 import type { LeaseRoute } from '../backend.ts';
 import { Kv } from '../client/kv.ts';
 import { clockCheck, randomCheck } from '../client/options.ts';
@@ -17,15 +26,22 @@ export interface KvClientOptions extends OpenOptions {
    * 7953.
    */
   readonly servers: readonly string[];
-  /** The bearer token of the HTTP API. */
+  /**
+   * The file with the cluster key. It gives the client TLS and all rights, under any name of a node, in place of `tls`
+   * and a token. The file is read again when a node has none of its keys.
+   */
+  readonly keyFile?: string | undefined;
+  /** The bearer token of the HTTP API. It is sent to other hosts only with `tls`. */
   readonly token?: string | undefined;
   /** A file whose first token is used instead of `token`. The file is read again when a node rejects the token. */
   readonly tokenFile?: string | undefined;
   /** True to use HTTPS, or the certificates to use for it (default: true if a URL begins with `https`). */
   readonly tls?: HttpTransportOptions['tls'];
+  /** Allows sending the token to other hosts without TLS (default: the variable `GRP_INSECURE`). */
+  readonly insecure?: boolean | undefined;
   /** The timeout of a request, including all its retries (default 10 s). */
   readonly timeoutMs?: number | undefined;
-  /** A custom transport to use instead of `httpTransport`. With it, `token`, `tokenFile` and `tls` have no effect. */
+  /** A custom transport to use instead of `httpTransport`. It has to log in and encrypt by itself. */
   readonly transport?: KvTransport | undefined;
   readonly clock?: Clock;
   readonly random?: Random;
@@ -50,7 +66,9 @@ const checks: OptionChecks<KvClientOptions> = {
   ),
   token: transportChecks.token,
   tokenFile: transportChecks.tokenFile,
+  keyFile: transportChecks.keyFile,
   tls: transportChecks.tls,
+  insecure: transportChecks.insecure,
   timeoutMs: is.timeout,
   transport: is.objectWith('post'),
   clock: clockCheck,
@@ -61,31 +79,38 @@ const checks: OptionChecks<KvClientOptions> = {
  * Creates a client for a key-value store that runs on other nodes. The client fails over between them automatically.
  *
  * It connects at its first request, which fails with KV_UNAVAILABLE if no server can be reached.
+ * @throws GrpError KV_OPTION_INVALID; SECRET_UNENCRYPTED for a token and a server beyond loopback without `tls`
  */
 export function connectKv(given: KvClientOptions): Kv {
   const options = checkOptions('connectKv', given, checks, { meant: { endpoints: 'servers', hosts: 'servers' } });
-  const { token, tokenFile, timeoutMs, transport, clock, random, signal, logger, onError } = options;
+  const { token, tokenFile, keyFile, insecure, timeoutMs, transport, clock, random, signal, logger, onError } = options;
   const entries = trimList(options.servers);
-  const { tls = entries.some((server) => server.startsWith('https:')) } = options;
+  const { tls = keyFile !== undefined || entries.some((server) => server.startsWith('https:')) } = options;
   signal?.throwIfAborted();
-  for (const option of ['token', 'tokenFile', 'tls'] as const) {
+  for (const option of ['token', 'tokenFile', 'keyFile', 'tls', 'insecure'] as const) {
     if (transport !== undefined && options[option] !== undefined) {
       const hint = 'Leave it out, and let the transport log in and encrypt.';
       throw kvError('KV_OPTION_INVALID', { context: { option, problem: 'with a transport, it has no effect' }, hint });
     }
   }
   for (const entry of entries) refusePath(entry);
+  if (tls === false && (token ?? tokenFile) !== undefined) {
+    const hint =
+      'Pass keyFile instead of the token, or tls: { ca } with the output of "grp node ca". On a network that you trust, pass insecure: true.';
+    for (const entry of entries) requireEncryption({ address: addressOf(entry), secret: 'token', insecure, hint });
+  }
+  const access = { token: token?.toString(), tokenFile, keyFile, tls, insecure };
 
   // A worker thread renews leases while the event loop is blocked. This tells it how to create its own client.
   const leaseRoute = async (known: () => KnownServers): Promise<LeaseRoute> => {
     const { route } = await import('./lease-route.ts');
-    return { module: route.module, target: () => ({ ...known(), token: token?.toString(), tokenFile, tls }) };
+    return { module: route.module, target: () => ({ ...known(), ...access }) };
   };
   const backend = new KvHttpClient({
     ...(transport === undefined
       ? withDefaultPort(entries.map(addressOf), random)
       : { servers: entries.map(addressOf) }),
-    transport: transport ?? httpTransport({ token, tokenFile, tls }),
+    transport: transport ?? httpTransport(access),
     timeoutMs,
     clock,
     random,

@@ -24,8 +24,11 @@ import {
   type OptionChecks,
   Arrival,
   isStoreName,
+  causeText,
+  requireEncryption,
 } from '@grp/core/internal';
 import { isKvErrorCode, kvError } from '../errors.ts';
+import { KeyFile } from './key-file.ts';
 import { linesOf, responseLines } from './lines.ts';
 
 /** The options of one request through a `KvTransport`. */
@@ -62,12 +65,16 @@ export interface KvTransport {
 
 /** The options of `httpTransport`. */
 export interface HttpTransportOptions {
+  /** The file with the cluster key. It gives the client TLS and all rights, in place of `tls` and a token. */
+  readonly keyFile?: string | undefined;
   /** The bearer token of the HTTP API. */
   readonly token?: string | undefined;
   /** A file whose first token is used instead of `token`. The file is read again when a node rejects the token. */
   readonly tokenFile?: string | undefined;
   /** True to use HTTPS, or the certificates to use for it (default false). */
   readonly tls?: boolean | Pick<SecureContextOptions, 'ca' | 'cert' | 'key'> | undefined;
+  /** Allows sending the token to other hosts without TLS (default: the variable `GRP_INSECURE`). */
+  readonly insecure?: boolean | undefined;
   /** Creates the error for a response with a status other than 200. `body` is its JSON, or undefined if it has none. */
   readonly errorOf?: (status: number, body: unknown, url: string) => Error;
 }
@@ -78,6 +85,8 @@ export const transportChecks: OptionChecks<HttpTransportOptions> = {
     is.such('a string', (token) => typeof token === 'string' || Number.isFinite(token) || Buffer.isBuffer(token)),
   ),
   tokenFile: secret(is.name),
+  keyFile: secret(is.name),
+  insecure: is.boolean,
   tls: secret(is.either(is.boolean, is.recordOf(is.anything))),
   errorOf: is.function,
 };
@@ -104,10 +113,12 @@ const headerValue = /^[\t\x20-\x7e\x80-\xff]*$/;
 
 /**
  * Creates the default transport of `connectKv`, which uses keep-alive connections.
- * @throws GrpError KV_OPTION_INVALID if `tokenFile` cannot be read, or is combined with `token`
+ * Its requests fail instead of sending a token to another host without TLS.
+ * @throws GrpError KV_OPTION_INVALID if a file cannot be read, or if the options name more than one way to log in
  */
 export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
-  const { tls = false, errorOf = refusalOf, ...login } = checkOptions('httpTransport', given, transportChecks);
+  const { errorOf = refusalOf, insecure, ...login } = checkOptions('httpTransport', given, transportChecks);
+  const keyFile = openKeyFile(login);
   const tokenFile = openTokenFile(login);
   // A token that was read from a file often ends with a line break.
   const fixedToken = login.token?.toString().trimEnd();
@@ -115,6 +126,7 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
   // Sends a POST if there is a `body`, and otherwise a GET. `polledAttempt` is set only for a progress poll, and is the
   // id of the long request that the poll asks about.
   const send = (
+    tls: NonNullable<HttpTransportOptions['tls']>,
     server: string,
     path: string,
     requestOptions: TransportOptions,
@@ -136,6 +148,7 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       const url = `${tls === false ? 'http' : 'https'}://${server}${path}`;
       const token = tokenFile?.token ?? fixedToken;
       if (token !== undefined && !headerValue.test(token)) throw invalidToken();
+      if (token !== undefined && tls === false) refusePlainToken(server, insecure);
 
       const text = body === undefined ? undefined : JSON.stringify(body);
       const reportProgress = onProgress && guarded(warn, 'onProgress', onProgress);
@@ -150,7 +163,7 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
         else if (statusCode === 401 && tokenFile?.renew(token) === true) {
           // The file now has a different token, so retry with that.
           response.resume();
-          resolve(send(server, path, requestOptions, body, polledAttempt));
+          resolve(send(tls, server, path, requestOptions, body, polledAttempt));
         } else {
           jsonFrom(linesOf(response))
             .catch(() => undefined)
@@ -167,15 +180,39 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       }
       if (isLong) {
         const askStatus = (stopPolling: AbortSignal) =>
-          send(server, '/v1/kv/status', { signal: stopPolling }, undefined, attempt);
+          send(tls, server, '/v1/kv/status', { signal: stopPolling }, undefined, attempt);
         void pollProgress(sent, askStatus, reportProgress);
       }
       sent.end(text);
     });
+  const request = (server: string, path: string, options: TransportOptions, body?: object) =>
+    keyFile === undefined
+      ? send(login.tls ?? false, server, path, options, body)
+      : keyFile.use(server, (tls) => send(tls, server, path, options, body));
   return {
-    post: (server, path, body, options) => send(server, path, options, body),
-    get: (server, path, options) => send(server, path, options),
+    post: (server, path, body, options) => request(server, path, options, body),
+    get: (server, path, options) => request(server, path, options),
   };
+}
+
+/**
+ * Throws if the token would travel to another host unencrypted. The server may be one that the client has learnt, so
+ * this throws a plain `Error`, after which the client goes on with its other servers.
+ */
+function refusePlainToken(address: string, insecure: boolean | undefined): void {
+  try {
+    requireEncryption({ address, secret: 'token', insecure });
+  } catch (cause) {
+    throw new Error(causeText(cause), { cause });
+  }
+}
+
+/** @throws GrpError KV_OPTION_INVALID */
+function openKeyFile({ keyFile, token, tokenFile, tls }: HttpTransportOptions): KeyFile | undefined {
+  if (keyFile === undefined) return undefined;
+  if (token === undefined && tokenFile === undefined && (tls ?? true) === true) return new KeyFile(keyFile);
+  const problem = 'it gives the client TLS and all rights, so leave out token, tokenFile and tls';
+  throw kvError('KV_OPTION_INVALID', { context: { option: 'keyFile', problem } });
 }
 
 interface HeaderValues {
