@@ -11,6 +11,7 @@ import { dfsCommands } from './commands/dfs/index.ts';
 import { doctorCommands } from './commands/doctor/index.ts';
 import { gmsCommands } from './commands/gms/index.ts';
 import { jobCommands } from './commands/job/index.ts';
+import { keygenCommands } from './commands/keygen/index.ts';
 import { kvCommands } from './commands/kv/index.ts';
 import { labCommands } from './commands/lab/index.ts';
 import { messengerCommands } from './commands/messenger/index.ts';
@@ -28,6 +29,7 @@ import { trackerCommands } from './commands/tracker/index.ts';
  */
 export const COMMANDS = {
   ...nodeCommands,
+  ...keygenCommands,
   ...clusterCommands,
   ...swimCommands,
   ...gmsCommands,

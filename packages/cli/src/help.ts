@@ -29,6 +29,7 @@ const rootPageSections: Readonly<Record<string, Rows>> = {
     ['grp demo', 'see what grp does (takes a minute)'],
     ['grp cluster up', 'run several nodes on this machine'],
     ['grp node start', 'run one node; add --join to join an existing cluster'],
+    ['grp keygen', 'create the key that a cluster on several hosts needs'],
   ],
   OPERATE: [
     ['grp top, grp console', 'watch the cluster, in the terminal or a browser'],
@@ -69,6 +70,7 @@ const commandOrder: readonly string[] = [
   'swim',
   'dfs',
   'node',
+  'keygen',
   'cluster',
   'top',
   'console',

@@ -3,6 +3,7 @@ import { createServer, type IncomingHttpHeaders, type RequestListener } from 'no
 import { connect } from 'node:net';
 import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
+import { Access } from '../src/client/access.ts';
 import { openRelay } from '../src/commands/console/relay.ts';
 
 async function node(name: string) {
@@ -24,7 +25,11 @@ async function node(name: string) {
 async function relayed() {
   const [ann, bob] = [await node('ann'), await node('bob')];
   const moves: string[][] = [];
-  const relay = await openRelay({ urls: [ann.url, bob.url], tls: {}, onMoved: (...move) => void moves.push(move) });
+  const relay = await openRelay({
+    urls: [ann.url, bob.url],
+    access: new Access({}),
+    onMoved: (...move) => void moves.push(move),
+  });
   onTestFinished(() => relay.close());
   return { ann, bob, relay, moves };
 }
@@ -51,7 +56,7 @@ test('what the page sends reaches the node as if it had served the page', async 
 test('the page comes from here if the nodes do not have it, and all else from them', async () => {
   const ann = await node('ann');
   const page: RequestListener = (asked, reply) => void reply.end(`page ${asked.url}`);
-  const relay = await openRelay({ urls: [ann.url], tls: {}, page, onMoved: () => {} });
+  const relay = await openRelay({ urls: [ann.url], access: new Access({}), page, onMoved: () => {} });
   onTestFinished(() => relay.close());
   const ask = async (path: string): Promise<string> => {
     const response = await fetch(relay.url + path);

@@ -2,7 +2,8 @@ import { chmodSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { isLoopback, isWildcard } from '@grp/transport-udp/internal';
+import { isLoopback } from '@grp/core/internal';
+import { isWildcard } from '@grp/transport-udp/internal';
 import { checkFileLimit, checkRuntime, checkDisk, checkS3, checkKeyFile } from '../src/commands/doctor/index.ts';
 import { canonical, checkDatagrams, checkMtu, checkPorts } from '../src/commands/doctor/network.ts';
 
@@ -45,7 +46,7 @@ describe('a key file', () => {
   test('that is short, could be longer', async () => {
     expect(await checkKeyFile(keyFile(random(16)))).toMatchObject({
       status: 'warning',
-      fix: expect.stringContaining('urandom'),
+      fix: expect.stringContaining('grp keygen'),
     });
   });
   test.each([

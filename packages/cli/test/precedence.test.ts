@@ -85,7 +85,7 @@ describe('values that nobody has typed', () => {
 
   test.each([
     ['raft:backup', ['key-file', 'token-file', 'servers']],
-    ['swim:keys', ['token-file', 'servers']],
+    ['swim:keys', ['key-file', 'token-file', 'servers']],
     ['doctor', ['role', 'group', 'key-file', 'token-file', 'servers']],
   ])("%s takes from a node's file what means the same", (id, names) => {
     expect(Object.keys(valuesFor(traitsOf(id).nodeFile ?? {}, read))).toEqual(names);

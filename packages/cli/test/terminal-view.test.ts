@@ -167,7 +167,7 @@ describe('the view', () => {
 
     expect(news()).toEqual([
       'a is ready.',
-      'Warning: These ports are not encrypted: swim 10.0.0.5:7946.',
+      'Warning: The port 7951 is open to all clients that reach 10.0.0.5.',
       expect.stringMatching(/^b\P{Cc}* has joined from 10\.0\.0\.6:7946\.$/u),
       'a leads kv.',
       'c leads the multicast group.',

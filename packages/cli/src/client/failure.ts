@@ -10,7 +10,7 @@ import { parseAddress, systemErrorCode, bindHint } from '@grp/core/internal';
 import { healthTraits, httpOffset } from '@grp/host/api';
 import type { NodeStatus } from '@grp/node';
 import { cliError, startCommandOf } from '../frame/errors.ts';
-import { probeRefusal, speaksTls, tlsNeeded, tlsProblem, type TlsMaterial, type TlsProblem } from './tls.ts';
+import { noTls, probeRefusal, speaksTls, tlsNeeded, tlsProblem, type TlsMaterial, type TlsProblem } from './tls.ts';
 
 /**
  * The protocols that a node offers to clients, each with the first bytes that its server sends, in hexadecimal: the
@@ -96,8 +96,10 @@ export async function explainFailure(attempt: Attempt, cause: Error): Promise<Gr
   const listener = await listenerAt(place);
   if (listener instanceof Error) return absent(attempt, listener);
   if (listener === 'silent') return cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs }, cause });
-  // A server that requires TLS rejects the unencrypted probe. If the client did use TLS, probe again with TLS.
-  if (listener === 'other' && (await speaksTls(place.host, place.port))) {
+  // A server that requires TLS rejects the unencrypted probe, except that the HTTP API of a node with a key answers it.
+  // If the client did use TLS, probe again with TLS.
+  const maySpeakTls = listener === 'other' || (listener === protocol && tls !== undefined);
+  if (maySpeakTls && (await speaksTls(place.host, place.port))) {
     const problem = tls === undefined ? tlsNeeded : await probeRefusal(place, tls);
     return problem && tlsFailure(url, problem, cause);
   }
@@ -182,14 +184,10 @@ export function reworded(cause: GrpError, better: Partial<Pick<GrpError, 'kind' 
   return new GrpError({ code: cause.code, kind, message, hint, context: cause.context, cause });
 }
 
-/**
- * Names the token file in a NODE_TOKEN_REFUSED error, because the node's own message is the same for a missing token
- * and a wrong one. Returns other errors unchanged.
- */
-export function withTokenFile(cause: GrpError, file: string | undefined): GrpError {
-  if (cause.code !== 'NODE_TOKEN_REFUSED' || file === undefined) return cause;
-  const hint = "Give --token-file a file with one of the node's tokens.";
-  return reworded(cause, { message: `The node refuses the token in ${file}.`, hint });
+/** Whether a node is evidently running, but the command lacks the key, the token or the TLS settings for it. */
+export function isAccessFailure(cause: unknown): boolean {
+  if (!(cause instanceof GrpError)) return false;
+  return cause.kind === 'denied' || cause.code === 'SECRET_UNENCRYPTED' || cause.context['isTls'] === true;
 }
 
 /**
@@ -233,10 +231,8 @@ export function reasonOf({ code, message }: NodeJS.ErrnoException): string {
   return reasons[code ?? ''] ?? code ?? message;
 }
 
-const noTls: TlsProblem = { reason: 'it does not use TLS', hint: 'Leave out --tls-ca and the other flags for TLS.' };
-
 /** Returns the error for a node that is running, but whose TLS settings don't match those of the client. */
-function tlsFailure(url: string, { reason, hint }: TlsProblem, cause: Error): GrpError {
+export function tlsFailure(url: string, { reason, hint }: TlsProblem, cause: Error): GrpError {
   const message = `The node at ${url} is running, but the connection failed: ${reason}.`;
   const context = { url, reason, isConnected: false, isTls: true };
   return new GrpError({ code: 'CLI_NODE_UNREACHABLE', kind: 'unreachable', message, hint, context, cause });

@@ -3,8 +3,8 @@
 // It sends JSON requests, uploads and downloads streams, and subscribes to server-sent events. Each request opens its
 // own connection. If that connection fails, failure.ts finds out why, so that the error can say what to do.
 //
-// The client does not fail over, and it retries only after its token has been rotated. For a request that any of
-// several nodes can handle, see group-client.ts.
+// The client does not fail over, and it repeats a request only to try other credentials (access.ts). For a request that
+// any of several nodes can handle, see group-client.ts.
 import type { IncomingMessage, ClientRequest } from 'node:http';
 import { isIP } from 'node:net';
 import type { Readable } from 'node:stream';
@@ -16,16 +16,17 @@ import {
   checkOptions,
   checkValue,
   is,
+  isInsecure,
+  requireEncryption,
   required,
   secret,
   type OptionChecks,
 } from '@grp/core/internal';
-import type { TokenFile } from '@grp/core/internal/text';
 import { httpModule, readWhole, type Fields, type Given, type Route } from '@grp/host/api';
 import { cliError, errorFromResponse } from '../frame/errors.ts';
-import { openTokenFile } from '../frame/input.ts';
+import { Access, type AccessFlags, type Way } from './access.ts';
 import { explainFailure, unreachable } from './failure.ts';
-import { readTls, secured, tlsProblem, type TlsFiles, type TlsMaterial } from './tls.ts';
+import { tlsProblemOf } from './tls.ts';
 
 /** The response type of a route of the HTTP API, such as `nodeApi.status`. */
 export type ResponseOf<Entry extends { readonly answer: (...given: never) => unknown }> = Awaited<
@@ -89,14 +90,18 @@ export interface NodeClientOptions {
   readonly url: string;
   /** A request fails if its connection is idle for this long. 0 means no limit. */
   readonly timeoutMs: number;
-  /** The file with the token of the node's API. */
+  /** The file with the cluster key, which gives the client its trust in the node and all rights. */
+  readonly keyFile?: string | undefined;
+  /** The file with a token of the node's API. */
   readonly tokenFile?: string | undefined;
   /** The file with the certificate of the CA to trust. */
   readonly caFile?: string | undefined;
-  /** The file with the client's certificate. Requires `keyFile`. */
+  /** The file with the client's certificate. Requires `certKeyFile`. */
   readonly certFile?: string | undefined;
-  /** The file with the client's private key. Other users must not be able to read it. */
-  readonly keyFile?: string | undefined;
+  /** The file with the private key of `certFile`. Other users must not be able to read it. */
+  readonly certKeyFile?: string | undefined;
+  /** Allows plain connections to other hosts despite a token or key (default: the variable `GRP_INSECURE`). */
+  readonly insecure?: boolean | undefined;
 }
 
 const urlCheck = is.such('a URL', (url) => url instanceof URL || (typeof url === 'string' && url.length <= 2_048));
@@ -110,7 +115,9 @@ const openChecks: OptionChecks<NodeClientOptions> = {
   tokenFile: fileCheck,
   caFile: fileCheck,
   certFile: fileCheck,
+  certKeyFile: fileCheck,
   keyFile: fileCheck,
+  insecure: is.boolean,
 };
 
 const transferChecks = { headers: is.recordOf(is.anything), signal: is.signal };
@@ -124,13 +131,19 @@ const callChecks: OptionChecks<CallOptions> = {
   timeoutMs: timeoutCheck,
 };
 
-/** The command-line flags that name the files for authentication and TLS. */
-export type FileFlags = TlsFiles & { readonly 'token-file'?: string | undefined };
-
 /** Validates the options of `NodeClient.open`, and converts them to the arguments of its other overload. */
-function asFlags(options: NodeClientOptions): [url: string, timeoutMs: number, files: FileFlags] {
-  const { url, timeoutMs, tokenFile, caFile, certFile, keyFile } = checkOptions('NodeClient.open', options, openChecks);
-  return [url, timeoutMs, { 'token-file': tokenFile, 'tls-ca': caFile, 'tls-cert': certFile, 'tls-key': keyFile }];
+function asFlags(options: NodeClientOptions): [url: string, timeoutMs: number, flags: AccessFlags] {
+  const { url, timeoutMs, ...given } = checkOptions('NodeClient.open', options, openChecks);
+  if (given.certFile !== undefined && given.certKeyFile === undefined) {
+    const hint = 'Give the private key of certFile as certKeyFile. The option keyFile is for the cluster key.';
+    throw cliError('CLI_TLS_PAIR', { context: { given: 'tls-cert', missing: 'tls-key' }, hint });
+  }
+  const tls = { 'tls-ca': given.caFile, 'tls-cert': given.certFile, 'tls-key': given.certKeyFile };
+  return [
+    url,
+    timeoutMs,
+    { ...tls, 'key-file': given.keyFile, 'token-file': given.tokenFile, insecure: given.insecure },
+  ];
 }
 
 /** The settings with which a client opens its connections. */
@@ -141,9 +154,7 @@ interface Connection {
   readonly connectMs?: number;
   /** A fixed value for the `authorization` header. */
   readonly authorization?: string | undefined;
-  /** Supplies a bearer token, which takes precedence over `authorization`. */
-  readonly tokenFile?: TokenFile | undefined;
-  readonly tls?: TlsMaterial;
+  readonly access: Access;
 }
 
 interface CallOptions {
@@ -169,25 +180,33 @@ export class NodeClient {
   }
 
   /**
-   * Creates a client, and reads its token and TLS files. With `caFile`, an `http:` URL is changed to `https:` if the
-   * node uses TLS.
-   * @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, CLI_TLS_FILE, CLI_TLS_PAIR
+   * Creates a client, and reads its files. Even for an `http:` URL, the client uses TLS if it has a key or a CA and the
+   * node offers TLS. Beyond loopback, a client with any of these files uses only TLS. A client without a key or token
+   * uses the key file of a node on loopback, if that node needs it and this user can read it.
+   * @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, CLI_TLS_FILE, CLI_TLS_PAIR, NODE_KEY_INVALID
    */
   static async open(options: NodeClientOptions): Promise<NodeClient>;
-  /** Creates a client from command-line flags. The keys of `files` are flag names, such as `token-file`. */
-  static async open(url: string, timeoutMs: number, files: FileFlags): Promise<NodeClient>;
-  static async open(...given: [NodeClientOptions] | [string, number, FileFlags]): Promise<NodeClient> {
-    const [url, timeoutMs, files] = given.length === 1 ? asFlags(given[0]) : given;
-    const tokenFile = await openTokenFile(files['token-file']);
-    return new NodeClient({ url: await secured(url, files), timeoutMs, tokenFile, tls: await readTls(files) });
+  /** Creates a client from command-line flags. The keys of `flags` are flag names, such as `token-file`. */
+  static async open(url: string, timeoutMs: number, flags: AccessFlags): Promise<NodeClient>;
+  static async open(...given: [NodeClientOptions] | [string, number, AccessFlags]): Promise<NodeClient> {
+    const [url, timeoutMs, flags] = given.length === 1 ? asFlags(given[0]) : given;
+    const access = new Access({ ...flags, insecure: isInsecure(flags.insecure) });
+    await access.readFiles();
+    if (flags['key-file'] !== undefined) await (await import('./keys.ts')).readClusterKeys(flags['key-file']);
+    return NodeClient.using(access, url, timeoutMs);
+  }
+
+  /** @internal Creates a client that shares the credentials of a command. */
+  static using(access: Access, url: string, timeoutMs: number): NodeClient {
+    return new NodeClient({ url: String(url), timeoutMs, access });
   }
 
   /**
-   * Creates a client for a node without TLS, such as one on this machine.
+   * Creates a client for a node on this machine. If the node has a cluster key, the client uses the node's key file.
    * @param authorization the value of the `authorization` header, if the node requires one
    */
   static local(url: string, timeoutMs: number, authorization?: string): NodeClient {
-    return new NodeClient({ url, timeoutMs, authorization });
+    return new NodeClient({ url: String(url), timeoutMs, authorization, access: new Access({}) });
   }
 
   /**
@@ -196,7 +215,7 @@ export class NodeClient {
    */
   at(url: string): NodeClient {
     checkValue('NodeClient.at', 'url', url, urlCheck);
-    return new NodeClient({ ...this.#connection, url, connectMs: failoverDefaults.connectMs });
+    return new NodeClient({ ...this.#connection, url: String(url), connectMs: failoverDefaults.connectMs });
   }
 
   get url(): string {
@@ -312,30 +331,48 @@ export class NodeClient {
     return errorFromResponse(response.statusCode ?? 0, body, this.url);
   }
 
+  /** Sends a request in a way that the node accepts. */
+  async #send(given: CallOptions): Promise<IncomingMessage> {
+    const call = checkOptions('NodeClient', given, callChecks);
+    const { url, access } = this.#connection;
+    const { source, signal } = call;
+    if (source === undefined) return access.send(url, (way) => this.#sendWithToken(call, way));
+
+    // The stream of an upload cannot be read twice, so find the right way with another request. An error of the stream
+    // in the meantime must not crash the process, and `sendFrom` reports it.
+    source.on('error', () => {});
+    try {
+      if (access.mayNeedSeveralAttempts(url)) (await this.#send({ method: 'GET', path: '/v1', signal })).destroy();
+      let upload: Promise<IncomingMessage> | undefined;
+      return await access.send(url, (way) => (upload ??= this.#sendWithToken(call, way)));
+    } catch (cause) {
+      source.destroy();
+      throw cause;
+    }
+  }
+
   /**
-   * Sends a request. If the node rejects the token and the token file now holds a different one, sends the request
-   * again with the new token. An upload is not repeated, because its stream cannot be read twice.
+   * Sends a request, and throws if the node does not accept the client. If the token file now holds a different token,
+   * first sends the request again with that, unless it is an upload.
    */
-  async #send(call: CallOptions): Promise<IncomingMessage> {
-    const { tokenFile, authorization } = this.#connection;
-    const token = tokenFile?.token;
-    const response = await this.#sendOnce(call, token === undefined ? authorization : `Bearer ${token}`);
-    if (response.statusCode !== 401 || tokenFile?.renew(token) !== true || call.source !== undefined) return response;
+  async #sendWithToken(call: CallOptions, way: Way): Promise<IncomingMessage> {
+    const token = way.tokenFile?.token;
+    const authorization = token === undefined ? this.#connection.authorization : `Bearer ${token}`;
+    // `Access` protects its own token, but not one that was given to `NodeClient.local`.
+    if (way.tls === undefined && /^Bearer /i.test(this.#connection.authorization ?? '')) {
+      requireEncryption({ address: new URL(way.url).host, secret: 'token', insecure: undefined });
+    }
+    const response = await this.#sendOnce(call, way, authorization);
+    if (response.statusCode !== 401) return response;
+    if (way.tokenFile?.renew(token) !== true || call.source !== undefined) throw await this.#readError(response);
     response.resume();
-    return this.#send(call);
+    return this.#sendWithToken(call, way);
   }
 
   /** Sends a request on a new connection, and resolves when the headers of the response have arrived. */
-  #sendOnce(call: CallOptions, authorization: string | undefined): Promise<IncomingMessage> {
-    const {
-      method,
-      path,
-      body,
-      source,
-      signal,
-      timeoutMs = this.#connection.timeoutMs,
-    } = checkOptions('NodeClient', call, callChecks);
-    const { url, tls, connectMs } = this.#connection;
+  #sendOnce(call: CallOptions, way: Way, authorization: string | undefined): Promise<IncomingMessage> {
+    const { method, path, body, source, signal, timeoutMs = this.#connection.timeoutMs } = call;
+    const { url, connectMs } = this.#connection;
     const payload = body === undefined ? undefined : JSON.stringify(body);
     const headers: Record<string, string> = {
       accept: 'application/json, text/event-stream',
@@ -346,15 +383,14 @@ export class NodeClient {
     if (payload !== undefined) headers['content-type'] = 'application/json';
     if (authorization !== undefined) headers['authorization'] = authorization;
 
-    const isSecure = url.startsWith('https:');
-    const { Agent, request } = httpModule(url);
+    const { Agent, request } = httpModule(way.url);
     // A node may reject an upload before all bytes have arrived. Keep-alive prevents it from closing the connection
     // before we have read that response. Other requests use `agent: false`, which gives a one-off connection.
     const keepAlive = { keepAlive: true, maxSockets: 1 };
     const agent = source === undefined ? false : new Agent(keepAlive);
     return new Promise((resolve, reject) => {
-      const options = { method, headers, agent, signal, ...(isSecure && tls) } as const;
-      const outgoing = request(new URL(path, url), options, (response) => {
+      const options = { method, headers, agent, signal, ...way.tls } as const;
+      const outgoing = request(new URL(path, way.url), options, (response) => {
         if (agent !== false) response.once('end', () => agent.destroy());
         resolve(response);
       });
@@ -380,7 +416,7 @@ export class NodeClient {
       outgoing.on('error', (cause: NodeJS.ErrnoException) => {
         if (agent !== false) agent.destroy();
         if (cause === timeoutError || cause instanceof GrpError) reject(cause);
-        else void this.#explainError(cause, isConnected, timeoutMs).then(reject);
+        else void this.#explainError(cause, way, isConnected, timeoutMs).then(reject);
       });
       if (source === undefined) outgoing.end(payload);
       else sendFrom(source, outgoing);
@@ -407,12 +443,17 @@ export class NodeClient {
    * Converts a socket error into a GrpError. A TLS error, or a connection that was cut off or got an invalid response,
    * can have several causes, so `explainFailure` diagnoses those.
    */
-  async #explainError(cause: NodeJS.ErrnoException, isConnected: boolean, timeoutMs: number): Promise<Error> {
-    const { url, tls = {} } = this.#connection;
+  async #explainError(
+    cause: NodeJS.ErrnoException,
+    { tls }: Way,
+    isConnected: boolean,
+    timeoutMs: number,
+  ): Promise<Error> {
+    const { url } = this.#connection;
     // The codes that start with `HPE_` come from the HTTP parser of Node.js.
     const isCutOff = isConnected && /^(?:ECONNRESET|EPIPE|HPE_)/.test(cause.code ?? '');
-    const attempt = { url, protocol: 'http', tls: url.startsWith('https:') ? tls : undefined, timeoutMs } as const;
-    const needsDiagnosis = isCutOff || tlsProblem(`${cause.code} ${cause.message}`) !== undefined;
+    const attempt = { url, protocol: 'http', tls, timeoutMs } as const;
+    const needsDiagnosis = isCutOff || tlsProblemOf(cause) !== undefined;
     return (needsDiagnosis ? await explainFailure(attempt, cause) : undefined) ?? unreachable(url, cause, isConnected);
   }
 }
@@ -426,6 +467,7 @@ export function withQuery(path: string, values: Readonly<Record<string, unknown>
 
 /** Pipes `source` into a request. If either fails, the other is destroyed. Stops sending once the node responds. */
 function sendFrom(source: Readable, outgoing: ClientRequest): void {
+  if (source.errored) return void outgoing.destroy(source.errored);
   source.once('error', (cause) => outgoing.destroy(cause));
   outgoing.once('response', () => {
     source.unpipe(outgoing);

@@ -9,14 +9,15 @@
 // not go to a program that is not a grp node. `hasBasePort` and `isNode` guard against these.
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatAddress, GrpError } from '@grp/core';
+import { formatAddress, type GrpError } from '@grp/core';
 import { systemErrorCode, tryParseAddress, bindHint, isLoopback } from '@grp/core/internal';
+import type { Access } from './access.ts';
 import { resolveNode } from './cluster-state.ts';
 import { cliError } from '../frame/errors.ts';
 import { defaultBasePort, portOffsets } from '../frame/values.ts';
-import { clusterPortsHint, isClosed, listenerAt, parsePlace, probeMs, reworded } from './failure.ts';
+import { clusterPortsHint, isAccessFailure, isClosed, listenerAt, parsePlace, probeMs, reworded } from './failure.ts';
 import { nodeStatus, type NodeStatusDocument } from './node-status.ts';
-import { NodeClient, type FileFlags } from './http-client.ts';
+import { NodeClient } from './http-client.ts';
 
 /** How long the search for a port waits for a host. It is short, so that a dead host delays a command only briefly. */
 const hostTimeoutMs = 1_000;
@@ -37,10 +38,11 @@ export function namedNodes(node: string | undefined): readonly (string | undefin
 export async function locateNode(
   node: string | undefined,
   dir: string,
-  files: FileFlags,
+  access: Access,
 ): ReturnType<typeof resolveNode> {
   const named = await resolveNode(node, dir);
-  if (node !== undefined && (await isOnLoopback(node, named.url, files))) return { url: loopbackUrl, isInstead: false };
+  if (node !== undefined && (await isOnLoopback(node, named.url, access)))
+    return { url: loopbackUrl, isInstead: false };
 
   const given = tryParseAddress(node ?? '');
   const port = (given?.port ?? 0) + portOffsets.http;
@@ -50,13 +52,13 @@ export async function locateNode(
   // Keep the address if it speaks HTTP. Also keep it if the host does not respond, because more probes would only wait.
   if (found === 'http' || isDown) return named;
   // An HTTP API with TLS looks like `other` to the unencrypted probe, so try again with TLS.
-  if (found === 'other' && files['tls-ca'] !== undefined && (await isNode(named.url, files).catch(() => false))) {
+  if (found === 'other' && access.hasTls && (await isNode(named.url, access).catch(() => false))) {
     return named;
   }
   const url = `http://${formatAddress(given.host, port)}`;
   // If an unknown protocol listens on the default base port, assume that it is a node. In any other case, ask the HTTP
   // API at `url` whether the given port is its base port.
-  const isBase = (given.port === defaultBasePort && found === 'other') || (await hasBasePort(url, given.port, files));
+  const isBase = (given.port === defaultBasePort && found === 'other') || (await hasBasePort(url, given.port, access));
   return isBase ? { url, isInstead: false } : named;
 }
 
@@ -67,7 +69,7 @@ const loopbackUrl = `http://127.0.0.1:${defaultBasePort + portOffsets.http}`;
  * listens on loopback regardless of `--bind`, so the host's own name or address would not reach it. Only nodes on the
  * default ports are recognized.
  */
-async function isOnLoopback(node: string, url: string, files: FileFlags): Promise<boolean> {
+async function isOnLoopback(node: string, url: string, access: Access): Promise<boolean> {
   const place = parsePlace(url);
   const { port } = tryParseAddress(node, defaultBasePort) ?? {};
   if (port !== defaultBasePort || ['127.0.0.1', 'localhost'].includes(place.host)) return false;
@@ -80,7 +82,7 @@ async function isOnLoopback(node: string, url: string, files: FileFlags): Promis
     if (hosts.length === 0 || !(await isClosed({ ...place, port: port + portOffsets.http }))) return false;
 
     // A host can run several nodes, each at its own address, so check that the node on loopback is the one named.
-    const { name, advertised } = (await statusAt(loopbackUrl, files)) ?? {};
+    const { name, advertised } = (await statusAt(loopbackUrl, access)) ?? {};
     return (
       name === place.host || [place.host, ...hosts].includes(tryParseAddress(advertised?.address ?? '')?.host ?? '')
     );
@@ -90,25 +92,25 @@ async function isOnLoopback(node: string, url: string, files: FileFlags): Promis
 }
 
 /** Returns the status of the node at `url`, or undefined if the response shows that it is not a grp node. */
-async function statusAt(url: string, files: FileFlags): Promise<NodeStatusDocument | undefined> {
-  return (await isNode(url, files)) ? nodeStatus(await NodeClient.open(url, probeMs, files)) : undefined;
+async function statusAt(url: string, access: Access): Promise<NodeStatusDocument | undefined> {
+  return (await isNode(url, access)) ? nodeStatus(NodeClient.using(access, url, probeMs)) : undefined;
 }
 
 /** Whether the server at `url` is a grp node. Asks without the token, which no other program should see. */
-async function isNode(url: string, files: FileFlags): Promise<boolean> {
-  const client = await NodeClient.open(url, probeMs, { ...files, 'token-file': undefined });
+async function isNode(url: string, access: Access): Promise<boolean> {
+  const client = NodeClient.using(access.withoutToken(), url, probeMs);
   return (await client.get<{ readonly schema?: unknown }>('/livez')).schema === 'grp.node.livez/1';
 }
 
 /** Whether the node whose HTTP API is at `url` has the base port `base`, judging by the ports that it reports. */
-async function hasBasePort(url: string, base: number, files: FileFlags): Promise<boolean> {
+async function hasBasePort(url: string, base: number, access: Access): Promise<boolean> {
   try {
-    const { ports = {} } = (await statusAt(url, files)) ?? {};
+    const { ports = {} } = (await statusAt(url, access)) ?? {};
     return Object.values(ports).some((port) => port >= base && port < base + portOffsets.http);
   } catch (cause) {
     // If the token or the TLS settings are wrong, choose this URL anyway. The command will then fail there for the same
     // reason, and report it.
-    return cause instanceof GrpError && (cause.kind === 'denied' || cause.context['isTls'] === true);
+    return isAccessFailure(cause);
   }
 }
 

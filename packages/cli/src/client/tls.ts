@@ -1,9 +1,11 @@
 // TLS for the CLI's clients. This file reads the files that `--tls-ca`, `--tls-cert` and `--tls-key` name, and
 // translates TLS errors into advice for the user.
 //
-// It also has two probes, which perform a handshake and send no data. `speaksTls` finds out whether a server uses TLS,
-// and `probeRefusal` finds out why a TLS connection to it fails.
+// It also has probes, which perform a handshake and send no data. `speaksTls` finds out whether a server uses TLS,
+// `acceptsTls` whether it has a certificate that we trust, and `probeRefusal` why a TLS connection to it fails.
 import { readFile } from 'node:fs/promises';
+import { GrpError, type HostPort } from '@grp/core';
+import { systemErrorCode } from '@grp/core/internal';
 import { parseCertificates, chainFor, parsePrivateKey } from '@grp/host/api';
 import { cliError, unreadable } from '../frame/errors.ts';
 import { readSecret } from '../frame/input.ts';
@@ -18,11 +20,13 @@ export interface TlsFiles {
   readonly 'tls-key'?: string | undefined;
 }
 
-/** The contents of the `TlsFiles`, in PEM format. */
+/** The contents of the `TlsFiles`, or what a cluster key gives in their place, in PEM format. */
 export interface TlsMaterial {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
+  /** The name to ask for and to verify (default: the server's host). */
+  readonly servername?: string;
 }
 
 /** @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, CLI_TLS_FILE, CLI_TLS_PAIR */
@@ -55,13 +59,24 @@ async function readCertificates(file: string, flag: string): Promise<string> {
 export interface TlsProblem {
   readonly reason: string;
   readonly hint: string;
+  /** True if the client could not verify who the server is. */
+  readonly isUnknownServer?: boolean;
 }
+
+const trustHint =
+  'Pass the cluster key with --key-file FILE, or the CA that signed its certificate with --tls-ca FILE.';
+
+/** The client has started a handshake with a server that does not use TLS. */
+export const noTls: TlsProblem = {
+  reason: 'it does not use TLS',
+  hint: 'Leave out --tls-ca and the other flags for TLS, and use http:// instead of https://.',
+};
 
 /** The known problems, each with a pattern for the code or message of an error from OpenSSL, Node.js or gRPC. */
 const problems: readonly (readonly [RegExp, TlsProblem])[] = [
   [
     /self[- ]signed certificate|SELF_SIGNED|unable to (?:verify|get)|UNABLE_TO_(?:VERIFY|GET)/i,
-    { reason: 'its certificate is not trusted', hint: 'Give the CA that signed it: --tls-ca FILE.' },
+    { reason: 'its certificate is not trusted', hint: trustHint, isUnknownServer: true },
   ],
   [
     /certificate has expired|CERT_HAS_EXPIRED|not yet valid|CERT_NOT_YET_VALID/i,
@@ -69,27 +84,35 @@ const problems: readonly (readonly [RegExp, TlsProblem])[] = [
   ],
   [
     /altnames|ERR_TLS_CERT_ALTNAME_INVALID/i,
-    { reason: 'its certificate is for other names', hint: 'Use a name or an address that is in the certificate.' },
+    {
+      reason: 'its certificate is for other names',
+      hint: 'Use a name or an address that is in the certificate, or add this one to the node with --tls-name.',
+      isUnknownServer: true,
+    },
   ],
   [
     /certificate[ _]required|alert (?:handshake failure|bad certificate|unknown ca|number 42|number 48|number 116)/i,
     { reason: 'it wants a certificate that it trusts from its clients', hint: 'Set --tls-cert FILE --tls-key FILE.' },
   ],
-  [
-    /wrong[ _]version[ _]number|packet length too long|PACKET_LENGTH_TOO_LONG/i,
-    { reason: 'it does not use TLS', hint: 'Leave out --tls-ca and use http:// instead of https://.' },
-  ],
+  [/wrong[ _]version[ _]number|packet length too long|PACKET_LENGTH_TOO_LONG/i, noTls],
 ];
 
 /** The server requires TLS, but the request did not use it. */
 export const tlsNeeded: TlsProblem = {
   reason: 'it speaks TLS only',
-  hint: 'Give the CA that signed its certificate: --tls-ca FILE.',
+  hint: trustHint,
 };
 
 /** Returns the known TLS problem that an error's code or message describes, if there is one. */
 export function tlsProblem(text: string): TlsProblem | undefined {
   return problems.find(([pattern]) => pattern.test(text))?.[1];
+}
+
+/** Like `tlsProblem`, for the error of a socket or for a GrpError that wraps one. */
+export function tlsProblemOf(error: unknown): TlsProblem | undefined {
+  const cause = error instanceof GrpError ? error.cause : error;
+  if (!(cause instanceof Error) || cause instanceof GrpError) return undefined;
+  return tlsProblem(`${systemErrorCode(cause)} ${cause.message}`);
 }
 
 const handshakeMs = 1_000;
@@ -139,13 +162,13 @@ export function probeRefusal(
   });
 }
 
-/** Whether the server of an `http:` URL uses TLS. */
-export async function needsTls(url: string): Promise<boolean> {
-  const { protocol, hostname, port } = new URL(url);
-  return protocol === 'http:' && speaksTls(hostname.replace(/^\[|\]$/g, ''), Number(port) || 80);
-}
+const acceptMs = 2_000;
 
-/** Changes an `http:` URL to `https:` if `--tls-ca` is given and the server uses TLS, so users need not type it. */
-export async function secured(url: string, files: TlsFiles): Promise<string> {
-  return files['tls-ca'] !== undefined && (await needsTls(url)) ? url.replace('http:', 'https:') : url;
+/** Whether a handshake with these settings succeeds, which includes verifying the server's certificate. */
+export function acceptsTls({ host, port }: HostPort, tls: TlsMaterial): Promise<boolean> {
+  const socket = process.getBuiltinModule('node:tls').connect({ host, port, ...tls, timeout: acceptMs });
+  return new Promise<boolean>((resolve) => {
+    socket.once('secureConnect', () => resolve(true));
+    for (const event of ['error', 'timeout', 'close']) socket.on(event, () => resolve(false));
+  }).finally(() => socket.destroy());
 }

@@ -30,6 +30,7 @@ import {
   type GroupRequest,
   type NodeClients,
 } from '../client/group-client.ts';
+import { Access } from '../client/access.ts';
 import { hasRaft, isAlive, readState, type ClusterNode } from '../client/cluster-state.ts';
 import { Command } from './oclif.ts';
 import { cliError, noNodeHint } from './errors.ts';
@@ -46,11 +47,12 @@ import {
 import { type ConfigTable, readConfigFile, refuseClusterFile, type Section, parseSettings } from './config-file.ts';
 import { type GivenRoles, loadGivenRoles, noRoles } from '../roles/given.ts';
 import { otherRolesIn } from '../roles/names.ts';
-import { probeMs, quorumFailure, reworded, withTokenFile } from '../client/failure.ts';
+import { probeMs, quorumFailure, reworded } from '../client/failure.ts';
 import { nodeStatus } from '../client/node-status.ts';
 import { NodeClient, type NodeEvent } from '../client/http-client.ts';
 import { locateNode, namedNodes } from '../client/locate.ts';
 import { globalFlags, withVariables } from './flags.ts';
+import { expandPath } from './paths.ts';
 import { setOnlyPrinting } from './pipes.ts';
 import { refuseRemovedFlags } from './removed-flags.ts';
 import { sharedEffect, sharedValueNotes } from './shared-flags.ts';
@@ -120,7 +122,9 @@ export abstract class GrpCommand extends Command {
   #typedArgv: readonly string[] | undefined;
   /** The clients that `namedClients` opened last. `#findCause` uses them to diagnose a failure. */
   #clients: readonly NodeClient[] = [];
-  #tokenFile: string | undefined;
+  #access: Access | undefined;
+  /** The values in the config file, if there is one. */
+  #fileTable: ConfigTable['table'] = {};
   /** The flags that got their value from a variable or the config file, so that messages can name the source. */
   #sources: readonly ValueSource[] = [];
   /**
@@ -146,6 +150,7 @@ export abstract class GrpCommand extends Command {
     this.#typedArgv ??= [...argv];
     const config = await readConfigFile(argv, process.env);
     if (config !== undefined) refuseClusterFile(config, Object.keys(this.ctor.flags));
+    this.#fileTable = config?.table ?? {};
     if (isFirst) refuseRemovedFlags(this.id ?? '', argv, process.env, config);
 
     // Custom roles add flags, so they must be loaded before parsing. A later call comes from `flagsNow`, and must not
@@ -225,6 +230,16 @@ export abstract class GrpCommand extends Command {
   /** Whether `--flag` is on the command line, as opposed to being set by a variable or the config file. */
   isTyped(flag: string): boolean {
     return givenFlags(this.#typedArgv ?? [], {}).has(flag);
+  }
+
+  /** Returns the path that a flag's variable or else the config file names, even if the flag is also typed. */
+  untypedValue(flag: string): string | undefined {
+    const variable = process.env[envName(flag)];
+    if (variable) return expandPath(variable, envName(flag));
+    const value = this.#fileTable[flag];
+    return typeof value === 'string'
+      ? expandPath(value, `${flag} in the config file`, { isFromFile: true })
+      : undefined;
   }
 
   /**
@@ -346,6 +361,41 @@ export abstract class GrpCommand extends Command {
   }
 
   /**
+   * Returns the file with the cluster key that gives this command access to nodes. A command whose `--key-file` means
+   * a different key overrides this.
+   */
+  clusterKeyFile(flags: GlobalFlags): string | undefined {
+    return flags['key-file'];
+  }
+
+  /** Returns the command's credentials, which all of its clients share. */
+  access(flags: GlobalFlags): Access {
+    this.#access ??= new Access({ ...flags, 'key-file': this.clusterKeyFile(flags) });
+    return this.#access;
+  }
+
+  /**
+   * Returns the file with the cluster key, if the user has named one, or can read that of the node on this host. This
+   * may cost a request.
+   */
+  async keyFile(flags: GlobalFlags): Promise<string | undefined> {
+    const [{ url }] = await this.namedClients(flags);
+    return this.access(flags).keyFile(url);
+  }
+
+  /** Opens a client for the node at exactly this URL. @throws GrpError if a file with credentials is unusable */
+  async clientAt(url: string, timeoutMs: number, flags: GlobalFlags): Promise<NodeClient> {
+    const access = this.access(flags);
+    await access.readFiles();
+    // A key file that the user has typed must be usable, even if the node turns out not to need it.
+    const keyFile = this.clusterKeyFile(flags);
+    if (keyFile !== undefined && keyFile === flags['key-file'] && this.isTyped('key-file')) {
+      await (await import('../client/keys.ts')).readClusterKeys(keyFile);
+    }
+    return NodeClient.using(access, url, timeoutMs);
+  }
+
+  /**
    * Opens a client for each node in `--node`, or only for the first if the command has the trait `oneNode`. Without
    * `--node`, opens one client, for a node of the local cluster (the one that `cluster up` has started on this machine)
    * or else the default port on this host.
@@ -353,17 +403,16 @@ export abstract class GrpCommand extends Command {
   async namedClients(flags: GlobalFlags, timeoutMsDefault = 5_000): Promise<NodeClients> {
     const dir = dirOf(flags);
     const open = async (node: string | undefined): Promise<NodeClient> => {
-      const located = this.#located.get(node) ?? locateNode(node, dir, flags);
+      const located = this.#located.get(node) ?? locateNode(node, dir, this.access(flags));
       // Cache only addresses with a port or a scheme. Nodes of the local cluster may stop and start while a command
       // runs, so they have to be looked up each time.
       if (node?.includes(':')) this.#located.set(node, located);
       const { url, isInstead } = await located;
-      const client = await NodeClient.open(url, flags.timeout ?? timeoutMsDefault, flags);
+      const client = await this.clientAt(url, flags.timeout ?? timeoutMsDefault, flags);
       // `isInstead` means that the default port stands in for a local cluster that has ended unexpectedly.
       if (isInstead && !this.jsonEnabled()) await this.#reportRespondingNode(client, dir);
       return client;
     };
-    this.#tokenFile = flags['token-file'];
     const names = namedNodes(flags.node);
     const hasExtraNodes = this.#lineTraits.oneNode && names.length > 1;
     if (hasExtraNodes) this.#warnOnce(`grp: This command is about one node, so it asks only ${names[0]}.`);
@@ -514,12 +563,10 @@ export abstract class GrpCommand extends Command {
 
   /**
    * Returns a more helpful version of an error where possible:
-   * - If the token was refused, the message names the token file.
    * - If no node listens, the hint suggests starting one with the role that this command needs.
    * - If a request that needs a quorum has timed out, asks the node whether it lacks a quorum, and if so reports that.
    */
   async #findCause(error: GrpError): Promise<GrpError> {
-    if (error.kind === 'denied') return withTokenFile(error, this.#tokenFile);
     const client = this.#clients.find(({ url }) => url === error.context['url']) ?? this.#clients[0];
 
     // The topic is the command's first word, such as `dfs` in `dfs put`.

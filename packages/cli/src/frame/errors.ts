@@ -34,7 +34,7 @@ export function noNodeHint(topic = ''): string {
   const role = topic === 'raft' || topic === 'job' ? 'kv' : topic;
   const hasRole = ['gms', 'tracker', 'chat', 'dfs', 'kv'].includes(role);
   const [node, cluster] = hasRole ? [startCommandOf(role), ` --role ${role}`] : [`${grp} node start`, ''];
-  return `Start one with "${node}" or "${grp} cluster up${cluster}", or name one with --node HOST. A node on another host needs --http 0.0.0.0 and a token.`;
+  return `Start one with "${node}" or "${grp} cluster up${cluster}", or name one with --node HOST. A node on another host needs --http 0.0.0.0 and --key-file.`;
 }
 
 /**
@@ -106,8 +106,18 @@ export const cliError = defineErrors({
     message: 'The secret in $file can be read by other users of this machine (mode $mode).',
     hint: 'Run: chmod 600 $file',
   },
+  CLI_KEY_FILE_EXISTS: {
+    kind: 'conflict',
+    message: '$file already exists, and was not changed.',
+    hint: 'A cluster may depend on the key in it. For a new key, choose another name.',
+  },
 
   // Reaching a node, or joining a cluster.
+  CLI_LOCAL_KEY: {
+    kind: 'denied',
+    message: 'The node at $url needs its cluster key or a token. It names the key file $file, but $problem.',
+    hint: "Run the command as the node's user, or pass --key-file with a copy of the key, or --token-file FILE.",
+  },
   CLI_NODE_UNREACHABLE: {
     kind: 'unreachable',
     message: 'No node responds at $url ($reason).',
@@ -459,9 +469,9 @@ const kindOfStatus: Readonly<Record<number, ErrorKind>> = {
   504: 'unreachable',
 };
 
-/** Replaces the node's own hint for NODE_TOKEN_REFUSED with advice in terms of the CLI's flags. */
+/** Replaces the node's own hint for a client without credentials with advice in terms of the CLI's flags. */
 const tokenHint =
-  'Give --token-file FILE. If you did, the node does not have the first token of this file, or no longer.';
+  'Pass the cluster key with --key-file FILE, or a token with --token-file FILE. On another host, a token also needs --tls-ca FILE.';
 
 /**
  * Rebuilds the error that a node has sent as an HTTP response. Its texts are sanitized, because they will be printed on
@@ -472,7 +482,7 @@ export function errorFromResponse(status: number, body: unknown, url: string): G
   if (typeof error?.['code'] !== 'string' || typeof error['message'] !== 'string') {
     return cliError('CLI_NODE_ANSWER', { context: { url, status, reason: `status ${status}` } });
   }
-  const hint = error['code'] === 'NODE_TOKEN_REFUSED' ? tokenHint : error['hint'];
+  const hint = status === 401 || error['code'] === 'NODE_TLS_NEEDED' ? tokenHint : error['hint'];
   return new GrpError({
     code: sanitizeText(error['code'], { lengthMax: 80 }),
     message: sanitizeText(error['message'], { lengthMax: 1_000 }),

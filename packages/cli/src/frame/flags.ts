@@ -3,7 +3,7 @@
 // These functions wrap those of oclif, the CLI framework, so that each kind of value (a duration, a name, a path) is
 // parsed the same way and looks the same in the help of every command. The parsers themselves are in values.ts and
 // paths.ts. A `helpValue` is the placeholder that the help shows after a flag, as in `--dir DIR`.
-import { defined } from '@grp/core/internal';
+import { defined, shellWord } from '@grp/core/internal';
 import type { Field } from '@grp/host/api';
 import type { Interfaces } from '@oclif/core';
 import { Args, Flags } from './oclif.ts';
@@ -32,12 +32,39 @@ export const globalFlags = withVariables({
   dir: verbatim('directory for the state, logs and data of the local cluster (default: .grp)', 'DIR', global),
   config: verbatim('YAML or JSON file with values for flags; flags and GRP_* variables override it', 'FILE', global),
   timeout: duration('how long to wait before giving up, such as 500ms, 5s or 2m', global),
-  'token-file': verbatim('file with the bearer token of the HTTP API', 'FILE', global),
-  'tls-ca': verbatim('CA certificate to trust for https, in PEM', 'FILE', global),
+  'key-file': verbatim(
+    "file with the cluster key (mode 600), which gives all rights; not needed on a node's host if you can read its key file",
+    'FILE',
+    global,
+  ),
+  'token-file': verbatim('file with a token for the HTTP API, instead of the cluster key', 'FILE', global),
+  'tls-ca': verbatim(
+    'CA certificate to trust, in PEM, such as the output of "grp node ca"; not needed with --key-file',
+    'FILE',
+    global,
+  ),
   'tls-cert': verbatim('client certificate for nodes that require mTLS, in PEM', 'FILE', global),
   'tls-key': verbatim('private key of --tls-cert, in PEM (mode 600)', 'FILE', global),
+  insecure: Flags.boolean({
+    ...global,
+    description: 'allow unencrypted connections to other hosts, even for a token or password; for trusted networks',
+  }),
   'no-color': Flags.boolean({ ...global, description: 'print without colours' }),
 });
+
+/** The global flags that give access to a node. */
+export const accessFlags = ['key-file', 'token-file', 'tls-ca', 'tls-cert', 'tls-key', 'insecure'] as const;
+
+/** Formats a flag for a shell. Returns no words if the flag is unset or false. */
+export function flagWords(name: string, value: unknown): readonly string[] {
+  if (value === undefined || value === false) return [];
+  return [value === true ? `--${name}` : `--${name} ${shellWord([value].flat().map(String).join(','))}`];
+}
+
+/** Formats the `accessFlags`, so that a suggested command gets the same access as the current one. */
+export function accessWords(flags: { readonly [Name in (typeof accessFlags)[number]]?: unknown }): readonly string[] {
+  return accessFlags.flatMap((name) => flagWords(name, flags[name]));
+}
 
 interface Extra {
   readonly helpGroup?: string;

@@ -30,6 +30,7 @@ type RoleFlagName =
   | 'delivery'
   | 'quorum'
   | 'chat-invited-only'
+  | 'chat-open-registration'
   | 'kv-clock-revisions'
   | `dfs-${'replicas' | 'voters' | 'reads'}`
   | 's3'

@@ -79,7 +79,7 @@ Each run writes a new subdirectory of DIR, and checks that the backup can be loa
 Exit code 1: the backup is incomplete or cannot be loaded. The output says why.`,
   examples: {
     'Nightly backup through the node on this host, keeping the last seven': 'grp backup /var/backups/grp --keep 7',
-    'Name several nodes if they run different roles': 'grp backup backups --node db1,files1 --token-file token',
+    'Name several nodes if they run different roles': 'grp backup backups --node db1,files1 --key-file cluster.key',
   },
   args: { dir: pathArgument('directory to write to; created if it does not exist') },
   flags: { keep: whole('keep the last N complete backups of this cluster (default: 1)', 1, 1_000) },

@@ -161,7 +161,7 @@ Each node uses 8 ports, or 16 if it has the role kv. The ports of n1 start at --
     // The first Ctrl-C aborts `interruption.signal`. A second one kills the nodes and exits immediately.
     const interruption = this.armSignals(() => killClusterNow(dir));
     if (flags['token-file'] !== undefined) {
-      this.say('The nodes of a local cluster listen on loopback and ask for no token, so --token-file is not used.');
+      this.say('The nodes of a local cluster listen on loopback and have no tokens, so --token-file is not used.');
     }
     // Chat nodes serve a web page, which may have to be built first if grp runs from its sources.
     if (flags.role?.includes('chat') === true) await buildPage(this);
@@ -184,9 +184,8 @@ Each node uses 8 ports, or 16 if it has the role kv. The ports of n1 start at --
 
       if (this.jsonEnabled()) this.emit(up);
       else {
-        const isByInvitation = flags['chat-invited-only'] === true;
         this.print(clusterText(up, this.terminal));
-        this.print(`\n${pagesText(up, dirHint(flags), isByInvitation)}`);
+        this.print(`\n${pagesText(up, dirHint(flags), flags)}`);
       }
 
       // If a larger cluster has used this directory before, the Raft groups may still list its other nodes as voters.
@@ -214,14 +213,19 @@ Each node uses 8 ports, or 16 if it has the role kv. The ports of n1 start at --
  * Tells the user where to reach the first node's console, chat page and S3 endpoint.
  * @param dirFlag the result of `dirHint`, which is appended to the suggested commands
  */
-function pagesText({ nodes }: ClusterDocument, dirFlag: string, isByInvitation: boolean): string {
+function pagesText({ nodes }: ClusterDocument, dirFlag: string, flags: Readonly<Record<string, unknown>>): string {
   const [first] = nodes;
   if (first === undefined) return '';
+  const isByInvitation = flags['chat-invited-only'] === true;
+  const hasKey = flags['key-file'] !== undefined;
   const isBuilt = existsSync(join(consoleFolder(), 'index.html'));
   const { web, s3 } = first.ports;
-  // When grp runs from its sources, the pages may not be built yet. `grp console` builds them.
-  const lines = [isBuilt ? `Console: ${first.http}/` : `Open the console with: ${invocation()} console${dirFlag}`];
-  const chat = first.roles.includes('dfs') ? 'Chat and files' : 'Chat';
+  // When grp runs from its sources, the pages may not be built yet. `grp console` builds them. It also lets the
+  // browser into a cluster with a key.
+  const lines = [
+    isBuilt && !hasKey ? `Console: ${first.http}/` : `Open the console with: ${invocation()} console${dirFlag}`,
+  ];
+  const chat = first.roles.includes('dfs') && !hasKey ? 'Chat and files' : 'Chat';
   if (web !== undefined && isBuilt) {
     lines.push(
       `${chat}: http://127.0.0.1:${web}/`,

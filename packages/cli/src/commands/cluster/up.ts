@@ -519,6 +519,7 @@ async function startOne(options: UpOptions, node: ClusterNode, join: readonly st
   const mark = await launch(dir, id, {
     options: {
       ...template,
+      keyFile: template.keyFile && resolve(template.keyFile),
       name: id,
       bind,
       http: new URL(http).host,
@@ -529,8 +530,11 @@ async function startOne(options: UpOptions, node: ClusterNode, join: readonly st
       record: options.record === true ? await nextRecording(folder, id) : undefined,
       ...(hasRaft(node) && { clusterConfig: clusterConfigFile(folder) }),
       // `webFiles` lets anybody with a chat account read and change the files outside rooms and buckets. That is safe
-      // here, because only this machine can reach the page, and the HTTP API already offers them without a password.
-      ...(web !== undefined && { web: formatAddress(host, web), webFiles: roles.includes('dfs') }),
+      // without a key, because only this machine can reach the page, and the HTTP API offers the files to anybody too.
+      ...(web !== undefined && {
+        web: formatAddress(host, web),
+        webFiles: roles.includes('dfs') && template.keyFile === undefined,
+      }),
       ...(s3 !== undefined && { s3: formatAddress(host, s3) }),
     },
     ownRoles,

@@ -1,11 +1,11 @@
 // The command `grp console`, which opens the console, the web page that shows a running cluster.
 //
-// Normally a node serves the page, and the command only prints and opens its URL. If the user names several nodes, or
-// the node does not serve the page's files, the command runs a local proxy (relay.ts) until Ctrl-C.
+// Normally a node serves the page, and the command only prints and opens its URL. The command runs a local proxy
+// (relay.ts) until Ctrl-C if it uses the cluster key, if the user names several nodes, or if the node does not serve
+// the page's files.
 import { clusterApi, type nodeApi } from '@grp/node/api';
 import type { NodeClient, ResponseOf } from '../../client/http-client.ts';
 import { nodeStatus } from '../../client/node-status.ts';
-import { readTls } from '../../client/tls.ts';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { openBrowser } from '../../frame/browser.ts';
 import { cliError } from '../../frame/errors.ts';
@@ -14,7 +14,7 @@ import { openTokenFile } from '../../frame/input.ts';
 import { document } from '../../frame/output.ts';
 import { pageOf } from './local-server.ts';
 import { builtConsole } from './page.ts';
-import { openRelay } from './relay.ts';
+import { createPass, openRelay } from './relay.ts';
 
 /**
  * Whether the node serves the files of the page. A node that is embedded in a user's program may serve only the API
@@ -40,13 +40,13 @@ function pageUrl(server: string, token: string | undefined): string {
 export const Console = command(GrpCommand, {
   summary: 'Open the web page of a running cluster',
   description: `The page shows the whole cluster, as the node in --node sees it.
-Normally the node serves the page. If --node lists several nodes, or names a node that is embedded in your own program, this command serves the page until you press Ctrl-C. When a node stops responding, the command switches to the next one.
-If the nodes require a token, pass it with --token-file.`,
+Normally the node serves the page. If the cluster has a key, --node lists several nodes, or the node is embedded in your own program, this command serves the page until you press Ctrl-C. When a node stops responding, the command switches to the next one.
+On a node's host, the command needs no flags. Elsewhere, pass --key-file or --token-file. Keep the printed URL to yourself, because it gives the same rights.`,
   examples: {
     'The local cluster, or the node at the default port': 'grp console',
     "Print the URL of the third node's page as JSON": 'grp console --node n3 --json',
     'A cluster on several hosts, through either of two nodes':
-      'grp console --node 10.0.0.5,10.0.0.6 --token-file cluster.token',
+      'grp console --node server1,server2 --key-file cluster.key',
     'Only print the URL, for nodes that require a token': 'grp console --token-file cluster.token --no-open',
   },
   flags: { 'no-open': toggle('print the URL without opening a browser (automatic if there is no display)') },
@@ -58,15 +58,19 @@ If the nodes require a token, pass it with --token-file.`,
     const status = await nodeStatus(client);
     const folder = await builtConsole((text) => this.say(text));
 
-    const files = (await servesPage(client)) ? undefined : pageOf(folder);
+    const isServed = await servesPage(client);
+    const access = this.access(flags);
+    const way = access.wayTo(client.url);
+    const pass = way?.isKeyHolder === true ? createPass() : undefined;
+    const files = isServed && pass === undefined ? undefined : pageOf(folder);
     const urls = clients.map(({ url }) => url);
     const onMoved = (from: string, to: string): void =>
       this.say(`${from} does not respond: ${to} tells of the cluster now.`);
     const isRelayed = urls.length > 1 || files !== undefined;
-    const relay = isRelayed ? await openRelay({ urls, tls: await readTls(flags), page: files, onMoved }) : undefined;
+    const relay = isRelayed ? await openRelay({ urls, access, pass, page: files, onMoved }) : undefined;
 
-    const token = (await openTokenFile(flags['token-file']))?.token;
-    const page = pageUrl(relay?.url ?? client.url, token);
+    const token = pass ?? (await openTokenFile(flags['token-file']))?.token;
+    const page = pageUrl(relay?.url ?? way?.url ?? client.url, token);
     const result = document('grp.console.open/1', { url: page, node: status.name, readOnly: token === undefined });
     const interruption = this.armSignals();
     if (!flags['no-open'] && !this.jsonEnabled()) openBrowser(page);

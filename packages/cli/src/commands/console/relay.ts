@@ -2,18 +2,26 @@
 // fails over among the nodes that the user has named, so the console keeps working when one of them dies. It can also
 // serve the page's files, for nodes that serve only the API.
 //
-// The relay has no token of its own. It forwards the browser's headers, so the node still checks the permissions.
+// The relay forwards the browser's headers, so the node checks the token that the page sends. But a browser cannot prove
+// that it has the cluster key, so the relay does that for it. Other users of this machine can reach the relay too, so
+// it uses the key only for requests with its "pass", a random token that the command has put into the page's URL.
+import { hash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
-import { tryParseAddress } from '@grp/core/internal';
+import { defined, tryParseAddress } from '@grp/core/internal';
 import { httpModule, readWhole } from '@grp/host/api';
+import type { Access, Way } from '../../client/access.ts';
 import { firstResponse } from '../../client/group-client.ts';
-import type { TlsMaterial } from '../../client/tls.ts';
 import { serveHere, type LocalServer } from './local-server.ts';
 
 interface RelayOptions {
   /** URLs of the nodes that the user named. */
   readonly urls: readonly string[];
-  readonly tls: TlsMaterial;
+  readonly access: Access;
+  /**
+   * If given, the relay adds the command's credentials to requests with this bearer token, and refuses all others.
+   * Requires `page`, because a browser loads the page's files without a token.
+   */
+  readonly pass?: string | undefined;
   /** Serves the page's files. Without it, requests for these files are forwarded like all others. */
   readonly page?: RequestListener | undefined;
   /** Called with the URLs of both nodes when the relay fails over from one node to another. */
@@ -33,15 +41,23 @@ const pagePaths = /^\/(?:$|[?]|assets\/)/;
  * Starts the relay. Each request goes to the node that responded most recently. If that node does not respond, the
  * others are tried in turn.
  */
-export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Promise<LocalServer> {
+export async function openRelay({ urls, access, pass, page, onMoved }: RelayOptions): Promise<LocalServer> {
   let [current = ''] = urls;
+
+  function authorizationOf(way: Way, request: IncomingMessage): string | undefined {
+    if (pass !== undefined) return way.tokenFile && `Bearer ${way.tokenFile.token}`;
+    if (way.isKeyHolder === true) throw new Error('the key is only for requests with the pass');
+    // `Access` allows a plain connection to another host if the command has no token, but the page may send its own.
+    const { authorization } = request.headers;
+    if (authorization !== undefined && way.tls === undefined) access.requireEncryption(way.url);
+    return authorization;
+  }
 
   async function forwardToAny(request: IncomingMessage, body: Buffer): Promise<IncomingMessage> {
     const at = urls.indexOf(current);
     const nodes = [...urls.slice(at), ...urls.slice(0, at)].map((url) => ({ url }));
     return firstResponse(nodes, async ({ url }) => {
-      const response = await forward(url, request, body, tls);
-      if (response === undefined) throw new Error('no response');
+      const response = await access.send(url, (way) => forward(way, request, body, authorizationOf(way, request)));
       if (current !== url) onMoved(current, url);
       current = url;
       return response;
@@ -55,6 +71,8 @@ export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Pro
     request.resume(); // discard the unread part of a refused body, which would block the connection
     if (body === undefined) return refuse(reply, isOwn ? 413 : 403, 'The relay accepts only requests of its own page.');
     if (page !== undefined && pagePaths.test(request.url ?? '/')) return page(request, reply);
+    if (pass !== undefined && !hasPass(request, pass))
+      return refuse(reply, 401, 'Open the URL that "grp console" prints.');
 
     const response = await forwardToAny(request, body).catch(() => undefined);
     if (response === undefined) return refuse(reply, 502, `None of the nodes responds: ${urls.join(', ')}.`);
@@ -82,32 +100,39 @@ function isFromOwnPage({ headers: { host = '', origin } }: IncomingMessage, ownU
   return isOwnHost && (origin === undefined || origin === ownUrl);
 }
 
-/**
- * Sends a request to one node. Returns undefined if the request fails or times out, so that the caller can try another
- * node.
- */
+/** Returns a new pass for `openRelay`. */
+export function createPass(): string {
+  return randomBytes(24).toString('hex');
+}
+
+function hasPass({ headers: { authorization = '' } }: IncomingMessage, pass: string): boolean {
+  // Compare digests, which have the same length, so that the time taken reveals nothing about the pass.
+  return timingSafeEqual(hash('sha256', authorization, 'buffer'), hash('sha256', `Bearer ${pass}`, 'buffer'));
+}
+
+/** Sends a request to one node. Rejects if the request fails or times out, so that the caller can try another node. */
 function forward(
-  url: string,
+  { url, tls }: Way,
   request: IncomingMessage,
   body: Buffer,
-  tls: TlsMaterial,
-): Promise<IncomingMessage | undefined> {
+  authorization: string | undefined,
+): Promise<IncomingMessage> {
   const target = new URL(request.url ?? '/', url);
   // A path such as `//example.org/` resolves to a different host, which must not receive the request.
-  if (target.origin !== new URL(url).origin) return Promise.resolve(undefined);
+  if (target.origin !== new URL(url).origin) return Promise.reject(new Error('the path names another host'));
 
-  const { host: _host, connection: _connection, origin, ...kept } = request.headers;
-  const headers = { ...kept, host: target.host, ...(origin !== undefined && { origin: target.origin }) };
+  const { host: _host, connection: _connection, authorization: _authorization, origin, ...kept } = request.headers;
+  const headers = { ...kept, host: target.host, ...defined({ origin: origin && target.origin, authorization }) };
   const options = { method: request.method, headers, agent: false, ...tls };
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
     const sent = httpModule(target.href).request(target, options, (response) => {
       clearTimeout(timer);
       resolve(response);
     });
     const timer = setTimeout(() => sent.destroy(), responseTimeoutMs);
-    sent.on('error', () => {
+    sent.on('error', (cause) => {
       clearTimeout(timer);
-      resolve(undefined);
+      reject(cause);
     });
     sent.end(body);
   });

@@ -5,12 +5,12 @@
 // two. Both forms look the same, but they are different names to the store. So if nothing is found under a name or
 // prefix as the user typed it, the commands try its other forms (see `unicodeVariants` in files.ts).
 import { GrpError, sanitizeText } from '@grp/core';
-import { shellWord } from '@grp/core/internal';
 import { dfsApi } from '@grp/dfs-server/api';
 import type { Fields, Given, Route } from '@grp/host/api';
 import { GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { invocation } from '../../frame/errors.ts';
 import { toGrpError } from '../../frame/exit.ts';
+import { accessFlags, flagWords } from '../../frame/flags.ts';
 import { reworded } from '../../client/failure.ts';
 import { GroupClient } from '../../client/group-client.ts';
 import type { NodeClient } from '../../client/http-client.ts';
@@ -25,7 +25,7 @@ import { allPages } from './pages.ts';
 export const transferTimeoutMs = 40_000;
 
 /** The flags that select a store and give access to it. A command that is suggested in a hint must repeat them. */
-const placeFlags = ['node', 'dir', 'config', 'token-file', 'tls-ca', 'tls-cert', 'tls-key'] as const;
+const placeFlags = ['node', 'dir', 'config', ...accessFlags] as const;
 
 export abstract class DfsCommand extends GrpCommand {
   /**
@@ -132,7 +132,7 @@ export abstract class DfsCommand extends GrpCommand {
   /** Returns the command line `grp dfs WORDS` for use in a hint, with the flags that make it reach the same store. */
   commandText(words: string, flags: GlobalFlags): string {
     const typed = placeFlags.filter((flag) => this.isTyped(flag));
-    return [invocation(), 'dfs', words, ...typed.map((flag) => `--${flag} ${shellWord(flags[flag] ?? '')}`)].join(' ');
+    return [invocation(), 'dfs', words, ...typed.flatMap((flag) => flagWords(flag, flags[flag]))].join(' ');
   }
 
   /** `dfs get` has no flag `-r`. If a user tries it, this adds a hint that points to `dfs export`. */

@@ -17,7 +17,7 @@ import { dirname, join, resolve } from 'node:path';
 import { GrpError, sanitizeText } from '@grp/core';
 import { parseAddress } from '@grp/core/internal';
 import { clusterApi, swimApi, withoutGroupAdvice } from '@grp/node/api';
-import { withTokenFile } from '../../client/failure.ts';
+import { isAccessFailure } from '../../client/failure.ts';
 import { nodeStatus, type NodeStatusDocument } from '../../client/node-status.ts';
 import { ok, problem, warning, type Finding } from './finding.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
@@ -175,7 +175,7 @@ export async function checkKeyFile(file: string): Promise<Finding> {
     const { readKeyFile } = await import('@grp/node/internal');
     const keys = await readKeyFile(file);
     const short = keys.find((key) => key.length < 32);
-    const fix = '(umask 077; head -c 32 /dev/urandom | base64 > new.key), then rotate with: grp swim keys';
+    const fix = 'grp keygen new.key, then rotate with: grp swim keys';
     if (keys.some((key) => seemsHandmade(key))) {
       return problem('key', `A key in ${file} does not look random: it can be guessed.`, `Make one: ${fix}`);
     }
@@ -216,8 +216,8 @@ interface NodeCheck {
  */
 function nodeQueryFailed(cause: unknown, flags: GlobalFlags): NodeCheck {
   if (!(cause instanceof GrpError)) throw cause;
-  if (flags.node === undefined && cause.kind !== 'denied' && cause.context['isTls'] !== true) return { findings: [] };
-  const { message, hint } = withTokenFile(cause, flags['token-file']);
+  if (flags.node === undefined && !isAccessFailure(cause)) return { findings: [] };
+  const { message, hint } = cause;
   return {
     findings: [
       warning('node-running', `The node and its cluster were not checked. ${message}`, hint ?? 'Check --node.'),
@@ -323,7 +323,7 @@ Exit code 1: a check found a problem. Warnings do not change the exit code. A no
   flags: {
     bind: text('address that the node will use (default: 127.0.0.1:7946)', 'H:P'),
     peer: list('addresses of other nodes to check, separated by commas', 'H:P'),
-    'key-file': verbatim('key file to check; also used to ping the peers', 'FILE'),
+    'key-file': verbatim('key file to check; also used to ask the node and to ping the peers', 'FILE'),
     label: text('label of the cluster, used to ping the peers', 'LABEL'),
     'data-dir': verbatim('directory on the disk to check (default: the current directory)', 'DIR'),
   },
@@ -339,9 +339,10 @@ Exit code 1: a check found a problem. Warnings do not change the exit code. A no
     const peers = flags.peer ?? [];
     for (const peer of peers) parseAddress(peer, 7_946); // an invalid address is a usage error, not a finding
 
-    const { node, findings: ofNode } = await checkNode(this, flags, port);
-    const { checkBuffers, checkDatagrams, checkMtu, checkPorts, checkReach } = await import('./network.ts');
+    // An unusable key file is a finding, so check the node without it.
     const key = await primaryKey(flags['key-file']);
+    const { node, findings: ofNode } = await checkNode(this, { ...flags, 'key-file': key && flags['key-file'] }, port);
+    const { checkBuffers, checkDatagrams, checkMtu, checkPorts, checkReach } = await import('./network.ts');
     const results = await Promise.all([
       checkDatagrams('127.0.0.1', 'loopback'),
       ...(host === '127.0.0.1' ? [] : [checkDatagrams(host, 'bind')]),

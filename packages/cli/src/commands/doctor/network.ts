@@ -10,8 +10,8 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { isIPv6, SocketAddress } from 'node:net';
 import { formatAddress } from '@grp/core';
-import { parseAddress } from '@grp/core/internal';
-import { hostAddresses, isLoopback, isWildcard, pathBytes, systemInterfaces } from '@grp/transport-udp/internal';
+import { isLoopback, parseAddress } from '@grp/core/internal';
+import { hostAddresses, isWildcard, pathBytes, systemInterfaces } from '@grp/transport-udp/internal';
 import { portsPerNode, takenPort } from '../cluster/up.ts';
 import { ok, problem, warning, type Finding } from './finding.ts';
 

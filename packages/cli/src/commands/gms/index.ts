@@ -7,7 +7,6 @@
 // a member. `gms workers` is in wall/command.ts.
 import { sanitizeText } from '@grp/core';
 import { type ViewDocument, gmsApi, timeText } from '@grp/node/api';
-import { NodeClient } from '../../client/http-client.ts';
 import { killNode } from '../cluster/control.ts';
 import { requireNode, requireState } from '../../client/cluster-state.ts';
 import { entryText, type Colours, document } from '../../frame/output.ts';
@@ -138,7 +137,7 @@ Only the sends of the leader's broadcasts are counted, so the node does not cras
         return this.show(document('grp.gms.kill/1', { id, state }), () => `${id} is ${state}.`);
       }
       const { id, http } = requireNode(await requireState(dir), args.id);
-      const client = await NodeClient.open(http, flags.timeout ?? 5_000, flags);
+      const client = await this.clientAt(http, flags.timeout ?? 5_000, flags);
       await client.ask(gmsApi.kill, { afterSends });
       return this.show(
         document('grp.gms.kill/1', { id, state: 'armed', afterSends }),

@@ -21,16 +21,16 @@ import { hostname } from 'node:os';
 import { GrpError, sanitizeText } from '@grp/core';
 import { causeText, isRecord, anySignal } from '@grp/core/internal';
 import type { KvTransaction, Kv, KvEntry, KvLock } from '@grp/kv';
-import { cliError, errorFromResponse, valueError } from '../../frame/errors.ts';
+import { cliError, valueError } from '../../frame/errors.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { missingApiHint, reworded } from '../../client/failure.ts';
 import { nodeStatus } from '../../client/node-status.ts';
 import type { kvApi } from '@grp/node/api';
 import { NodeClient, type ResponseOf } from '../../client/http-client.ts';
-import { readTls } from '../../client/tls.ts';
+import { storeTransport } from '../../client/store-transport.ts';
 import { waitingText, watchTransport } from '../../client/waiting.ts';
 import { duration, argument, optionalArgument, text, toggle, verbatim, whole } from '../../frame/flags.ts';
-import { isPlainFile, openTokenFile, readStdin } from '../../frame/input.ts';
+import { readStdin } from '../../frame/input.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { waitFor } from '../../frame/wait.ts';
 import { scanLimitText, startGuarded } from '../../frame/guarded-command.ts';
@@ -129,28 +129,21 @@ export abstract class KvCommand extends GrpCommand {
    * servers in order to give the error a more specific message and hint.
    */
   async withKv<Value>(flags: GlobalFlags, work: (kv: Kv) => Promise<Value>): Promise<Value> {
-    const { connectKv, httpTransport } = await import('@grp/kv/api');
-    const tls = await readTls(flags);
+    const { connectKv } = await import('@grp/kv/api');
     const urls = (await this.#clients(flags)).map(({ url }) => url);
-    const isSecure = Object.keys(tls).length > 0 || urls.some((url) => url.startsWith('https:'));
-    const tokenFile = flags['token-file'];
-    const { token } = (await openTokenFile(tokenFile)) ?? {};
-    // Pass a regular file by name, so that the transport can read it again if a node rejects the token. A pipe can be
-    // read only once, so pass its content instead.
-    const login = tokenFile !== undefined && (await isPlainFile(tokenFile)) ? { tokenFile } : { token };
     const servers = urls.map((url) => new URL(url).host);
     const timeoutMs = flags.timeout ?? timeoutMsDefault;
 
     // `watchTransport` tells the user what a slow command is waiting for, and tracks whether it ever had a connection.
-    const http = httpTransport({ ...login, tls: isSecure && tls, errorOf: errorFromResponse });
+    const http = await storeTransport(this.access(flags), urls, flags['token-file']);
     const transport = watchTransport(http, servers, (what) => this.say(waitingText(what, timeoutMs)));
     const kv = connectKv({ servers, transport, timeoutMs });
     try {
       return await work(kv);
     } catch (cause) {
       if (!(cause instanceof GrpError) || cause.code !== 'KV_UNAVAILABLE') throw cause;
-      const probeUrls = isSecure ? urls.map((url) => url.replace('http:', 'https:')) : urls;
-      const explanation = await explainFailure(probeUrls, flags, transport.mayHaveSent());
+      const probes = urls.map((url) => NodeClient.using(this.access(flags), url, responseTimeoutMs));
+      const explanation = await explainFailure(probes, flags, transport.mayHaveSent());
       throw explanation === undefined ? cause : reworded(cause, explanation);
     } finally {
       await kv.close();
@@ -189,20 +182,18 @@ export abstract class KvCommand extends GrpCommand {
  * @param mayHaveSent whether the failed command ever had a connection, so that its request may have reached a server
  */
 async function explainFailure(
-  urls: readonly string[],
+  clients: readonly NodeClient[],
   flags: GlobalFlags,
   mayHaveSent: boolean,
 ): Promise<GrpError | undefined> {
   const { timeout: timeoutMs = timeoutMsDefault } = flags;
-  const ask = async (url: string): Promise<StatusDocument> =>
-    storeStatus(await NodeClient.open(url, responseTimeoutMs, flags));
-  const probes = await Promise.allSettled(urls.map(ask));
+  const probes = await Promise.allSettled(clients.map(storeStatus));
   const failures = probes.flatMap((one) => (one.status === 'rejected' ? [one.reason as GrpError] : []));
   const [problem] = probes.flatMap((one) => (one.status === 'fulfilled' && one.value.notReady) || []);
   if (problem !== undefined) {
     return (await import('@grp/kv/api')).kvError('KV_UNAVAILABLE', { context: { problem: entryText(problem) } });
   }
-  if (failures.length < urls.length) return undefined;
+  if (failures.length < clients.length) return undefined;
 
   // Every probe has failed. Prefer an error that tells the user more than a failed connection does: a TLS problem, or
   // an error without a `reason`, such as a rejected token or a timeout.

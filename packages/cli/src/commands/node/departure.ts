@@ -18,7 +18,7 @@ import { GrpError, sanitizeText } from '@grp/core';
 import { exitCodes, stopVerdict } from '@grp/core/internal';
 import { isTooOld, nodeApi, timeText, type RetireDocument, type StopCheckDocument } from '@grp/node/api';
 import { clusterNodes } from '../../client/cluster-nodes.ts';
-import { NodeClient } from '../../client/http-client.ts';
+import type { NodeClient } from '../../client/http-client.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { cliError } from '../../frame/errors.ts';
 import { argument, list, text, toggle, verbatim } from '../../frame/flags.ts';
@@ -173,7 +173,7 @@ async function askRetiring(grp: GrpCommand, flags: GlobalFlags, input: RetireInp
     if (!(cause instanceof GrpError) || cause.code !== 'NODE_NOT_THIS_ONE') throw cause;
     const { http } = await client.ask(nodeApi.checkStop, { name: input.name });
     if (http === null) throw cause;
-    const other = await NodeClient.open(`${new URL(client.url).protocol}//${http}`, responseTimeoutMsOf(flags), flags);
+    const other = await grp.clientAt(`${new URL(client.url).protocol}//${http}`, responseTimeoutMsOf(flags), flags);
     return { client: other, response: await askToRetire(other, input, responseTimeoutMsOf(flags)) };
   }
 }

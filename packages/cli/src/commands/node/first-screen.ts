@@ -16,6 +16,7 @@ import { formatAddress, sanitizeText } from '@grp/core';
 import { parseAddress, shellWord, isLoopback } from '@grp/core/internal';
 import type { NodeStatus } from '@grp/node';
 import { invocation } from '../../frame/errors.ts';
+import { flagWords } from '../../frame/flags.ts';
 import { hanging, textWidth, wrapAdvice, type Colours } from '../../frame/output.ts';
 import { defaultBasePort, portOffsets } from '../../frame/values.ts';
 import { clusterWideFlags, securityFlags } from './flags.ts';
@@ -65,8 +66,9 @@ export function firstScreen(status: ScreenStatus, members: readonly ScreenMember
   // Build the table. Rows without a value are left out.
   const hasClusterFile = start.flags['cluster-config'] !== undefined;
   const { label: addressLabel, address } = addressRow(status, hasClusterFile);
-  const bindHint =
-    address !== undefined && isLocal(address) && !hasClusterFile ? ' (for other hosts, start with --bind 0.0.0.0)' : '';
+  const hasKey = start.flags['key-file'] !== undefined;
+  const forOthers = ` (for other hosts, start with --bind 0.0.0.0${hasKey ? '' : ' and --key-file'})`;
+  const bindHint = address !== undefined && isLocal(address) && !hasClusterFile ? forOthers : '';
   const ports = Object.entries(status.ports).filter(([role]) => !['http', 'web', 's3'].includes(role));
   const names = members.map(({ name }) => name).toSorted();
   const more = names.length > namesMax ? ` and ${names.length - namesMax} more` : '';
@@ -74,9 +76,7 @@ export function firstScreen(status: ScreenStatus, members: readonly ScreenMember
     Roles: status.roles.join(', '),
     [addressLabel]: address && address + bindHint,
     Ports: ports.length > 1 ? ports.map(([role, port]) => `${role} ${port}`).join(', ') : undefined,
-    ...(start.hasConsole === false
-      ? { 'HTTP API': `${status.http} (to build the console: ${invocation()} console)` }
-      : { Console: `${status.http} (also the HTTP API)` }),
+    ...httpRow(status, start),
     'Web chat': status.web && reachableUrl(status.web, status),
     S3: status.s3 && reachableUrl(status.s3.url, status),
     Data: status.disk?.folder,
@@ -91,6 +91,13 @@ export function firstScreen(status: ScreenStatus, members: readonly ScreenMember
   const notes = fileServerNotes(status, members, start).map((note) => yellow(wrapAdvice('  ', note, page.width)));
   const closing = dim(wrapAdvice('', closingText, page.width, ''));
   return `${[`${bold(status.name)} ${state}`, rows.join('\n'), ...notes, ...steps, closing].join('\n\n')}\n`;
+}
+
+/** Returns the table row with the URL of the HTTP API. A browser has no key, so it may need `grp console` to get in. */
+function httpRow({ http }: ScreenStatus, { flags, hasConsole }: Start): Readonly<Record<string, string>> {
+  if (hasConsole === false) return { 'HTTP API': `${http} (to build the console: ${invocation()} console)` };
+  if (flags['key-file'] !== undefined) return { 'HTTP API': `${http} (to open the console: ${invocation()} console)` };
+  return { Console: `${http} (also the HTTP API)` };
 }
 
 /**
@@ -190,7 +197,9 @@ function joinStep(status: ScreenStatus, members: readonly ScreenMember[], { flag
     const files = { 'key-file': 'a copy of the key', 'token-file': 'the tokens', 'tls-cert': 'its own certificate' };
     const needs = Object.entries(files).flatMap(([flag, what]) => (flags[flag] === undefined ? [] : what));
     const title = `Another host joins with${needs.length === 0 ? '' : ` ${needs.join(', ')}, and`}:`;
-    return { title, words: [...words, ...name, bind, ...flagWords('data-dir', dataDir), joinFlag] };
+    // A node's HTTP API is reachable from other hosts only with `--http`, and clients may be sent to any node.
+    const http = flags['http'] === undefined ? [] : flagWords('http', httpLike(String(flags['http'])));
+    return { title, words: [...words, ...name, bind, ...http, ...flagWords('data-dir', dataDir), joinFlag] };
   }
 
   // The new node shares this host, so it needs a base port above those of all members, and its own data directory.
@@ -222,6 +231,13 @@ function bindLike(bind: unknown, host: string, port: number): string {
   return port === defaultBasePort ? '0.0.0.0' : formatAddress('0.0.0.0', port);
 }
 
+/** Returns the `--http` value for another host, with a placeholder in place of an address that only this host has. */
+function httpLike(http: string): string {
+  const { host, port } = parseAddress(http, 0);
+  if (['0.0.0.0', '::'].includes(host) || isLoopback(host)) return http;
+  return port === 0 ? 'ITS_ADDRESS' : `ITS_ADDRESS:${port}`;
+}
+
 /**
  * Returns a data directory next to this node's, for a node with the base port `port`. For port 7966, both `data` and
  * `data-7956` become `data-7966`.
@@ -230,12 +246,6 @@ function bindLike(bind: unknown, host: string, port: number): string {
 function siblingOf(absolute: string, dataDir: string, port: number): string {
   const path = /^\.*$/.test(basename(dataDir)) ? absolute : dataDir;
   return join(dirname(path), `${basename(path).replace(/-\d{4,5}$/, '')}-${port}`);
-}
-
-/** Formats a flag for a shell. Returns no words if the flag is unset or false. */
-function flagWords(name: string, value: unknown): readonly string[] {
-  if (value === undefined || value === false) return [];
-  return [value === true ? `--${name}` : `--${name} ${shellWord([value].flat().map(String).join(','))}`];
 }
 
 /** The command to try first, by role. The order matters: the first role that the node has is used. */
@@ -253,18 +263,29 @@ function tryStep({ roles, http, ready }: ScreenStatus, { flags, defaultUrl }: St
   const [, firstCommand = 'node status'] =
     Object.entries(firstCommands).find(([role]) => roles.includes(role as never)) ?? [];
   const isByInvitation = firstCommand === firstCommands.chat && flags['chat-invited-only'] === true;
-  const isMutualTls = flags['tls-client-ca'] !== undefined;
   const url = new URL(http);
   const hasDefaultHttpPort = url.protocol === 'http:' && Number(url.port) === defaultBasePort + portOffsets.http;
   const words = [
     isByInvitation ? 'chat create-account ann' : firstCommand,
     // `--node` is not needed for the default node, and the host alone is enough for plain HTTP on the default port.
     ...flagWords('node', http === defaultUrl ? undefined : hasDefaultHttpPort ? url.hostname : http),
+    ...credentialWords(url, flags),
+  ];
+  return { title: `${ready ? 'Try' : 'When it is ready, try'} this in another terminal:`, words };
+}
+
+/** Returns the flags with which a command on this host gets access to the node at `url`. */
+function credentialWords(url: URL, flags: Start['flags']): readonly string[] {
+  const isMutualTls = flags['tls-client-ca'] !== undefined;
+  const isOnLoopback = isLoopback(parseAddress(url.host, 80).host);
+  // A command finds the key file of a node on loopback by itself.
+  if (flags['key-file'] !== undefined) return isOnLoopback ? [] : flagWords('key-file', flags['key-file']);
+  return [
     ...flagWords('token-file', flags['token-file']),
     ...(url.protocol === 'https:' ? ['--tls-ca CA_FILE'] : []),
     ...(isMutualTls ? ['--tls-cert CERT_FILE', '--tls-key KEY_FILE'] : []),
+    ...flagWords('insecure', url.protocol === 'http:' && !isOnLoopback),
   ];
-  return { title: `${ready ? 'Try' : 'When it is ready, try'} this in another terminal:`, words };
 }
 
 /**

@@ -25,7 +25,10 @@ export const nodeFlags = {
   ),
   'log-format': choice('format of the log (default: pretty)', ['pretty', 'json']),
   ...inGroup('security', {
-    'key-file': verbatim('file with the cluster key in base64 (mode 600); encrypts the traffic between nodes', 'FILE'),
+    'key-file': verbatim(
+      'file with the cluster key, from "grp keygen"; encrypts the traffic and keeps strangers out; required beyond loopback',
+      'FILE',
+    ),
     'old-handshake': choice('has no effect, because a node with a key always requires TLS', ['refuse'], {
       hidden: true,
     }),
@@ -63,6 +66,7 @@ export const sharedNodeFlags = [
   'delivery',
   'quorum',
   'chat-invited-only',
+  'chat-open-registration',
   'dfs-replicas',
   'dfs-voters',
   'dfs-reads',
@@ -111,6 +115,9 @@ export const startFlags = {
   'ready-file': verbatim('write {pid,name,http,ports} to this file once the node has started and joined', 'FILE'),
   record: verbatim('record what the node does in this file, for "lab replay" and "lab export"', 'FILE'),
   ...inGroup('security', {
+    insecure: toggle('let other hosts connect without a key or TLS; only for trusted networks, and during an upgrade'),
+    'token-file': verbatim('file with the tokens that clients without the cluster key may use (mode 600)', 'FILE'),
+    'tls-name': list('further DNS names or addresses for the certificate that the node derives from its key', 'NAME'),
     allow: list(
       'networks that may reach the node-to-node and tracker ports; does not affect client ports (default: all)',
       'CIDR',
@@ -119,7 +126,10 @@ export const startFlags = {
       'networks that may reach the client ports; loopback is always allowed (default: all)',
       'CIDR',
     ),
-    'tls-cert': verbatim('TLS certificate for all client ports of this node, in PEM', 'FILE'),
+    'tls-cert': verbatim(
+      'TLS certificate for all client ports, in PEM, instead of the one derived from the key; browsers need this',
+      'FILE',
+    ),
     'tls-key': verbatim('private key of --tls-cert, in PEM (mode 600)', 'FILE'),
     'tls-client-ca': verbatim('require client certificates signed by this CA (mTLS), in PEM', 'FILE'),
     'tls-trust': verbatim('CA that this node trusts when it connects to other nodes, in PEM', 'FILE'),
@@ -147,6 +157,7 @@ export const clusterWideFlags: readonly StartFlag[] = [
   'delivery',
   'quorum',
   'chat-invited-only',
+  'chat-open-registration',
   'dfs-replicas',
   'dfs-voters',
   'dfs-reads',
@@ -159,6 +170,7 @@ export const clusterWideFlags: readonly StartFlag[] = [
  * that is started without them would expose the whole cluster.
  */
 export const securityFlags: readonly StartFlag[] = [
+  'insecure',
   'allow',
   'allow-clients',
   'token-file',
@@ -166,4 +178,5 @@ export const securityFlags: readonly StartFlag[] = [
   'tls-key',
   'tls-client-ca',
   'tls-trust',
+  'tls-name',
 ];

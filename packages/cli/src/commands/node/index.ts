@@ -1,8 +1,9 @@
 // The `grp node` commands, which run a single node or talk to one over its HTTP API.
 //
-// This file defines `start`, `status`, `stop`, `faults`, `events` and `api`. The commands that take a node out of
-// service are in departure.ts. `node start` only converts its flags (flags.ts) to a `NodeSpec` and chooses the kind of
-// output (announce.ts). It then hands over to `runNode` (run.ts), which runs the node in this process.
+// This file defines `start`, `status`, `stop`, `faults`, `events` and `api`. `ca` is in ca.ts, and the commands that
+// take a node out of service are in departure.ts. `node start` only converts its flags (flags.ts) to a `NodeSpec` and
+// chooses the kind of output (announce.ts). It then hands over to `runNode` (run.ts), which runs the node in this
+// process.
 //
 // A node's "roles" are the services that it runs, such as swim (membership) or kv. Their ports lie at fixed offsets
 // from its "base port". A "cluster file" (`--cluster-config`) lists the names and addresses of a fixed set of servers.
@@ -21,6 +22,7 @@ import { bytesText, nodeApi, timeText } from '@grp/node/api';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { anyGiven } from '../../frame/traits.ts';
 import { announce, viewFor } from './announce.ts';
+import { NodeCa } from './ca.ts';
 import { type NodeSpec, type NodeTemplate, runNode } from './run.ts';
 import { duration, list, share, toggle, whole } from '../../frame/flags.ts';
 import { document, hanging, statusText, tableWidth } from '../../frame/output.ts';
@@ -43,7 +45,7 @@ import { readClusterFile } from '../../frame/input.ts';
  */
 export async function sharedOptions(
   grp: GrpCommand,
-  flags: Interfaces.InferredFlags<typeof nodeFlags>,
+  flags: Interfaces.InferredFlags<typeof nodeFlags> & { readonly insecure?: boolean },
 ): Promise<NodeTemplate> {
   // `ownRoles` are the user-defined roles, and `given` is the value of `--role` that names one.
   const roles = (flags.role ?? ['swim']).filter((name) => !grp.ownRoles.some(({ given }) => given === name.trim()));
@@ -54,6 +56,8 @@ export async function sharedOptions(
     label: flags.label,
     expect: flags.expect,
     keyFile: flags['key-file'],
+    // The flag already reflects `GRP_INSECURE`, so the node must not read the variable again.
+    insecure: flags.insecure ?? false,
     loss: flags.loss,
     delayMs: flags.delay,
     duplicate: flags.dup,
@@ -66,6 +70,7 @@ const joinTimeoutMsDefault = 30_000;
 export const NodeStart = command(GrpCommand, {
   summary: 'Run a node until Ctrl-C',
   description: `In a terminal, the command shows how to use the node, and then reports members, leaders and warnings. Without a terminal, or with --log-level or --log-format, it logs to stderr and prints one line on stdout once the node has started and joined. On Ctrl-C, the node leaves the cluster.
+To accept connections from other hosts, the node needs a cluster key: create one with "grp keygen", and pass the same --key-file on every host. Clients then need that key or a token. Commands on the node's host find the key file by themselves.
 On SIGHUP, the node reopens its log file and reloads its log level, keys, token and certificates.
 With --join, a new node gives up if no seed responds within --timeout, where 0 means no limit. The default is 30s with the roles swim, gms or dfs, and otherwise no limit. The node waits equally long for an address, host name or disk that is not available yet. A node that was a member before needs no seed, and gives up waiting for the other members only if you set --timeout.
 In the --config file, each role has a section with its options and settings, such as "dfs: { limits: { filesMax: 2000000 } }". The settings of the node itself go under "host:".
@@ -77,8 +82,8 @@ A custom role is a module whose default export is created with defineRole from @
     'Start a chat server, with a file that lists the addresses of all servers':
       'grp node start --role chat --name server1 --cluster-config cluster_config.json --data-dir server1',
     'Run a custom role on the first of three nodes': 'grp node start --role ./my-role.js --expect 3 --data-dir data',
-    'Join a cluster on a real network, with encryption and a config file':
-      'grp node start --bind 0.0.0.0:7946 --advertise 10.0.0.5:7946 --join 10.0.0.1:7946 --key-file cluster.key --config node.yaml',
+    'Start a cluster on three hosts, with this command on each':
+      'grp node start --role kv,dfs --bind 0.0.0.0 --http 0.0.0.0 --key-file cluster.key --data-dir data --join server1,server2,server3 --expect 3',
   },
   flags: startFlags,
   oneNode: false,
@@ -105,6 +110,7 @@ A custom role is a module whose default export is created with defineRole from @
       'tls-key',
       'tls-client-ca',
       'tls-trust',
+      'tls-name',
       's3',
       's3-domain',
       'web',
@@ -127,6 +133,7 @@ A custom role is a module whose default export is created with defineRole from @
       'tls-ca',
       'tls-cert',
       'tls-key',
+      'insecure',
       'name',
       'label',
       'data-dir',
@@ -169,6 +176,7 @@ A custom role is a module whose default export is created with defineRole from @
         tlsKey: flags['tls-key'],
         tlsClientCa: flags['tls-client-ca'],
         tlsTrust: flags['tls-trust'],
+        tlsNames: flags['tls-name'],
         tokenFile: flags['token-file'],
       },
       ownRoles: await ownRoleSpecs(this, flags),
@@ -299,6 +307,7 @@ const noFaults = { loss: 0, lossIncoming: 0, duplicate: 0, delayMs: 0, delayJitt
 
 export const nodeCommands = {
   'node:api': buildCommand(nodeApi.api, { oneNode: false }),
+  'node:ca': NodeCa,
   'node:start': NodeStart,
   'node:status': NodeStatus,
   ...departureCommands,

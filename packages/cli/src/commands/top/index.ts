@@ -659,7 +659,7 @@ If the cluster spans several hosts, you can run this on any of them, because nod
   examples: {
     'Watch the local cluster': 'grp top',
     'Print the state once, as JSON': 'grp top --json',
-    'Watch from a host that runs no node': 'grp top --node 10.0.0.5:7953,10.0.0.6:7953 --token-file cluster.token',
+    'Watch from a host that runs no node': 'grp top --node server1,server2 --key-file cluster.key',
   },
   flags: {
     interval: duration('how often the output is updated (default: 1s; at least 250ms)'),

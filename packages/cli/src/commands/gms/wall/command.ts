@@ -20,7 +20,6 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GrpError, sanitizeText } from '@grp/core';
 import { causeText, anySignal } from '@grp/core/internal';
-import { NodeClient } from '../../../client/http-client.ts';
 import { readRunningState } from '../../../client/cluster-state.ts';
 import { command, dirOf, GrpCommand, type GlobalFlags } from '../../../frame/base.ts';
 import { cliError, usageError } from '../../../frame/errors.ts';
@@ -163,7 +162,7 @@ async function openSource(grp: GrpCommand, wall: Wall, flags: SourceFlags): Prom
 
   const open = async (id: string, http: string) => ({
     id,
-    client: await NodeClient.open(http, flags.timeout ?? 2_000, flags),
+    client: await grp.clientAt(http, flags.timeout ?? 2_000, flags),
   });
   if (nodes !== undefined) {
     const urls = nodes.map((url) => parseNodeUrl(url));
