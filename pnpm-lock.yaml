@@ -806,6 +806,9 @@ importers:
         specifier: 'catalog:'
         version: 10.4.0
     devDependencies:
+      '@grp/certificates':
+        specifier: workspace:^
+        version: link:../certificates
       '@grp/dfs':
         specifier: workspace:^
         version: link:../dfs
@@ -979,6 +982,9 @@ importers:
 
   packages/tracker:
     dependencies:
+      '@grp/certificates':
+        specifier: workspace:^
+        version: link:../certificates
       '@grp/core':
         specifier: workspace:^
         version: link:../core

@@ -176,7 +176,7 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
       const data = ['--jobs', jobs, '--data-dir', join(dir, 'guarded'), '--token-file', file];
       const node = await startNode('--role', 'swim', '--bind', '127.0.0.1:0', '--name', 'guarded', ...data);
       const closed = await open(node.http);
-      await closed.getByText('This node wants a token').waitFor();
+      await closed.getByText('This node wants a key or a token').waitFor();
       expect(await closed.getByText('guarded').count()).toBe(0);
       const opened = await open(`${node.http}/#token=a-token-of-decent-length`);
       await opened.getByText('The node works').waitFor();

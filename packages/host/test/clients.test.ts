@@ -104,10 +104,11 @@ test('other hosts may reach the HTTP API with client certificates and no token',
 
 test('a node warns if allow leaves a port for clients open to other hosts', async () => {
   const [allow, bind, logger] = [['10.0.0.0/8'], '0.0.0.0:0', recordingLogger()];
-  expect((await openClients({ allow, bind, logger })).warning()?.reason).toMatch(/\(own\): add --allow-clients/);
+  const keys = [new Uint8Array(32)];
+  expect((await openClients({ allow, bind, keys, logger })).warning()?.reason).toMatch(/\(own\): add --allow-clients/);
   expect(logger.events()).toContain('node.open-clients');
   for (const given of [{ allow }, { bind }, { allow, bind, allowClients: allow }]) {
-    expect((await openClients(given)).warning()).toBeUndefined();
+    expect((await openClients({ ...given, keys })).warning()).toBeUndefined();
   }
   await expect(openClients({ allowClients: ['10.0.0.0/33'] })).rejects.toMatchObject({ code: 'NETWORK_CIDR_INVALID' });
 });

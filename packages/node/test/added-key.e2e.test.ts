@@ -9,6 +9,7 @@ import { nodeAead } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
 import { createNode, type Node } from '../src/node.ts';
 import type { NodeOptions } from '../src/options.ts';
+import { useKey } from './support/http-client.ts';
 import { findLeader, read, untilReady, writeAtLeader } from './support/raft-nodes.ts';
 
 const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [new Uint8Array(32)] });
@@ -27,6 +28,7 @@ async function openCluster() {
     const node = await createNode({ roles: ['swim', 'raft'], join: seeds, expect: 3, logger, ...place, ...more });
     onTestFinished(() => node.stop({ leave: false }));
     running.set(name, node);
+    for (const key of more.keyring?.keys() ?? []) useKey(node, key);
     await node.start();
     return node;
   }

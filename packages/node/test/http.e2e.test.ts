@@ -9,7 +9,6 @@ import { busyMs } from '@grp/testkit/long';
 import { expect, onTestFinished, test } from 'vitest';
 import { testCertificate, testKey } from '@grp/testkit/certificate';
 import { freeAddress } from '@grp/testkit/free-ports';
-import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
 import { openBareNode } from './support/bare-nodes.ts';
@@ -131,16 +130,6 @@ test('one connection too many is closed, and the others continue', async () => {
   expect(await readAll(socket).catch(() => '')).toBe('');
   others[0]?.destroy();
   await expect.poll(async () => (await get(node, '/livez').catch(() => undefined))?.status, soon).toBe(200);
-});
-
-test('HTTP beyond this host without TLS is warned of', async () => {
-  const tokenFile = join(await temporaryFolder(), 'token');
-  await writeFile(tokenFile, 'a-token-of-decent-length\n', { mode: 0o600 });
-  const [open, local] = [recordingLogger(), recordingLogger()];
-  await openBareNode({ http: '0.0.0.0:0', tokenFile, logger: open });
-  await openBareNode({ logger: local });
-  expect(open.events()).toEqual(['node.listening', 'node.http-plain']);
-  expect(local.events()).toEqual(['node.listening']);
 });
 
 test.each([

@@ -8,7 +8,7 @@ import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createNode } from '../src/node.ts';
-import { get, post } from './support/http-client.ts';
+import { get, post, useKey } from './support/http-client.ts';
 import { alive, openNode, seedOf, untilAllSee } from './support/real-nodes.ts';
 
 const soon = { timeout: 60_000, interval: 20 };
@@ -181,6 +181,7 @@ test('with a key file only those who have the key come in; keys are managed over
   const ann = await openNode({ name: 'ann', keyFile });
   const bob = await openNode({ name: 'bob', keyFile });
   const unknownPeer = await openNode({ name: 'stranger' });
+  for (const node of [ann, bob]) useKey(node, Buffer.alloc(32, 1));
   await Promise.all([ann.start(), bob.start(), unknownPeer.start()]);
   await post(bob, '/v1/swim/join', { seeds: [seedOf(ann)] });
   const refused = await post(unknownPeer, '/v1/swim/join', { seeds: [seedOf(ann)], timeoutMs: 500 });
@@ -198,6 +199,8 @@ test('with a key file only those who have the key come in; keys are managed over
       body: { answered: 2, errors: {} },
     });
   }
+  await writeFile(keyFile, `${next}\n`);
+  for (const node of [ann, bob]) useKey(node, Buffer.alloc(32, 2));
   expect(await post(ann, '/v1/swim/keys', { action: 'remove', key })).toMatchObject({ status: 200 });
   expect((await get(bob, '/v1/swim/keys')).body).toMatchObject({ keys: { [keyFingerprint(next as string)]: 2 } });
 });

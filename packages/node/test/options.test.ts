@@ -29,7 +29,7 @@ test.each([
   ['[::1]:9000', '[::1]:80', '::1:80'],
   ['127.0.0.1', 'localhost', 'localhost:7953'],
 ])('bind %s and http %s listen for HTTP at %s', async (bind, http, expected) => {
-  const options = await resolve({ bind, http });
+  const options = await resolve({ bind, http, keys: [new Uint8Array(32)] });
   expect(`${options.http.host}:${options.http.port}`).toBe(expected);
 });
 
@@ -87,11 +87,15 @@ test('a key file becomes a keyring, and does not go with another one', async () 
   await expect(resolve({ keyFile, keyring })).rejects.toMatchObject({ code: 'NODE_OPTION_INVALID' });
 });
 
-test('a token opens other addresses to HTTP', async () => {
+test('a token opens other addresses to HTTP, if it is encrypted or the node is insecure', async () => {
   const tokenFile = join(await temporaryFolder(), 'token');
   await writeFile(tokenFile, 'abcdefghijklmnop');
   await chmod(tokenFile, 0o600);
-  expect(await resolve({ tokenFile, http: '0.0.0.0:80' })).toMatchObject({ token: 'abcdefghijklmnop' });
+  const open = { tokenFile, http: '0.0.0.0:80' };
+  await expect(resolve(open)).rejects.toMatchObject({ code: 'PORT_UNPROTECTED' });
+  for (const more of [{ keys: [new Uint8Array(32)] }, { insecure: true }]) {
+    expect(await resolve({ ...open, ...more })).toMatchObject({ token: 'abcdefghijklmnop' });
+  }
 });
 
 test.each([

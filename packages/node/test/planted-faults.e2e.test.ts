@@ -1,6 +1,6 @@
 // Ten faults on real nodes. For each, the first line that an operator reads names the cause, the time and a command.
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, open, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import { readFile, mkdtemp, open, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LastResponses, findingText, summarize, type ClusterOverview } from '@grp/console-server/api';
@@ -15,7 +15,7 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import type { Node } from '../src/node.ts';
 import type { NodeOptions } from '../src/options.ts';
 import { assembleNode } from './support/assemble.ts';
-import { get, post } from './support/http-client.ts';
+import { get, post, useKey } from './support/http-client.ts';
 import { seedOf } from './support/real-nodes.ts';
 
 const longWait = { timeout: 60_000, interval: 200 };
@@ -203,6 +203,7 @@ test('a node with another key', async () => {
   };
   const [usual, other] = [await keyFile('usual'), await keyFile('other')];
   const a = await start({ roles: ['swim'], name: 'a', keyFile: usual });
+  useKey(a, Buffer.from(await readFile(usual, 'utf8'), 'base64'));
   await start({ roles: ['swim'], name: 'b', keyFile: usual, join: [seedOf(a)] });
   const [bind, http] = [await freeAddress(), await freeAddress()];
   const c = await start({ roles: ['swim'], name: 'c', keyFile: usual, join: [seedOf(a)], bind, http });

@@ -175,6 +175,7 @@ export function healthOf(model: ClusterModel): readonly Traced[] {
     ...fileFindings(model),
     ...startFindings(usualKeyRows),
     ...retirementFindings(rows),
+    ...insecureFindings(rows),
     ...warningFindings(rows),
     ...clockFindings(rows),
     ...jobFindings(model),
@@ -570,13 +571,33 @@ function retirementFindings(rows: Rows): readonly Finding[] {
   );
 }
 
+/** Reports all nodes that run with `--insecure` in one finding, because a whole cluster usually has the flag. */
+function insecureFindings(rows: Rows): readonly Finding[] {
+  const names = rows
+    .filter((row) => isRunning(row) && row.warnings.some(({ code }) => code === 'insecure'))
+    .map(({ name }) => name);
+  if (names.length === 0) return [];
+  return [
+    {
+      level: 'notice',
+      what: `${listText(names)} ${names.length === 1 ? 'is' : 'are'} insecure`,
+      effect: 'With --insecure or GRP_INSECURE, other hosts may be able to read or change everything.',
+      todo: 'Restart the nodes with --key-file, and without that flag or variable. If the cluster has no key yet, create one:',
+      commands: ['grp keygen cluster.key'],
+    },
+  ];
+}
+
+/** The warning codes that have a check of their own. */
+const checkedElsewhere = ['retiring', 'leader-port', 'insecure'] as const;
+
 /**
- * The wording and advice for each warning code. `retiring` and `leader-port` have their own checks, and the advice for
+ * The wording and advice for each other warning code, and the advice for
  * `disk-low` comes from `diskAdvice`.
  */
 const warningRules: Readonly<
   Record<
-    Exclude<(typeof warningCodes)[number], 'retiring' | 'leader-port'>,
+    Exclude<(typeof warningCodes)[number], (typeof checkedElsewhere)[number]>,
     readonly [what: (name: string) => string, todo: string, command: string]
   >
 > = {
@@ -596,11 +617,6 @@ const warningRules: Readonly<
     (name) => `${name} accepts clients from all networks`,
     'restart it with this flag, and check the result:',
     'grp doctor',
-  ],
-  insecure: [
-    (name) => `${name} is insecure`,
-    'restart it with --key-file, and without --insecure and GRP_INSECURE. To create the key of a cluster:',
-    'grp keygen cluster.key',
   ],
   certificate: [
     (name) => `${name} needs a new certificate`,
@@ -624,7 +640,7 @@ function limitRule(code: string): (typeof warningRules)['slow'] | undefined {
 function warningFindings(rows: Rows): readonly Finding[] {
   return rows.filter(isRunning).flatMap(({ name, warnings, disk }) =>
     warnings
-      .filter(({ isBrief, code }) => !isBrief && code !== 'retiring' && code !== 'leader-port')
+      .filter(({ isBrief, code }) => !isBrief && !checkedElsewhere.some((one) => one === code))
       .map(({ code, words: why, since }): Finding => {
         const rule = Object.entries(warningRules).find(([known]) => known === code)?.[1] ?? limitRule(code);
         const [what, todo, command] = rule ?? [

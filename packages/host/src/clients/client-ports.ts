@@ -30,7 +30,7 @@ import { allowList, isWildcard } from '@grp/transport-udp/internal';
 import type { Impaired } from '../health/codes.ts';
 import type { Clients, ClusterAuthority, ListenerOptions, NodeListener, ResolvedOptions } from '../options/options.ts';
 import { isForClients } from '../network/ports.ts';
-import { needsCredentials, requireProtectedPort } from '../network/protection.ts';
+import { needsKeyOrToken, requireProtectedPort } from '../network/protection.ts';
 import { DerivedCertificates } from './derived-certificates.ts';
 import { OpenPort } from './open-port.ts';
 import { PortTls } from './port-tls.ts';
@@ -82,7 +82,7 @@ export class ClientPorts implements Clients {
     this.#report = reporterOf({ onError: given.onError, logger });
     this.#allowed = allowList(given.allowClients);
     this.#refusals = new Refusals(clock, logger);
-    this.tokens = new Tokens(options.tokens, { isAlwaysNeeded: needsCredentials(options) });
+    this.tokens = new Tokens(options.tokens, { hasInternal: needsKeyOrToken(options) });
     this.#derived =
       keyring &&
       new DerivedCertificates(keyring, certifiedHosts(options, advertised), () => {

@@ -12,14 +12,14 @@ export class Tokens implements TokenCheck {
   readonly #listeners = new Set<() => void>();
 
   /**
-   * The token for the node's requests to itself, if it needs credentials and has no token file. It never leaves the
-   * process, so only key holders get in from outside.
+   * A token with all rights that never leaves the process. A node with a cluster key needs it for its requests to
+   * itself, because its token file, if it has one, may grant only lesser rights.
    */
   readonly #internal: readonly Token[];
 
-  constructor(tokens: readonly Token[] = [], { isAlwaysNeeded = false } = {}) {
-    const needsOwn = isAlwaysNeeded && tokens.length === 0;
-    this.#internal = needsOwn ? [{ secret: randomBytes(32).toString('base64url'), name: 'node', right: 'all' }] : [];
+  /** `hasInternal` also makes a token necessary if `tokens` is empty, so that only key holders get in. */
+  constructor(tokens: readonly Token[] = [], { hasInternal = false } = {}) {
+    this.#internal = hasInternal ? [{ secret: randomBytes(32).toString('base64url'), name: 'node', right: 'all' }] : [];
     this.#tokens = byDigest([...tokens, ...this.#internal]);
   }
 

@@ -63,9 +63,10 @@ export async function requireProtectedPorts(options: ResolvedOptions): Promise<v
 }
 
 /**
- * Whether the node's APIs are closed to anonymous clients because of its cluster key, even if it has no tokens. With a
- * client CA, the handshake has already kept such clients out.
+ * Whether the node has a cluster key, and serves its APIs only to holders of the key or a token. If it has a client CA
+ * and no tokens, the handshake alone decides who gets in.
  */
-export function needsCredentials({ keyring, tls, isInsecure, http }: Secrets & Pick<ResolvedOptions, 'http'>): boolean {
-  return keyring !== undefined && tls?.ca === undefined && !(isInsecure && isLoopback(http.host));
+export function needsKeyOrToken({ keyring, tokens, tls, isInsecure, http }: ResolvedOptions): boolean {
+  if (keyring === undefined) return false;
+  return tokens.length > 0 || (tls?.ca === undefined && !(isInsecure && isLoopback(http.host)));
 }

@@ -18,7 +18,8 @@ export const ports = rows({
 
 export const apiRoutes = rows<Needed>({
   open: 'GET /livez, GET /readyz, GET /, GET /assets/*',
-  metrics: `GET /metrics, GET /v1, GET /v1/node/status, GET /v1/node/api, GET /v1/node/check-stop, GET /v1/node/faults,
+  metrics: `GET /metrics, GET /v1, GET /v1/node/status, GET /v1/node/api, GET /v1/node/ca,
+    GET /v1/node/check-stop, GET /v1/node/faults,
     GET /v1/swim/members, GET /v1/swim/health, GET /v1/swim/bandwidth, GET /v1/swim/rtt, GET /v1/swim/tags,
     GET /v1/gms/view, GET /v1/gms/workers, GET /v1/raft/status, GET /v1/kv/status, GET /v1/tracker/metrics`,
   read: `GET /v1/events, GET /v1/gms/tail, GET /v1/tracker/groups, GET /v1/tracker/members, GET /v1/chat/retention,

@@ -27,7 +27,7 @@ const bind = '127.0.0.1:0';
 const embedded = await openKv({ bind, name: 'c', join, expect: 3, keyFile, raft, dataDir: `${dir}/c` });
 const stores = {
   embedded,
-  connected: connectKv({ servers: [http] }),
+  connected: connectKv({ servers: [http], keyFile }),
   alone: await openKv({ bind, dataDir: `${dir}/alone` }),
   hanging: embedded,
 };

@@ -125,7 +125,8 @@ export class MixedCluster {
       const onLine: ConstructorParameters<typeof SerfAgent>[0]['onLine'] = (agent, line) => watch?.onLine(agent, line);
       return new SerfAgent({ name, port: own, rpcPort, folder, handler, key, tags, onLine });
     });
-    const sealed = keyFile === undefined ? {} : { keyFile };
+    // `insecure` keeps the API on loopback open to `fetch` while the keys rotate. It doesn't affect the gossip.
+    const sealed = keyFile === undefined ? {} : { keyFile, insecure: true };
     const nodes = indices.map((index) => {
       const tags = { kind: 'grp', number: String(index + 1) };
       return new GrpNode({
