@@ -101,7 +101,7 @@ function readTexts(file: string): readonly { readonly text: string; readonly cod
 }
 
 /** Texts about the flags of other programs. */
-const foreign = /--(?:max-\w+-space|heap-|permission|ulimit)|\b(?:pnpm|etcdctl|maelstrom|df) --/;
+const foreign = /--(?:max-\w+-space|heap-|permission|ulimit)|\b(?:pnpm|curl|etcdctl|maelstrom|df) --/;
 
 test('each command and flag in the texts of all packages exists, and they belong together', () => {
   const files = globSync('*/src/**/*.ts', { cwd: packages });

@@ -37,7 +37,7 @@ grp gms workers --level gms1 --workers 2 --duration 1s
 grp demo # until: 1. Starting # signal: 130
 grp node start --name alone --bind 127.0.0.1:0 --http 127.0.0.1:0 # until: is ready
 
-node -e 'console.log(crypto.randomBytes(32).toString("base64"))' > cluster.key && chmod 600 cluster.key
+grp keygen cluster.key
 grp cluster up -n 3 --role swim,gms,raft,chat,dfs,kv,tracker --key-file cluster.key --detach --timeout 2m
 grp cluster status --json > cluster.json
 grp cluster logs n1 # full
@@ -45,6 +45,7 @@ grp doctor --bind 127.0.0.1:0 # again # full
 grp top --once # again # full
 grp console --no-open # full
 grp node status # full
+grp node ca # full
 grp node api # full
 grp node faults --clear # full
 grp node check-stop n3 # again # full

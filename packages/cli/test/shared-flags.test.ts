@@ -77,6 +77,7 @@ test('only these flags take no shared values', () => {
     'dfs:ls --removed',
     'dfs:put --skip-unchanged',
     'dfs:restore --no-s3-keys',
+    'node:ca --fingerprint',
     'node:forget --declare-dead',
     'node:start --port',
     ...['dfs:rm', 'dfs:delete'].flatMap((id) => [`${id} --recursive`, `${id} --removed`, `${id} --yes`]),

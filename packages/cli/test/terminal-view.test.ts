@@ -57,6 +57,19 @@ describe('the first screen', () => {
     }
   });
 
+  test('gives another host the same HTTP API, and this host a command without the key', () => {
+    const flags = { bind: '0.0.0.0', http: '0.0.0.0', 'key-file': 'key', 'token-file': 'tokens' };
+    expect(commandsOf(statusOf('10.0.0.5:7946'), flags)).toEqual([
+      'grp node start --key-file key --token-file tokens --bind 0.0.0.0 --http 0.0.0.0 --join 10.0.0.5:7946',
+      'grp swim members',
+    ]);
+    const status = statusOf('10.0.0.5:7946', { http: 'https://10.0.0.5:8000' });
+    expect(commandsOf(status, { http: '10.0.0.5:8000', 'key-file': 'key' })).toEqual([
+      'grp node start --key-file key --bind 0.0.0.0 --http ITS_ADDRESS:8000 --join 10.0.0.5:7946',
+      'grp swim members --node https://10.0.0.5:8000 --key-file key',
+    ]);
+  });
+
   test('with --tls-client-ca, the command to try has a certificate', () => {
     const status = statusOf('10.0.0.5:7946', { http: 'https://127.0.0.1:7953' });
     expect(commandsOf(status, { 'tls-client-ca': 'ca.pem' })[1]).toContain('--tls-cert CERT_FILE --tls-key KEY_FILE');
@@ -155,7 +168,7 @@ const leaderless = statusOf('127.0.0.1:7946', {
 describe('the view', () => {
   test('begins with its block, and then shows members, leaders, warnings and jobs, but not the rest of the log', () => {
     const { view, follow, publish, news } = openView();
-    view.log('warn', 'node.unprotected', { ports: 'swim 10.0.0.5:7946', hint: 'Give --key-file.' });
+    view.log('warn', 'node.open-clients', { port: 7_951, host: '10.0.0.5', hint: 'Give --allow-clients.' });
     follow();
     view.log('info', 'raft.founded', { group: 'kv' });
     view.log('warn', 'node.ready');

@@ -469,7 +469,9 @@ const kindOfStatus: Readonly<Record<number, ErrorKind>> = {
   504: 'unreachable',
 };
 
-/** Replaces the node's own hint for a client without credentials with advice in terms of the CLI's flags. */
+/** The errors with which a node turns away a client that lacks credentials. */
+const credentialCodes: readonly string[] = ['NODE_KEY_NEEDED', 'NODE_TOKEN_REFUSED', 'NODE_TLS_NEEDED'];
+/** Replaces the node's own hint for these errors with advice in terms of the CLI's flags. */
 const tokenHint =
   'Pass the cluster key with --key-file FILE, or a token with --token-file FILE. On another host, a token also needs --tls-ca FILE.';
 
@@ -482,7 +484,7 @@ export function errorFromResponse(status: number, body: unknown, url: string): G
   if (typeof error?.['code'] !== 'string' || typeof error['message'] !== 'string') {
     return cliError('CLI_NODE_ANSWER', { context: { url, status, reason: `status ${status}` } });
   }
-  const hint = status === 401 || error['code'] === 'NODE_TLS_NEEDED' ? tokenHint : error['hint'];
+  const hint = credentialCodes.includes(error['code']) ? tokenHint : error['hint'];
   return new GrpError({
     code: sanitizeText(error['code'], { lengthMax: 80 }),
     message: sanitizeText(error['message'], { lengthMax: 1_000 }),
