@@ -199,7 +199,8 @@ export class Access {
     const { 'key-file': keyFile, 'token-file': tokenFile } = this.#flags;
     const problem = tlsProblemOf(cause);
     if (problem === noTls && url.startsWith('http:')) {
-      const hint = 'The node does not use TLS. Start it with --key-file. On a network that you trust, pass --insecure.';
+      const hint =
+        'A node offers TLS if it is up to date and has a cluster key. On a network that you trust, pass --insecure.';
       if (tokenFile !== undefined) this.requireEncryption(url, hint);
       return tlsFailure(url, { reason: noTls.reason, hint }, cause);
     }
@@ -211,7 +212,11 @@ export class Access {
       return tlsFailure(url, { reason: `its certificate does not come from a key in ${keyFile}`, hint }, cause);
     }
     if (!(cause instanceof GrpError)) return problem === undefined ? cause : tlsFailure(url, problem, cause);
-    if (cause.code !== 'NODE_TOKEN_REFUSED' || tokenFile === undefined) return cause;
+    if (cause.code !== 'NODE_TOKEN_REFUSED') return cause;
+    if (tokenFile === undefined) {
+      const hint = 'This node accepts only tokens, and not the cluster key. Pass --token-file FILE.';
+      return this.#hasUsableKey ? reworded(cause, { hint }) : cause;
+    }
     // The node's own message is the same for a missing token and a wrong one.
     const hint = "Give --token-file a file with one of the node's tokens.";
     return reworded(cause, { message: `The node refuses the token in ${tokenFile}.`, hint });
