@@ -1,4 +1,4 @@
-// Three members of a group in one process. Usually each runs on its own host, and `bind` is an address that the others reach.
+// Three members of a group in one process. On separate hosts, each needs a `bind` that the others reach, and `keys`.
 import { jsonCodec, openGroup } from '@grp/gms';
 
 const bind = '127.0.0.1:0'; // port 0: a free port

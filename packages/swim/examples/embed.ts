@@ -1,4 +1,4 @@
-// Two members of a cluster in one process. Usually each runs on its own host, and `bind` is an address that the others reach.
+// Two members of a cluster in one process. On separate hosts, each needs a `bind` that the others reach, and `keys`.
 import { openSwim } from '@grp/swim';
 
 const ann = await openSwim({ name: 'ann', bind: '127.0.0.1:0' }); // port 0: a free port
