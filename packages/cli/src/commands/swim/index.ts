@@ -23,15 +23,26 @@ import { nodeStatus } from '../../client/node-status.ts';
 import { parseTags } from '../../frame/values.ts';
 import { buildCommand } from '../../frame/route-command.ts';
 
+/** The base of `grp swim keys`, in which a typed `--key-file` can name the key to change. */
+abstract class KeysCommand extends GrpCommand {
+  /** If set, the command must not prove itself with that key, which the node may not have yet or is about to remove. */
+  hasOperand = false;
+
+  override clusterKeyFile(flags: GlobalFlags): string | undefined {
+    return this.hasOperand ? this.untypedValue('key-file') : super.clusterKeyFile(flags);
+  }
+}
+
 /** `grp swim keys`, which lists or rotates the keys that the members use to encrypt their messages. */
-const SwimKeys = command(GrpCommand, {
+const SwimKeys = command(KeysCommand, {
   summary: swimApi.keys.summary,
-  description: `Rotate the key in three steps: install the new key, use it, and remove the old key. Each step is sent to all members. Then replace the key files, or a restarted node will use the old key. Exits with code 1 if a member did not confirm a change.
+  description: `To rotate the key, append the new key to the key file of each node, install it, and use it. Then delete the old key from the key files, and remove it. Each command is sent to all members, and exits with code 1 if a member did not confirm the change. No member removes a key that a node's key file still lists.
+With install, use and remove, --key-file names the key to change. To reach a node on another host, set GRP_KEY_FILE to the cluster's current key file.
 Each key is shown as a fingerprint, which is the first 16 digits of: base64 -d KEY_FILE | sha256sum`,
   examples: {
     'Show how many members have each key': 'grp swim keys',
-    'Install the new key (the first step of a rotation)': 'grp swim keys install --key-file new.key',
-    'Remove the old key (the last step)': 'grp swim keys remove --key-file old.key --json',
+    'Install the new key on all members': 'grp swim keys install --key-file new.key',
+    'Remove the old key (the last step of a rotation)': 'grp swim keys remove --key-file old.key --json',
   },
   args: {
     action: Args.string({
@@ -41,22 +52,25 @@ Each key is shown as a fingerprint, which is the first 16 digits of: base64 -d K
       ignoreStdin: true,
     }),
   },
-  flags: { 'key-file': verbatim('file with the key in base64 (mode 600)', 'FILE') },
+  flags: { 'key-file': verbatim("file with the key to change, or for list with the cluster's key (mode 600)", 'FILE') },
   oneNode: false,
   shared: { sets: ['key-file'] },
-  // In a node's config file, `key-file` is the key that the node uses now. Don't take it as the key to change.
-  nodeFile: { alwaysSkips: ['key-file'] },
   async run({ args, flags }) {
     const action = args.action as 'list' | 'install' | 'use' | 'remove';
+    this.hasOperand = action !== 'list';
+    // A variable or a config file names the key that the cluster uses now. Don't take that as the key to change.
+    const operand = this.isTyped('key-file') ? flags['key-file'] : undefined;
+    const change = action === 'list' ? undefined : { action, key: await keyFrom(operand) };
+    // Ask before the removal, which closes connections between the nodes and can make them look silent for a moment.
+    const lockedOut = action === 'remove' ? await stoppedVoters(this, flags) : [];
     const response =
-      action === 'list'
+      change === undefined
         ? await this.request(swimApi.keys, {}, flags)
-        : await this.request(swimApi.changeKeys, { action, key: await keyFrom(flags['key-file']) }, flags);
+        : await this.request(swimApi.changeKeys, change, flags);
     // The node passes the request on to all members. Of these `members`, `answered` have responded, some with `errors`.
     const hasMissedMembers = Object.keys(response.errors).length > 0 || response.answered < response.members;
     if (hasMissedMembers && args.action !== 'list') process.exitCode = 1;
 
-    const lockedOut = action === 'remove' ? await stoppedVoters(this, flags) : [];
     const warnings = lockedOut.map(
       (name) => `${sanitizeText(name)} has a vote but does not run. Replace its key file before you start it.`,
     );
@@ -97,12 +111,12 @@ function keysText(grp: GrpCommand, { answered, members, keys, errors }: KeysDocu
   return [...drawn, `${answered} of ${members} members responded.`, ...failed].join('\n');
 }
 
-/** Returns the first key in the file of `--key-file`, in base64. */
+/** Returns the first key in the file, in base64. */
 async function keyFrom(file: string | undefined): Promise<string> {
   if (file === undefined) {
     throw usageError(
       'Which key? Name its file.',
-      'Give --key-file; make a key with: (umask 077; head -c 32 /dev/urandom | base64 > new.key)',
+      'Give --key-file on the command line. Create a new key with: grp keygen new.key',
     );
   }
   const { readKeyFile } = await import('@grp/node/internal');
