@@ -63,7 +63,9 @@ export class Authority {
    * about a peer only if the peer has presented the certificate in a completed TLS handshake.
    */
   isOfKeyHolder(certificate: X509Certificate): boolean {
-    return certificate.keyUsage?.includes(clientAuth) === true && certificate.verify(this.#self.publicKey);
+    // Despite its type, `keyUsage` is undefined for a certificate without extended key usages.
+    const usages = certificate.keyUsage as readonly string[] | undefined;
+    return usages?.includes(clientAuth) === true && certificate.verify(this.#self.publicKey);
   }
 
   #issue(name: string, purpose: Parameters<typeof signCertificate>[2]): Credentials {

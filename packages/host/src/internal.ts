@@ -26,7 +26,6 @@ export {
   type ClientTimeout,
   type Query,
 } from './http/serve.ts';
-export { isLoopback } from '@grp/core/internal';
 export { requireProtectedPort } from './network/protection.ts';
 export { listenError, refuseSlow, refuseUnreadable } from './http/sockets.ts';
 export { isVouchedFor, vouchFor } from './http/visitors.ts';

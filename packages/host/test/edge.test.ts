@@ -2,6 +2,7 @@
 import type { Report } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { describe, expect, test, vi } from 'vitest';
+import { asDocument } from '../src/api.ts';
 import * as host from '../src/index.ts';
 import { Registry } from '@grp/core/internal';
 import { guardRole, onceEach } from '../src/roles/role-guard.ts';
@@ -88,7 +89,7 @@ test.each([
   'toggle',
   'whole',
 ] as const)('%s refuses arguments that are missing or of another type', (name) => {
-  const call = Reflect.get(host, name) as (...values: readonly unknown[]) => unknown;
+  const call = Reflect.get({ ...host, asDocument }, name) as (...values: readonly unknown[]) => unknown;
   for (const values of [[], [5, 5], [Promise.resolve()]]) {
     expect(() => call(...values)).toThrow(expect.objectContaining({ kind: 'usage' }));
   }

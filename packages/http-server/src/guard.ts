@@ -125,8 +125,9 @@ function refuse(request: FastifyRequest, gate: Gate, refusal: TokenRefusal): Err
   const route = `${request.method} ${request.routeOptions.url ?? 'of an unknown route'}`;
   const detail = name === undefined ? route : `${route} with the token ${name}`;
   if (!isFirstTry(request, gate)) gate.refused(request.socket.remoteAddress, refusal, detail);
-  if (refusal !== 'right')
+  if (refusal !== 'right') {
     return httpError(gate.isOnlyForKeyHolders === true ? 'NODE_KEY_NEEDED' : 'NODE_TOKEN_REFUSED');
+  }
   return httpError('NODE_RIGHT_MISSING', { context: { name: name ?? '', right: rightOf(request) } });
 }
 

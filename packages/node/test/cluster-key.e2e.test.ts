@@ -36,7 +36,6 @@ const trusting = { ca: holder.ca };
 const token = 'the-token-of-a-reader';
 const links = Object.values(networkInterfaces()).flatMap((link = []) => link);
 const outside = links.find(({ internal, family }) => !internal && family === 'IPv4')?.address;
-const withOtherHost = test.skipIf(outside === undefined);
 const everywhere = { http: '0.0.0.0:0' };
 
 async function secretFile(content: string): Promise<string> {
@@ -52,7 +51,8 @@ async function ownCertificate(): Promise<Partial<NodeOptions>> {
 const open = (options: Partial<NodeOptions> = {}): Promise<Node> => openNode({ keys: [key], ...options });
 const portOf = (node: Node, name: string): number => (node.status().ports as Record<string, number>)[name] as number;
 
-interface Asking extends Pick<RequestOptions, 'host' | 'port' | 'headers' | 'method'> {
+interface Asking extends Pick<RequestOptions, 'host' | 'port' | 'method'> {
+  readonly headers?: Readonly<Record<string, string>>;
   readonly tls?: ConnectionOptions;
   readonly token?: string;
   readonly body?: string;
@@ -84,12 +84,12 @@ test('on loopback, the API serves key holders, and others get only the probes an
   await node.start();
   expect(node.status()).toMatchObject({ insecure: false, http: expect.stringMatching(/^http:/) });
   for (const path of [status, '/v1/node/ca', '/v1/swim/members', '/v1/cluster/overview', '/v1/unknown']) {
-    expect([await verdict(node, path), await verdict(node, path, { tls: trusting })], path).toEqual([
+    expect([await verdict(node, path), await verdict(node, path, { tls: trusting })]).toEqual([
       'NODE_KEY_NEEDED',
       'NODE_KEY_NEEDED',
     ]);
   }
-  for (const path of ['/livez', '/readyz', '/metrics']) expect(await verdict(node, path), path).toBe('ok');
+  for (const path of ['/livez', '/readyz', '/metrics']) expect(await verdict(node, path)).toBe('ok');
   expect(await verdict(node, status, { token })).toBe('NODE_KEY_NEEDED');
   expect(await verdict(node, '/v1/swim/keys', { tls: holder, headers: { host: 'tunnel.example' } })).toBe('ok');
 });
@@ -119,10 +119,12 @@ test('tokens give lesser rights beside the key, and then the metrics need one to
   expect(await verdict(node, '/v1/swim/keys', { tls: holder })).toBe('ok');
 });
 
-withOtherHost('other hosts need TLS for everything but the probes', async () => {
+test.runIf(outside)('other hosts need TLS for everything but the probes', async () => {
   const node = await open({ ...everywhere, tokenFile: await secretFile(token) });
   const host = outside;
   expect(await verdict(node, '/livez', { host })).toBe('ok');
+  const asLocal = { host, headers: { host: 'localhost' } };
+  expect(await verdict(node, '/v1/node/key-file?challenge=a', asLocal)).toBe('NODE_ROUTE_UNKNOWN');
   expect(await read(node, '/readyz?verbose', { host, token })).not.toHaveProperty('notReady');
   expect(await verdict(node, status, { host, token })).toBe('NODE_TLS_NEEDED');
   expect(await verdict(node, status, { host, token, tls: trusting })).toBe('ok');
@@ -221,16 +223,13 @@ test('a client without a certificate does not get past the client CA by resuming
 
 test('a program on the same machine learns where the key file is, and its first try is not logged', async () => {
   const [keyFile, logger] = [await secretFile(key.toString('base64')), recordingLogger()];
-  const node = await openNode({ ...everywhere, keyFile, logger });
+  const node = await openNode({ keyFile, logger });
   const path = '/v1/node/key-file?challenge=tea';
   const proof = proveKeyFile(key, { keyFile, challenge: 'tea', address: '127.0.0.1', port: portOf(node, 'http') });
   await verdict(node, status);
   expect(logger.events()).not.toContain('client.refused');
   expect(await read(node, path)).toMatchObject({ keyFile, proofs: [proof] });
   expect(await verdict(node, path, { headers: { host: 'proxy.example' } })).toBe('NODE_ROUTE_UNKNOWN');
-  if (outside !== undefined) {
-    expect(await verdict(node, path, { host: outside, headers: { host: 'localhost' } })).toBe('NODE_ROUTE_UNKNOWN');
-  }
   await verdict(node, status, { token });
   expect(logger.events()).toContain('client.refused');
 });
@@ -279,7 +278,7 @@ test("a role's own port needs a key too, and greets a silent client on loopback"
   expect(await text(connectTls({ host: outside ?? '127.0.0.1', port, ...trusting }))).toBe('hello');
 });
 
-withOtherHost(
+test.runIf(outside)(
   'other hosts may do without TLS only if the node is insecure and has no certificate of its own',
   async () => {
     const isGreeted = async (options: Partial<NodeOptions>) => {

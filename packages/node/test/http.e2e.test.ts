@@ -197,7 +197,9 @@ test('a taken port is a conflict, names itself, and leaves nothing open', async 
 test('an address of another host is reported as such', async () => {
   const tokenFile = join(await temporaryFolder(), 'token');
   await writeFile(tokenFile, 'a-token-of-decent-length\n', { mode: 0o600 });
-  await expect(openBareNode({ bind: '127.0.0.1:0', http: '192.0.2.1:0', tokenFile })).rejects.toMatchObject({
+  await expect(
+    openBareNode({ bind: '127.0.0.1:0', http: '192.0.2.1:0', tokenFile, keys: [new Uint8Array(32)] }),
+  ).rejects.toMatchObject({
     code: 'NODE_ADDRESS_UNUSABLE',
     kind: 'usage',
   });

@@ -97,8 +97,9 @@ function checkTlsNames({ given: { tlsNames = [] }, keyring, tls }: ResolvedOptio
   if (wrong !== undefined) {
     throw invalidOption('tlsNames', `${JSON.stringify(wrong)} is not a DNS name or an IP address. Give no port or URL`);
   }
-  if (tls !== undefined)
+  if (tls !== undefined) {
     throw invalidOption('tlsNames', 'this node has a certificate of its own: add the names to that');
+  }
   if (keyring === undefined) {
     throw invalidOption('tlsNames', 'this node has no cluster key to derive a certificate from: give it a key file');
   }
