@@ -5,13 +5,12 @@
 // The tracker saves its channels in a journal in the data directory. Without a data directory, a restart loses them.
 import { join } from 'node:path';
 import type { Streams } from '@grp/core';
-import { defined, parseAddress } from '@grp/core/internal';
+import { defined } from '@grp/core/internal';
 import { serve, type Registry, type RoleContext, type RunningRole } from '@grp/host';
 import { byLabel, type Sample } from '@grp/host/api';
-import { isLoopback } from '@grp/host/internal';
 import { nodeDisk } from '@grp/storage/node';
 import { createTracker, type Tracker, type TrackerConfig, type TrackerMetrics } from '@grp/tracker/internal';
-import { nodeCrypto, tlsStreams, type RenewableStreams } from '@grp/tracker/internal/node';
+import { nodeCrypto, tlsStreams } from '@grp/tracker/internal/node';
 import type { Network } from '@grp/transport-udp';
 import { trackerApi } from './routes.ts';
 import { TrackerRequests } from './tracker-requests.ts';
@@ -53,28 +52,20 @@ export function openTrackerRole(context: RoleContext, config: Partial<TrackerCon
     },
     ready: () => isReady,
     notReady: () => (notReadyReason === undefined ? undefined : { code: 'starting', reason: notReadyReason }),
-    reload({ cert, key }) {
-      if ('renew' in streams) streams.renew({ cert: String(cert), key: String(key) });
-    },
     routes: (app) => serve(app, trackerApi, new TrackerRequests(tracker)),
     metrics: (registry) => trackerMetrics(tracker, () => isReady, registry),
   };
 }
 
-/**
- * Returns the streams on which the tracker accepts clients. They use TLS if the node has a certificate. Otherwise, they
- * are not encrypted, and this logs a warning if other hosts can connect.
- */
-function streamsOf({ options, clock, logger }: RoleContext, network: Network): Streams | RenewableStreams {
-  const { tls } = options;
-  const { streams } = network;
-  if (tls !== undefined) {
-    return tlsStreams({ streams, server: { cert: String(tls.cert), key: String(tls.key) }, clock, logger });
-  }
-  if (!isLoopback(parseAddress(network.bound).host)) {
-    logger.log('warn', 'tracker.plain', { address: network.self, hint: 'Give --tls-cert and --tls-key.' });
-  }
-  return streams;
+/** Returns the streams on which the tracker accepts clients, with the certificates of the node's other ports. */
+function streamsOf({ clients, clock, logger }: RoleContext, { streams }: Network): Streams {
+  const initial = clients.secureContext();
+  if (initial === undefined) return streams;
+  const server = {
+    contextFor: (servername?: string) => clients.secureContext(servername) ?? initial,
+    acceptsPlain: (host: string) => clients.acceptsPlain(host),
+  };
+  return tlsStreams({ streams, server, clock, logger });
 }
 
 /** Registers the tracker's metrics. They are read at each scrape, and omitted while the tracker is not ready. */

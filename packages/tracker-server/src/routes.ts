@@ -180,7 +180,7 @@ export const trackerApi = {
     summary: 'Invite somebody to a channel',
     logs: ['group', 'nick'],
     description:
-      'Lets this nick join a channel that is not open to everybody. The invitation lasts until "tracker uninvite", a kick or a ban. Unless the nick is reserved, anybody can take it while it is not in use, and so use the invitation.',
+      'Lets this nick join a channel that is not open to everybody. The invitation lasts until "tracker uninvite", a kick or a ban. It belongs to the first identity key that joins with this nick. If that key is lost, run "tracker uninvite", and invite the nick again.',
     examples: {
       'Invite eve to the channel tea': 'grp tracker invite tea eve',
       'The same on another tracker': 'grp tracker invite tea eve --node 10.0.0.1:7953',

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Address, Streams } from '@grp/core';
 import { createHost, type Host, type HostOptions } from '@grp/host';
 import { httpApi } from '@grp/http-server';
-import { createTrackerClient, type TrackerClient } from '@grp/tracker';
+import { createTrackerClient, openTracker, type TrackerClient } from '@grp/tracker';
 import { nodeCrypto, tlsStreams } from '@grp/tracker/internal/node';
 import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
@@ -140,4 +140,16 @@ test('with a certificate the tracker speaks TLS, and nothing else', async () => 
     signer: crypto.signer(new Uint8Array(32)),
   });
   await expect(plain.start({ timeoutMs: 500 })).rejects.toMatchObject({ code: 'TRACKER_LOST' });
+});
+
+test('with a cluster key, clients trust the tracker by its fingerprint, and loopback may stay plain', async () => {
+  const key = Buffer.alloc(32, 1);
+  const node = await openNode({ keys: [key] });
+  await node.start();
+  const { fingerprints } = await openTracker({ bind: '127.0.0.1:0', keys: [key] }).then((one) =>
+    one.close().then(() => one),
+  );
+  const ann = await connect(node, 'ann', (streams) => tlsStreams({ streams, client: { fingerprints } }));
+  expect([ann.state, (await connect(node, 'bob')).state]).toEqual(['ready', 'ready']);
+  await expect(openNode({ bind: '0.0.0.0:0' })).rejects.toMatchObject({ code: 'PORT_UNPROTECTED' });
 });

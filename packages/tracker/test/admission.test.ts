@@ -420,3 +420,30 @@ test.each([true, false])('only an administrator is one again after a restart (wi
   expect(await ask(ann, 'metrics', { group: undefined })).toBe('done');
   expect(await ask(bob, 'metrics', { group: undefined })).toBe('TRACKER_ADMIN_ONLY');
 });
+
+test('an invitation belongs to the first key that uses it, also after a power cut and a second invitation', async () => {
+  const { add, ask, execute, cutPower, settle } = await meet();
+  await execute('policy', { access: 'invite' });
+  await execute('invite', { nick: 'mia' });
+  /** Joins as mia with this person's key, and goes home again. */
+  async function visit(host: string, person: string) {
+    const visitor = await add(host, { nick: 'mia', signer: signerOf(person) });
+    const outcome = await ask(visitor, 'join');
+    await settle(visitor.client.close());
+    return outcome;
+  }
+  expect(await visit('first', 'mia')).toBe('done');
+  await cutPower();
+  await execute('invite', { nick: 'mia' });
+  expect([await visit('second', 'eve'), await visit('third', 'mia')]).toEqual(['TRACKER_INVITE_ONLY', 'done']);
+  for (const command of ['uninvite', 'invite'] as const) await execute(command, { nick: 'mia' });
+  expect([await visit('fourth', 'joe'), await visit('fifth', 'mia')]).toEqual(['done', 'TRACKER_INVITE_ONLY']);
+});
+
+test('an invitation for somebody who is in the group belongs to them at once', async () => {
+  const { add, bob, ask, execute, settle } = await meet();
+  await execute('policy', { access: 'invite' });
+  await execute('invite', { nick: 'bob' });
+  await settle(bob.client.close());
+  expect(await ask(await add('eve', { nick: 'bob' }), 'join')).toBe('TRACKER_INVITE_ONLY');
+});

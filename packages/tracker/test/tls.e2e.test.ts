@@ -3,6 +3,7 @@ import { streamsConformance } from '@grp/sim/conformance';
 import { openNetwork } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
 import { tlsStreams } from '../src/nodejs/tls-streams.ts';
+import { onlyTls } from './support/only-tls.ts';
 
 const cert = await readFile(new URL('fixtures/cert.pem', import.meta.url), 'utf8');
 const key = await readFile(new URL('fixtures/key.pem', import.meta.url), 'utf8');
@@ -12,8 +13,8 @@ const renewed = {
 };
 
 const kinds = {
-  TLS: { server: { cert, key }, client: { ca: cert } },
-  mTLS: { server: { cert, key, clientCa: cert }, client: { ca: cert, cert, key } },
+  TLS: { server: onlyTls({ cert, key }), client: { ca: cert } },
+  mTLS: { server: onlyTls({ cert, key, clientCa: cert }), client: { ca: cert, cert, key } },
 };
 
 for (const [name, tls] of Object.entries(kinds)) {
@@ -39,7 +40,8 @@ test('a renewed certificate is shown from the next connection on, and open strea
   const home = await openNetwork({ bind: '127.0.0.1:0' });
   const away = await openNetwork({ bind: '127.0.0.1:0' });
   onTestFinished(async () => void (await Promise.all([home.close(), away.close()])));
-  const server = tlsStreams({ streams: home.streams, server: { cert, key } });
+  let current = onlyTls({ cert, key });
+  const server = tlsStreams({ streams: home.streams, server: { ...current, contextFor: () => current.contextFor() } });
   const received: number[] = [];
   server.onAccept(() => ({ onData: (bytes) => void received.push(...bytes) }));
 
@@ -52,16 +54,14 @@ test('a renewed certificate is shown from the next connection on, and open strea
   };
   const before = dial(cert);
   expect(await before.outcome).toBe('open');
-  server.renew(renewed);
+  current = onlyTls(renewed);
   expect(await dial(cert).outcome).toBe('refused');
   expect(await dial(renewed.cert).outcome).toBe('open');
   before.stream.write(Uint8Array.of(7));
   await expect.poll(() => received).toEqual([7]);
-  expect(() => server.renew({ cert: 'no certificate', key })).toThrow(/PEM/);
-  expect(await dial(renewed.cert).outcome).toBe('open');
 });
 
-test('only clients with a certificate of `clientCa` are accepted, also after a renewal without it', async () => {
+test('only clients with a certificate of `clientCa` are accepted', async () => {
   await using home = await openNetwork({ bind: '127.0.0.1:0' });
   await using away = await openNetwork({ bind: '127.0.0.1:0' });
   // A refused client must lose its connection without the help of the timeout.
@@ -80,7 +80,5 @@ test('only clients with a certificate of `clientCa` are accepted, also after a r
   const refused = expect.stringMatching(/refused|reset/);
 
   expect(await Promise.all(clients.map(upload))).toEqual([refused, 'ended', refused]);
-  server.renew({ cert, key });
-  expect(await Promise.all(clients.map(upload))).toEqual([refused, 'ended', refused]);
-  expect(received).toEqual([1, 1]);
+  expect(received).toEqual([1]);
 });

@@ -24,6 +24,7 @@ import {
 } from '../src/index.ts';
 import { nodeCrypto } from '../src/nodejs/crypto.ts';
 import { tlsStreams, type TlsStreamsOptions } from '../src/nodejs/tls-streams.ts';
+import { onlyTls } from './support/only-tls.ts';
 
 const crypto = nodeCrypto();
 const flags = ['--conditions=@grp/source', '--disable-warning=ExperimentalWarning'];
@@ -71,7 +72,8 @@ describe.each([
 ] as const)('over %s', (_, tls) => {
   async function open(): Promise<{ tracker: Tracker; ann: TrackerClient; bob: TrackerClient }> {
     const home = await network();
-    const streams = tls === undefined ? home.streams : tlsStreams({ streams: home.streams, server: { cert, key } });
+    const streams =
+      tls === undefined ? home.streams : tlsStreams({ streams: home.streams, server: onlyTls({ cert, key }) });
     const tracker = await startTracker(streams);
     const own = tls === undefined ? {} : { tls };
     const ann = await newClient('ann', tracker.address, own);
@@ -108,7 +110,7 @@ describe.each([
 describe('TLS', () => {
   test('lets nobody in whose certificate is not trusted, and nobody who does not speak it', async () => {
     const home = await network();
-    const streams = tlsStreams({ streams: home.streams, server: { cert, key }, handshakeTimeoutMs: 500 });
+    const streams = tlsStreams({ streams: home.streams, server: onlyTls({ cert, key }), handshakeTimeoutMs: 500 });
     const tracker = await startTracker(streams);
     const refused = async (tls: TlsStreamsOptions['client']): Promise<unknown> => {
       const client = await newClient('eve', tracker.address, { tls });
@@ -134,7 +136,7 @@ describe('TLS', () => {
 
   test('asks clients for certificates when it is told to', async () => {
     const home = await network();
-    const streams = tlsStreams({ streams: home.streams, server: { cert, key, clientCa: cert } });
+    const streams = tlsStreams({ streams: home.streams, server: onlyTls({ cert, key, clientCa: cert }) });
     const tracker = await startTracker(streams);
     const without = await newClient('eve', tracker.address, { tls: { ca: cert, servername: 'localhost' } });
     await expect(without.start({ timeoutMs: 800 })).rejects.toMatchObject({ code: 'TRACKER_LOST' });

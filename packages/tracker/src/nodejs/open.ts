@@ -27,15 +27,18 @@ import {
   Ending,
   guardedLogger,
   is,
+  isInsecure,
   openChecks,
   opening,
   reporterOf,
+  requireEncryption,
+  requireProtection,
   secret,
   type OptionChecks,
 } from '@grp/core/internal';
 import { nodeDisk } from '@grp/storage/node';
 import { openNetwork, resolveAddress, type NetworkOptions } from '@grp/transport-udp';
-import { dialStreams, checkOpenOptions } from '@grp/transport-udp/internal';
+import { dialStreams, checkOpenOptions, keyringOf, keysCheck } from '@grp/transport-udp/internal';
 import { clientChecks, createTrackerClient, type RequestOptions, type TrackerClient } from '../client/client.ts';
 import { eventNames, type TrackerEvent } from '../client/groups.ts';
 import type { TrackerClientOptions } from '../client/machine.ts';
@@ -45,6 +48,8 @@ import type { TrackerCrypto } from '../ports.ts';
 import { createTracker, trackerChecks, type Tracker, type TrackerOptions } from '../server/server.ts';
 import { verifyTicket } from '../ticket.ts';
 import { nodeCrypto } from './crypto.ts';
+import { announcePlain } from './plain-or-tls.ts';
+import { portSecurity } from './port-security.ts';
 import { storedSeed } from './seed.ts';
 import {
   tlsClientCheck,
@@ -68,23 +73,45 @@ export interface OpenTrackerOptions
   extends Pick<NetworkOptions, 'bind' | 'advertise' | 'allow' | 'clock'>, OpenOptions, TrackerOptions {
   /** The directory for the groups and the tracker's secret key. Without it, both are lost when the tracker stops. */
   readonly dataDir?: string | undefined;
-  /** The tracker's certificate. Without it, connections are not encrypted. */
+  /**
+   * Cluster keys, as base64 or bytes, from which the tracker derives its certificate. Its clients don't get these keys,
+   * but trust it by `fingerprints`. Clients on loopback may connect without TLS, unless `tls.clientCa` is set. An
+   * address beyond loopback needs `keys` or `tls`.
+   */
+  readonly keys?: readonly (string | Uint8Array)[] | undefined;
+  /** Further host names for the derived certificate, for clients that trust the tracker by `tls.ca`. */
+  readonly tlsNames?: readonly string[] | undefined;
+  /** A certificate of your own, for clients that don't ask for the derived one by its fingerprint. */
   readonly tls?: TlsServerOptions | undefined;
+  /**
+   * Lets other hosts connect without TLS, unless the tracker has `tls`. Default: the variable `GRP_INSECURE`.
+   */
+  readonly insecure?: boolean | undefined;
 }
 
 /** A running tracker, as returned by `openTracker`. It holds its port and directory until it is closed. */
 export interface OpenedTracker extends Omit<Tracker, 'start'>, AsyncDisposable {
+  /** The fingerprints of the authorities of `keys`, for the option `tls.fingerprints` of clients. They are not secret. */
+  readonly fingerprints: readonly string[];
   /** Stops the tracker and releases its port and directory, so that the process can exit. Safe to call repeatedly. */
   close(): Promise<void>;
 }
 
-const serverChecks = { ...trackerChecks, dataDir: is.name, tls: tlsServerCheck };
+const serverChecks = {
+  ...trackerChecks,
+  dataDir: is.name,
+  keys: keysCheck,
+  tlsNames: is.listOf(is.such('a host name', (name) => typeof name === 'string' && /^[\w*.:-]{1,253}$/.test(name))),
+  tls: tlsServerCheck,
+  insecure: is.boolean,
+};
 
 /**
  * Opens a port and starts a tracker on it.
- * @throws GrpError DISK_LOCKED if `dataDir` is already in use, and the errors of `openNetwork` and `Tracker.start`
+ * @throws GrpError PORT_UNPROTECTED, DISK_LOCKED if `dataDir` is already in use, and the errors of `openNetwork` and
+ * `Tracker.start`
  * @example
- * const tracker = await openTracker({ bind: '0.0.0.0:7949', dataDir: 'tracker-data' });
+ * const tracker = await openTracker({ bind: '0.0.0.0:7949', dataDir: 'tracker-data', keys: [key] });
  * await tracker.close();
  */
 export async function openTracker(options: OpenTrackerOptions): Promise<OpenedTracker> {
@@ -94,7 +121,27 @@ export async function openTracker(options: OpenTrackerOptions): Promise<OpenedTr
 
 /** Opens the network and the directory, and starts a tracker on them. Releases both again if that fails. */
 async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
-  const { dataDir, tls, motd, adminToken, config, onError, ...networkOptions } = options;
+  const {
+    dataDir,
+    keys: givenKeys,
+    tlsNames,
+    tls,
+    insecure,
+    motd,
+    adminToken,
+    config,
+    onError,
+    ...networkOptions
+  } = options;
+  const keys = keyringOf(givenKeys)?.keys() ?? [];
+  if (keys.length === 0 && tlsNames !== undefined) {
+    checkValue(
+      'openTracker',
+      'keys',
+      givenKeys,
+      is.such('given if tlsNames is', () => false),
+    );
+  }
   const { clock } = networkOptions;
   const logger = guardedLogger(networkOptions.logger);
   const { connectionsMax, connectionsPerHostMax } = trackerConfig.resolve(config);
@@ -119,9 +166,19 @@ async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
   try {
     // The tracker uses only TCP streams, so close the UDP socket that `openNetwork` has also opened.
     await network.transport.close();
+    const security = { keys, tls, tlsNames: tlsNames ?? [], isInsecure: isInsecure(insecure) };
+    const { server, fingerprints } = await portSecurity(network, security);
+    const hint = 'Pass the option keys or tls. On a network that you trust, pass insecure: true.';
+    requireProtection({
+      address: network.bound,
+      isProtected: server !== undefined,
+      insecure,
+      what: 'the tracker',
+      hint,
+    });
     if (disk !== undefined) releases.push(await disk.lock());
     const streams =
-      tls === undefined ? network.streams : tlsStreams({ streams: network.streams, server: tls, clock, logger });
+      server === undefined ? network.streams : tlsStreams({ streams: network.streams, server, clock, logger });
     const tracker = createTracker(
       { streams, crypto: nodeCrypto(), disk, clock, logger },
       { motd, adminToken, config, onError },
@@ -133,6 +190,7 @@ async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
     return {
       address: tracker.address,
       publicKey: tracker.publicKey,
+      fingerprints,
       metrics: () => tracker.metrics(),
       groups: () => tracker.groups(),
       execute: (command, wait) => tracker.execute(command, wait),
@@ -163,8 +221,10 @@ export interface OpenTrackerClientOptions
   readonly seed?: Uint8Array | undefined;
   /** A directory that stores a secret key for each nick, created on first use. Cannot be combined with `seed`. */
   readonly dataDir?: string | undefined;
-  /** Enables TLS, and says which certificate to trust. Without it, the connection is not encrypted. */
+  /** Enables TLS, and says which certificate to trust. A tracker beyond loopback needs it. */
   readonly tls?: TlsClientOptions | undefined;
+  /** Allows a tracker beyond loopback without `tls`. Default: the variable `GRP_INSECURE`. */
+  readonly insecure?: boolean | undefined;
   /** Converts the messages of `send` to bytes and back (default: JSON). */
   readonly codec?: Codec | undefined;
   /** How long to wait for the first connection. Default: the setting `requestTimeoutMs`. */
@@ -215,13 +275,15 @@ const openClientChecks: OptionChecks<OpenTrackerClientOptions> = {
   ),
   dataDir: is.name,
   tls: tlsClientCheck,
+  insecure: is.boolean,
   codec: is.objectWith('encode', 'decode'),
   timeoutMs: is.timeout,
 };
 
 /**
  * Connects to a tracker (`host:port`, default port 7949). Resolves once the tracker has accepted the nick.
- * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, CONFIG_INVALID, and the errors of `TrackerClient.start`
+ * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, CONFIG_INVALID, SECRET_UNENCRYPTED, and the errors of
+ * `TrackerClient.start`
  * @example
  * const client = await openTrackerClient({ tracker: 'localhost:7949', nick: 'ann' });
  * const { view } = await client.join('tea', { create: true });
@@ -237,6 +299,7 @@ export async function openTrackerClient<Message = unknown>(
     seed: ownSeed,
     dataDir,
     tls,
+    insecure,
     codec = jsonCodec,
     timeoutMs,
     signal,
@@ -264,14 +327,21 @@ export async function openTrackerClient<Message = unknown>(
   );
 
   // Build the streams to the tracker: TCP, which follows changes of the tracker's IP address, and optionally TLS.
-  const lookUp = (): Promise<Address> => resolveAddress(clientOptions.tracker, { defaultPort });
+  const lookUp = async (): Promise<Address> => {
+    const found = await resolveAddress(clientOptions.tracker, { defaultPort });
+    requireTls(found, { tls, insecure });
+    return found;
+  };
   const tracker = await lookUp();
   const tcpStreams = dialStreams({ clock, logger });
   const plainStreams = followName(tcpStreams, lookUp);
   // The streams dial the resolved IP address, but the certificate must be checked against the tracker's host name.
-  const tlsOptions = tls && { servername: hostNameOf(clientOptions.tracker), ...tls };
+  const tlsOptions =
+    tls && (tls.fingerprints === undefined ? { servername: hostNameOf(clientOptions.tracker), ...tls } : tls);
   const streams =
-    tlsOptions === undefined ? plainStreams : tlsStreams({ streams: plainStreams, client: tlsOptions, clock, logger });
+    tlsOptions === undefined
+      ? announcePlain(plainStreams)
+      : tlsStreams({ streams: plainStreams, client: tlsOptions, clock, logger });
 
   // Create the client, tie the streams and events to its lifetime, and connect.
   const parts = { tracker, streams, address, crypto, signer, logger: clientOptions.logger && logger };
@@ -364,6 +434,21 @@ function eventsWithValues<Message>(
     }
   });
   return events;
+}
+
+/**
+ * Refuses a plain connection to a tracker beyond loopback, because a client sends it the token of its session and the
+ * passwords of channels.
+ * @throws GrpError SECRET_UNENCRYPTED
+ */
+export function requireTls(
+  address: Address,
+  { tls, insecure }: Pick<OpenTrackerClientOptions, 'tls' | 'insecure'>,
+): void {
+  if (tls !== undefined) return;
+  const hint =
+    'Pass --fingerprint with what "grp node ca --fingerprint" prints on the tracker\'s host, or --tls-ca (in a program, the option tls). On a network that you trust, pass --insecure (insecure: true).';
+  requireEncryption({ address, secret: 'login', insecure, hint });
 }
 
 /** Returns the host name in `address`, or undefined if the host is an IP address. */

@@ -13,8 +13,8 @@ import {
   type SecureContextOptions,
 } from 'node:tls';
 import { isIP } from 'node:net';
+import { fingerprintCheck, issuingAuthority, serverNameOf } from '@grp/certificates/internal';
 import {
-  invariant,
   systemClock,
   type Address,
   type ByteStream,
@@ -47,6 +47,7 @@ import {
   type SessionEvents,
 } from '@grp/transport-udp/internal';
 import { commonChecks } from '../checks.ts';
+import { acceptPlainOrTls } from './plain-or-tls.ts';
 
 /** A server's certificate, and optionally the client certificates that it requires. */
 export interface TlsServerOptions {
@@ -62,6 +63,12 @@ export interface TlsServerOptions {
 export interface TlsClientOptions {
   /** The certificate authorities to trust, in PEM. Default: those that Node.js trusts. */
   readonly ca?: string | undefined;
+  /**
+   * Trusts a tracker that derives its certificate from a key, under any host name. These are the fingerprints of its
+   * authorities, from `grp node ca --fingerprint` or `OpenedTracker.fingerprints`. One match is enough. This option
+   * cannot be combined with `ca`, `servername` or `fingerprint256`.
+   */
+  readonly fingerprints?: readonly string[] | undefined;
   /** The name that the server's certificate must be valid for. Default: the host to which the client connects. */
   readonly servername?: string | undefined;
   /**
@@ -75,14 +82,24 @@ export interface TlsClientOptions {
   readonly key?: string | undefined;
 }
 
+/** How `tlsStreams` treats incoming streams. */
+export interface ServerSide {
+  /** Returns the certificate for the name that a client has asked for (SNI). It is called for each handshake. */
+  readonly contextFor: (servername?: string) => SecureContext;
+  /** Set if clients need a certificate from `clientCa`. */
+  readonly mutual?: TlsServerOptions | undefined;
+  /** Whether a client on this host may also connect without TLS. */
+  readonly acceptsPlain: (host: string) => boolean;
+}
+
 /** The options of `tlsStreams`. */
 export interface TlsStreamsOptions {
   /**
    * The streams that carry TLS, such as `network.streams`. Their allow-list, limits and injected faults still apply.
    */
   readonly streams: Streams;
-  /** The certificate for incoming streams. Without it, all incoming streams are refused. */
-  readonly server?: TlsServerOptions | undefined;
+  /** Without it, all incoming streams are refused. */
+  readonly server?: ServerSide | undefined;
   /** The certificates to trust and to present on outgoing streams. */
   readonly client?: TlsClientOptions | undefined;
   /** How long an incoming handshake may take (default 5,000 ms). */
@@ -92,16 +109,6 @@ export interface TlsStreamsOptions {
   readonly clock?: Clock | undefined;
   /** Logs why handshakes fail. */
   readonly logger?: Logger | undefined;
-}
-
-/** TLS streams whose server certificate can be replaced while they are in use. */
-export interface RenewableStreams extends Streams {
-  /**
-   * Uses this certificate from the next handshake on. Open streams are not affected. If `clientCa` is omitted, the
-   * previous `clientCa` still applies.
-   * @throws Error if the certificate or the key cannot be read, or the streams were created without `server`
-   */
-  renew(server: TlsServerOptions): void;
 }
 
 const dialTimeoutMsDefault = 10_000;
@@ -120,20 +127,24 @@ export const tlsServerCheck: Check = secret(
   is.options({ cert: required(pem), key: required(pem), clientCa: pem }, { meant: { ca: 'clientCa' } }),
 );
 
-/** Validates `TlsClientOptions`. It also accepts `true`, which means TLS with the default options. */
-export const tlsClientCheck: Check = secret(
-  is.either(
-    is.options(
-      { ca: pem, servername: secret(is.string), fingerprint256: secret(is.string), cert: pem, key: pem },
-      { meant: { fingerprint: 'fingerprint256' } },
-    ),
-    is.oneOf(true),
-  ),
+const clientOptionsCheck = is.options(
+  {
+    ca: pem,
+    fingerprints: is.listOf(fingerprintCheck),
+    servername: secret(is.string),
+    fingerprint256: secret(is.string),
+    cert: pem,
+    key: pem,
+  },
+  { meant: { fingerprint: 'fingerprints' } },
 );
+
+/** Validates `TlsClientOptions`. It also accepts `true`, which means TLS with the default options. */
+export const tlsClientCheck: Check = secret(is.either(clientOptionsCheck, is.oneOf(true)));
 
 const checks: OptionChecks<TlsStreamsOptions> = {
   streams: required(is.objectWith('dial')),
-  server: tlsServerCheck,
+  server: is.objectWith('contextFor', 'acceptsPlain'),
   client: tlsClientCheck,
   handshakeTimeoutMs: is.duration,
   handshakesMax: is.whole({ max: Infinity }),
@@ -144,48 +155,44 @@ const checks: OptionChecks<TlsStreamsOptions> = {
 /**
  * Wraps `options.streams` in TLS 1.3. A stream is reported as open once its handshake has succeeded. If the server's
  * certificate is not trusted, the outgoing stream ends with `refused`. Closing the wrapper closes the streams below it.
- * @throws Error when a certificate or key cannot be read
- * @example
- * const streams = tlsStreams({ streams: network.streams, server: { cert, key } });
  */
-export function tlsStreams(options: TlsStreamsOptions): RenewableStreams {
+export function tlsStreams(options: TlsStreamsOptions): Streams {
   const checked = checkOptions('tlsStreams', options, checks);
+  const { fingerprints, ca, servername, fingerprint256 } = checked.client ?? {};
+  if (fingerprints !== undefined) {
+    const wanted = 'a list with at least one entry, and used without ca, servername and fingerprint256';
+    const isUsable = fingerprints.length > 0 && (ca ?? servername ?? fingerprint256) === undefined;
+    checkValue(
+      'tls',
+      'fingerprints',
+      fingerprints,
+      is.such(wanted, () => isUsable),
+    );
+  }
   return new TlsStreams({ ...checked, client: { ...checked.client } });
 }
 
 /** A listener for incoming streams. It returns the stream's handlers, or undefined to refuse the stream. */
 type Accept = (stream: ByteStream) => StreamHandlers | undefined;
 
-/** A server's certificate and key, as options and in parsed form. `options.ca` holds the `clientCa`, if any. */
-interface Identity {
-  readonly options: SecureContextOptions;
-  readonly context: SecureContext;
-}
-
-class TlsStreams implements RenewableStreams {
+class TlsStreams implements Streams {
   readonly self: Address;
   readonly #options: TlsStreamsOptions;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  #identity: Identity | undefined;
+  /** Counts the certificates that `client.fingerprints` did not match, so that each attempt asks for the next one. */
+  #mismatches = 0;
   readonly #open = new Set<SealedStream>();
   /** The incoming streams whose handshake is still in progress. */
   readonly #handshaking = new Set<SealedStream>();
   #isClosed = false;
 
   constructor(options: TlsStreamsOptions) {
-    const { streams, server, clock = systemClock(), logger } = options;
+    const { streams, clock = systemClock(), logger } = options;
     this.self = streams.self;
     this.#options = options;
     this.#clock = clock;
     this.#logger = guardedLogger(logger);
-    if (server !== undefined) this.#identity = identityOf(server, server.clientCa);
-  }
-
-  renew(server: TlsServerOptions): void {
-    checkValue('streams.renew', 'server', server, tlsServerCheck);
-    invariant(this.#identity !== undefined, 'a server has a certificate from the beginning');
-    this.#identity = identityOf(server, server.clientCa ?? this.#identity.options.ca);
   }
 
   dial(to: Address, handlers: StreamHandlers, options?: { timeoutMs?: number }): ByteStream {
@@ -244,8 +251,10 @@ class TlsStreams implements RenewableStreams {
     secureContext: SecureContext,
   ): TlsSession {
     const { peer } = stream;
-    const { servername, fingerprint256 } = this.#options.client ?? {};
-    const host = servername ?? tryParseAddress(peer)?.host ?? '';
+    const { servername, fingerprint256, fingerprints } = this.#options.client ?? {};
+    const asked = fingerprints?.[this.#mismatches % fingerprints.length];
+    const host = asked === undefined ? (servername ?? tryParseAddress(peer)?.host ?? '') : serverNameOf(asked);
+    const isPinned = fingerprint256 !== undefined || fingerprints !== undefined;
 
     // The error code to log if the stream fails now. A failure is reported as `refused` if `code` is set, and otherwise
     // as `reset`. It starts as ECONNRESET, because if the handshake fails without a TLS error, the server has hung up.
@@ -262,8 +271,8 @@ class TlsStreams implements RenewableStreams {
       socket: session.wire,
       host,
       secureContext,
-      // A pinned certificate needs no authority. Its fingerprint is checked on 'secureConnect' instead.
-      rejectUnauthorized: fingerprint256 === undefined,
+      // A pinned certificate or authority is checked on 'secureConnect' instead, before any data is sent.
+      rejectUnauthorized: !isPinned,
       // `servername` is sent as SNI, which does not allow IP addresses.
       ...(isIP(host) === 0 && { servername: host }),
     });
@@ -272,8 +281,8 @@ class TlsStreams implements RenewableStreams {
     socket.on('error', (cause: Error) => (code = codeOf(cause)));
     socket.once('secureConnect', () => {
       code = undefined;
-      if (fingerprint256 === undefined) return session.open();
-      if (socket.getPeerCertificate().fingerprint256 === fingerprint256.toUpperCase()) return session.open();
+      if (!isPinned || matchesPin(socket, { fingerprint256, fingerprints })) return session.open();
+      this.#mismatches++;
       this.#logger.log('warn', 'tls.other-certificate', { peer });
       stream.fail('refused');
     });
@@ -281,37 +290,48 @@ class TlsStreams implements RenewableStreams {
     return session;
   }
 
-  /** Begins the handshake of an incoming stream. Returns undefined to refuse the stream. */
+  /** Returns undefined to refuse an incoming stream. */
   #accept(connection: ByteStream, accept: Accept): StreamHandlers | undefined {
+    const { server } = this.#options;
+    if (server === undefined) return undefined;
+    const acceptTls = (): StreamHandlers | undefined => this.#acceptTls(server, connection, accept);
+    if (!server.acceptsPlain(tryParseAddress(connection.peer)?.host ?? '')) return acceptTls();
+    return acceptPlainOrTls(connection, this.#clock, (kind) => (kind === 'tls' ? acceptTls() : accept(connection)));
+  }
+
+  /** Begins the handshake of an incoming stream. Returns undefined if too many handshakes are in progress. */
+  #acceptTls(server: ServerSide, connection: ByteStream, accept: Accept): StreamHandlers | undefined {
     const { handshakesMax = handshakesMaxDefault, handshakeTimeoutMs = handshakeTimeoutMsDefault } = this.#options;
-    const identity = this.#identity;
-    if (identity === undefined || this.#handshaking.size >= handshakesMax) return undefined;
+    if (this.#handshaking.size >= handshakesMax) return undefined;
     const stream = this.#newStream(connection.peer, accept);
     this.#handshaking.add(stream);
     return stream.accept(connection, {
       timeoutMs: handshakeTimeoutMs,
       // Every stream here uses TLS, so no leading bytes are needed to choose between kinds of handshake.
       markBytes: 0,
-      start: (_, events) => this.#startServer(identity, connection, events),
+      start: (_, events) => this.#startServer(server, connection, events),
     });
   }
 
-  /** Starts the server's side of the handshake. It requires a client certificate if `clientCa` was set. */
-  #startServer({ options, context }: Identity, connection: ByteStream, events: SessionEvents): TlsSession {
+  /** Starts the server's side of the handshake. It requires a client certificate if `mutual` is set. */
+  #startServer({ contextFor, mutual }: ServerSide, connection: ByteStream, events: SessionEvents): TlsSession {
     const session = new TlsSession(connection, events, sessionLimits);
     const onError = (cause: Error): void => {
       this.#logger.log('debug', 'tls.handshake', { peer: connection.peer, code: codeOf(cause) });
       session.fail(undefined);
     };
-    if (options.ca === undefined) {
-      const socket = new TLSSocket(session.wire, { isServer: true, secureContext: context });
+    const SNICallback = (name: string, use: (error: null, context: SecureContext) => void): void =>
+      use(null, contextFor(name));
+    if (mutual === undefined) {
+      const socket = new TLSSocket(session.wire, { isServer: true, secureContext: contextFor(), SNICallback });
       session.use(socket.on('error', onError).once('secure', () => session.open()));
       return session;
     }
 
     // A bare `TLSSocket` does not verify client certificates, but a `tls.Server` does. A server's events do not say
     // which connection they belong to, so create one server for each connection. It never listens on a port.
-    const server = createServer({ ...options, requestCert: true, rejectUnauthorized: true }, (socket) => {
+    const options = { ...contextOptions(mutual), SNICallback, requestCert: true, rejectUnauthorized: true };
+    const server = createServer(options, (socket) => {
       session.use(socket);
       session.open();
     });
@@ -320,9 +340,18 @@ class TlsStreams implements RenewableStreams {
   }
 }
 
-function identityOf({ cert, key }: TlsServerOptions, ca: SecureContextOptions['ca']): Identity {
-  const options: SecureContextOptions = { cert, key, minVersion: 'TLSv1.3', ...defined({ ca }) };
-  return { options, context: createSecureContext(options) };
+/** @throws Error if the certificate or the key cannot be read */
+export function serverContext(server: TlsServerOptions): SecureContext {
+  return createSecureContext(contextOptions(server));
+}
+
+function contextOptions({ cert, key, clientCa: ca }: TlsServerOptions): SecureContextOptions {
+  return { cert, key, minVersion: 'TLSv1.3', ...defined({ ca }) };
+}
+
+function matchesPin(socket: TLSSocket, { fingerprint256, fingerprints }: TlsClientOptions): boolean {
+  if (fingerprints !== undefined) return fingerprints.some((one) => issuingAuthority(socket, one) !== undefined);
+  return socket.getPeerCertificate().fingerprint256 === fingerprint256?.toUpperCase();
 }
 
 function codeOf({ code, message }: NodeJS.ErrnoException): string {

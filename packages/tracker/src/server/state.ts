@@ -507,9 +507,10 @@ export const banFields = { nick: nameField, folded: text(512), key: text(64), ho
 
 /**
  * An invitation. `byMember` is the inviter's nick if the inviter was not a moderator. Such an invitation is revoked
- * when the group's access stops being `open`.
+ * when the group's access stops being `open`. `key` is the public key of the first person who joined with this nick,
+ * and is absent while the invitation is unused.
  */
-export const invitationFields = { nick: text(512), byMember: optional(nameField) };
+export const invitationFields = { nick: text(512), byMember: optional(nameField), key: optional(text(64)) };
 
 /** A join that is waiting for the next view. */
 export interface Joining {
