@@ -88,7 +88,7 @@ export type MessengerEvent<Message = string> =
   | { readonly type: 'member'; readonly group: string; readonly member: TrackerMember }
   /** This member has been invited to a group. `by` is the inviter's nick, or 'the tracker'. */
   | { readonly type: 'invite'; readonly group: string; readonly by: string }
-  /** This member is no longer in the group, for example because a moderator has kicked it. */
+  /** This member is no longer in the group, for example because of a kick, or because it lacks the group's `keys`. */
   | { readonly type: 'removed'; readonly group: string; readonly reason: LeaveReason; readonly text: string }
   | { readonly type: 'status'; readonly group: string; readonly status: GroupStatus }
   /** The path to a member has changed. */
@@ -102,6 +102,7 @@ export type MessengerEvent<Message = string> =
    * - `MESSENGER_UNKNOWN_FATE`: some messages that this member sent may be lost. They are not sent again.
    * - `MESSENGER_GAP`: this member may have missed messages, because it was out of the group or the group was split.
    * - `MESSENGER_NO_HISTORY`: no member sent the history in time, so the earlier messages are missing.
+   * - `MESSENGER_OTHER_KEY`: a member does not use the same `keys`, and holds up the group until it leaves or is kicked.
    * - `MESSENGER_NO_KEY`: `join` was given a key, but the group is open to everybody.
    */
   | {

@@ -28,6 +28,11 @@ export const messengerError = defineErrors({
     message: 'The tracker $tracker cannot be found: $problem',
     hint: 'Give its address as host:port, as `grp node start --role tracker` prints it.',
   },
+  MESSENGER_KEY_NEEDED: {
+    kind: 'usage',
+    message: 'Anybody who reaches the tracker at $tracker could read and write in your channels.',
+    hint: 'Create a key with "grp keygen channel.key", give it to all members, and pass --key-file on the command line (in a program, the option keys). Do not use the cluster key. On a network that you trust, pass --insecure (insecure: true).',
+  },
   MESSENGER_CODEC_BINARY: {
     kind: 'usage',
     message: 'The codec does not return text in UTF-8.',

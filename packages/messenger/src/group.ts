@@ -233,6 +233,8 @@ export interface Peer {
   /** When to ping it next. */
   pingAt: Millis;
   ping: OpenPing | undefined;
+  /** True once this member has noticed that the peer does not use the same encryption key. */
+  hasOtherKey: boolean;
   /** The kind of path that is in use. */
   path: PeerPath;
   /** The round-trip time and the clock offset that each of the last `samplesMax` pings measured. */
@@ -481,6 +483,7 @@ function newPeer({ shared, links }: GroupState, member: TrackerMember): Peer {
     heardOver: { direct: now, relay: now },
     pingAt: now + config.pingMs,
     ping: undefined,
+    hasOtherKey: false,
     path: 'none',
     samples: [],
     rttMs: undefined,

@@ -23,6 +23,7 @@ import {
   type EventName,
   type EventNamed,
   type IterateOptions,
+  type Keyring,
   type Logger,
   type NodeId,
   type OpenOptions,
@@ -44,13 +45,21 @@ import {
   namingCaller,
   reporterOf,
   required,
+  secret,
   settlesWithin,
   waitChecks,
   type OptionChecks,
   fromUtf8,
   utf8,
 } from '@grp/core/internal';
-import { createLinks, type Links, type RefusingTransport, LinkDriver } from '@grp/link/internal';
+import {
+  createLinks,
+  type Links,
+  type RefusingTransport,
+  LinkDriver,
+  protocolVersion,
+  sealTransport,
+} from '@grp/link/internal';
 import {
   createTrackerClient,
   type GroupInfo,
@@ -87,8 +96,13 @@ import { Relay, relayLinkSettings } from './relay.ts';
 
 /** Options of `createMessenger`. */
 export interface MessengerOptions extends Pick<OpenOptions, 'onError'> {
-  /** Carries the messages, and is closed with the messenger. To encrypt them, use `sealTransport` of `@grp/link`. */
+  /** Carries the messages, and is closed with the messenger. */
   readonly transport: Transport | RefusingTransport;
+  /**
+   * The members' shared keys. They encrypt and authenticate everything that members send each other, both over
+   * `transport` and through the tracker, so that somebody without a key can neither read nor write.
+   */
+  readonly keyring?: Keyring | undefined;
   /** Opens connections to the tracker. Not closed with the messenger. */
   readonly streams: Pick<Streams, 'dial'>;
   /** `host:port` of the tracker. */
@@ -136,6 +150,7 @@ export interface TypedMessengerOptions extends MessengerOptions {
 const checks: OptionChecks<TypedMessengerOptions> = {
   ...commonChecks,
   transport: required(is.objectWith('send', 'onReceive', 'close')),
+  keyring: secret(is.objectWith('seal', 'open')),
   streams: required(is.objectWith('dial')),
   address: is.string,
   crypto: required(is.objectWith('signer', 'verify', 'digest')),
@@ -199,6 +214,7 @@ class MessengerNode implements Messenger<unknown> {
   readonly #shared: Shared;
   readonly #links: { readonly direct: LinkDriver; readonly relay: Links };
   readonly #relay: Relay;
+  readonly #hasKey: boolean;
   /** The joined groups, by folded (normalized) name. */
   readonly #groups = new Map<string, GroupState>();
   /** The folded nicks whose messages are hidden. */
@@ -238,12 +254,15 @@ class MessengerNode implements Messenger<unknown> {
     this.tracker = createTrackerClient({ ...identity, ...ports, enforcesModeration: true, config: trackerConfig });
     this.#relay = new Relay(this.tracker, clock, (peer) => this.#sharedGroup(peer));
     const link = { clock, logger, ...(defer && { defer }) };
+    const { keyring } = options;
+    this.#hasKey = keyring !== undefined;
+    const onUnopened = (from: Address): void => this.#onOtherKey(from as string as NodeId);
     this.#links = {
       // `followsPorts` is off, so a member whose port changes has to repeat the handshake. That is how it learns its
       // new public address, which it then reports to the tracker.
       direct: new LinkDriver({
         ...link,
-        transport,
+        transport: keyring === undefined ? transport : sealTransport({ transport, keyring }),
         config: { closeMs: linkCloseMs },
         burstWaitMs,
         followsPorts: false,
@@ -251,7 +270,7 @@ class MessengerNode implements Messenger<unknown> {
       }),
       relay: createLinks({
         ...link,
-        transport: this.#relay,
+        transport: keyring === undefined ? this.#relay : sealTransport({ transport: this.#relay, keyring, onUnopened }),
         config: { closeMs: linkCloseMs, ...relayLinkSettings },
         random: random.fork('relay'),
       }),
@@ -460,6 +479,8 @@ class MessengerNode implements Messenger<unknown> {
       case 'removed':
         return this.#onRemoved(event);
       case 'relay':
+        // A plain packet begins with the link's version, and a sealed one with a random nonce.
+        if (!this.#hasKey && event.payload[0] !== protocolVersion) return this.#onOtherKey(event.from);
         return this.#relay.receive(event.from, event.payload);
       case 'lost':
         for (const group of this.#groups.values()) groups.trackerChanged(group, { isThere: false });
@@ -496,6 +517,34 @@ class MessengerNode implements Messenger<unknown> {
     this.#announceObserved(session.observed);
     const reason = isResumed ? '' : 'under a new session: the old one was gone';
     this.#events.emit({ type: 'tracker', state: 'back', reason });
+  }
+
+  /**
+   * Handles a relayed packet that is sealed with another key, or of which only one side expects sealing. Only the relay
+   * shows this reliably, because the tracker vouches for the sender, whereas anybody can forge a datagram's address.
+   *
+   * A group cannot install a view with a member that the others can't talk to. The oldest member's key therefore counts
+   * as the group's, and a newcomer without it leaves again. The other members only report the newcomer, once.
+   */
+  #onOtherKey(id: NodeId): void {
+    const { clock, config } = this.#shared;
+    for (const state of Array.from(this.#groups.values())) {
+      const { group, installed } = state;
+      const peer = state.peers.get(id);
+      // A peer that seals only its direct path is still usable, so wait until that path has had its chance.
+      const isUnreachable = peer?.path === 'none' && clock.now() - peer.since >= config.silentMs;
+      if (!isUnreachable || peer.hasOtherKey) continue;
+      peer.hasOtherKey = true;
+      if (installed === 0 && this.tracker.group(group)?.view.members[0]?.id === id) {
+        // The tracker client gives up its membership even if the request fails.
+        this.tracker.request('leave', { group, reason: "does not have the channel's encryption key" }).catch(() => {});
+        this.#endGroup(state);
+        this.#events.emit({ type: 'removed', group, reason: 'leave', text: 'its members use another encryption key' });
+      } else {
+        const text = `${peer.member.nick} does not use the same encryption key; the channel waits until one of you leaves`;
+        this.#events.emit({ type: 'trouble', group, code: 'MESSENGER_OTHER_KEY', text });
+      }
+    }
   }
 
   /** Tells the direct link the size of the largest group. In a large group, the link delays and combines its acks. */

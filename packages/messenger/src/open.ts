@@ -23,6 +23,7 @@ import {
   checkValue,
   guardedLogger,
   is,
+  isInsecure,
   keyBytes,
   keyCheck,
   nextTurn,
@@ -31,9 +32,8 @@ import {
   secret,
   type OptionChecks,
 } from '@grp/core/internal';
-import { sealTransport } from '@grp/link/internal';
 import type { TlsClientOptions } from '@grp/tracker';
-import { followName, nodeCrypto, storedSeed, tlsStreams } from '@grp/tracker/internal/node';
+import { announcePlain, followName, nodeCrypto, requireTls, storedSeed, tlsStreams } from '@grp/tracker/internal/node';
 import { nodeAead, resolveSeeds } from '@grp/transport-udp';
 import { chooseHostAddress, isWildcard, openDatagrams } from '@grp/transport-udp/internal';
 import { isLoopbackAddress } from './addresses.ts';
@@ -44,7 +44,7 @@ import { createMessenger, type MessengerOptions, type TypedMessengerOptions } fr
 
 type PassedThroughOptions = Omit<
   MessengerOptions,
-  'transport' | 'streams' | 'tracker' | 'address' | 'crypto' | 'signer' | 'defer' | 'logger'
+  'transport' | 'keyring' | 'streams' | 'tracker' | 'address' | 'crypto' | 'signer' | 'defer' | 'logger'
 >;
 
 /** Options of `openMessenger`. */
@@ -64,10 +64,16 @@ export interface OpenMessengerOptions extends PassedThroughOptions, OpenOptions 
   readonly seed?: Uint8Array | undefined;
   /** A directory in which the secret key of each nick is stored. It cannot be combined with `seed`. */
   readonly dataDir?: string | undefined;
-  /** TLS for the connection to the tracker. Without it, the connection is not encrypted. */
+  /** TLS for the connection to the tracker. A tracker beyond loopback needs it. */
   readonly tls?: TlsClientOptions | undefined;
-  /** Keys that encrypt messages between members, as base64 or bytes. The first one encrypts, all of them decrypt. */
+  /**
+   * The keys that the channels' members share, as base64 or bytes. Somebody without them can neither read nor write, not
+   * even the tracker. The first key encrypts, and all of them decrypt. A tracker beyond loopback needs them. Don't use
+   * the cluster key, which would give every member all rights in the cluster.
+   */
   readonly keys?: readonly (string | Uint8Array)[] | undefined;
+  /** Allows a tracker beyond loopback without `keys` or `tls`. Default: the variable `GRP_INSECURE`. */
+  readonly insecure?: boolean | undefined;
 }
 
 /** Options of `openMessenger` for messages that are values, which a codec encodes. */
@@ -94,6 +100,7 @@ const checks: OptionChecks<OpenTypedMessengerOptions> = {
   dataDir: is.name,
   tls: secret(is.anything), // `tlsStreams` checks it
   keys: secret(is.listOf(keyCheck)),
+  insecure: is.boolean,
 };
 
 const trackerPort = 7_949;
@@ -116,7 +123,8 @@ const crypto = nodeCrypto();
 
 /**
  * Opens a messenger on the network of this host. Call `messenger.start()` to connect it to the tracker.
- * @throws GrpError MESSENGER_TRACKER_UNKNOWN, CONFIG_INVALID, TRACKER_NICK_INVALID, NETWORK_*, KEY_*
+ * @throws GrpError MESSENGER_TRACKER_UNKNOWN, MESSENGER_KEY_NEEDED, SECRET_UNENCRYPTED, CONFIG_INVALID,
+ * TRACKER_NICK_INVALID, NETWORK_*, KEY_*
  * @example
  * const { messenger, close } = await openMessenger({ tracker: 'localhost:7949', nick: 'ann' });
  */
@@ -132,11 +140,20 @@ export async function openMessenger(
 }
 
 async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
-  const { tracker: trackerOption, bind, advertise, seed: ownSeed, dataDir, tls, keys: givenKeys, ...rest } = options;
+  const {
+    tracker: trackerOption,
+    bind,
+    advertise,
+    seed: ownSeed,
+    dataDir,
+    tls,
+    keys: givenKeys,
+    insecure,
+    ...rest
+  } = options;
   const { clock = systemClock(), random = systemRandom() } = rest;
   const logger = guardedLogger(rest.logger);
 
-  // Set up the shared encryption keys, and this member's signing key.
   const keys = givenKeys?.map(keyBytes);
   const keyring = keys && new Keyring({ aead: nodeAead(), random: random.fork('nonces'), keys });
   if (ownSeed !== undefined) {
@@ -147,10 +164,18 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
       is.such('left out if seed is given', (value) => value === undefined),
     );
   }
+
+  const lookUp = async (): Promise<Address> => {
+    const found = await resolveTracker(trackerOption);
+    if (keyring === undefined && !isLoopbackAddress(found) && !isInsecure(insecure)) {
+      throw messengerError('MESSENGER_KEY_NEEDED', { context: { tracker: found } });
+    }
+    requireTls(found, { tls, insecure });
+    return found;
+  };
+  const tracker = await lookUp();
   const seed = dataDir === undefined ? ownSeed : await storedSeed(dataDir, rest.nick);
   const signer = seed && crypto.signer(seed);
-
-  const tracker = await resolveTracker(trackerOption);
   const network = await openDatagrams({
     ...(await socketAddresses(tracker, bind, advertise)),
     connect: true,
@@ -161,8 +186,8 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
   });
   try {
     // The tracker's IP address may change, so `followName` resolves its name again with each connection attempt.
-    const plainStreams = followName(network.streams, () => resolveTracker(trackerOption));
-    const streams = tls === undefined ? plainStreams : withTls(plainStreams, tls, trackerOption);
+    const plainStreams = followName(network.streams, lookUp);
+    const streams = tls === undefined ? announcePlain(plainStreams) : withTls(plainStreams, tls, trackerOption);
     const messenger = createMessenger({
       ...rest,
       logger,
@@ -172,7 +197,8 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
       crypto,
       clock,
       random,
-      transport: keyring === undefined ? network.transport : sealTransport({ transport: network.transport, keyring }),
+      transport: network.transport,
+      keyring,
       signer,
       defer: nextTurn,
     });
@@ -208,7 +234,8 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
 function withTls(streams: Streams, client: TlsClientOptions, tracker: string): Pick<Streams, 'dial'> {
   const byAddress = tlsStreams({ streams, client });
   const host = tryParseAddress(tracker, trackerPort)?.host;
-  if (host === undefined || isIP(host) !== 0 || client.servername !== undefined) return byAddress;
+  if (host === undefined || isIP(host) !== 0 || (client.servername ?? client.fingerprints) !== undefined)
+    return byAddress;
 
   const byName = tlsStreams({ streams, client: { ...client, servername: host } });
   let working: Streams | undefined;

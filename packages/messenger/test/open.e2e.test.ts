@@ -50,3 +50,16 @@ test.each([
   await ann.messenger.start({ timeoutMs: state === 'ready' ? 20_000 : 500 }).catch(() => {});
   expect(ann.messenger.tracker.state).toBe(state);
 });
+
+// The address 0.0.0.0 counts as beyond loopback, but reaches this test's own tracker.
+test('a tracker beyond loopback needs a key and TLS, or insecure', async () => {
+  await using tracker = await openTracker({ bind: '127.0.0.1:0', keys: [Buffer.alloc(32, 1)] });
+  const remote = { tracker: tracker.address.replace('127.0.0.1', '0.0.0.0'), bind: '127.0.0.1:0', nick: 'ann' };
+  const [keys, tls] = [[Buffer.alloc(32, 2)], { fingerprints: tracker.fingerprints }];
+  await expect(openMessenger({ ...remote, tls })).rejects.toMatchObject({ code: 'MESSENGER_KEY_NEEDED' });
+  await expect(openMessenger({ ...remote, keys })).rejects.toMatchObject({ code: 'SECRET_UNENCRYPTED' });
+  for (const options of [{ keys, tls }, { insecure: true }]) {
+    await using opened = await openMessenger({ ...remote, ...options });
+    await opened.messenger.start();
+  }
+});
