@@ -3,8 +3,8 @@
 // leader checks the access rules again (`admitForwarded`), and either proposes the command or sends back a refusal.
 import type { ChatServer, ForwardingLog, ReplicatedLog } from '@grp/chat';
 import { GrpError, type ErrorKind, type Millis } from '@grp/core';
+import { isLoopback } from '@grp/core/internal';
 import type { RoleContext } from '@grp/host';
-import { isLoopback } from '@grp/host/internal';
 import { forward, type HostedGroup } from '@grp/host/internal/raft';
 
 /** If a leader does not accept forwarded commands (see `takesForwarded`), it is not asked again for this long. */

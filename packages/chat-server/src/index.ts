@@ -6,6 +6,7 @@
  * @module
  */
 import { defineRole } from '@grp/host';
+import { invalidOption } from '@grp/host/api';
 import type { InternalRoleContext } from '@grp/host/internal';
 import { chatHelp, type ChatRoleOptions } from './options.ts';
 
@@ -22,6 +23,14 @@ export const chat = defineRole<ChatRoleOptions>({
   options: {},
   port: { offset: 5, protectedBy: 'tls', isOpenedByRole: true, isInClusterFile: true },
   replicated: { group: 'chat', offline: async () => (await import('./role.ts')).offlineChat() },
+  check(_, { invitedOnly, openRegistration }) {
+    if (invitedOnly === true && openRegistration === true) {
+      throw invalidOption(
+        'chat',
+        '--chat-invited-only and --chat-open-registration contradict each other: give only one',
+      );
+    }
+  },
   module: import.meta.url,
   open: async (context: InternalRoleContext, options) => (await import('./role.ts')).openChatRole(context, options),
 });

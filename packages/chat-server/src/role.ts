@@ -21,7 +21,7 @@ import {
 import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/internal/raft';
 import { ClosedAccounts } from './closed-accounts.ts';
 import { admitForwarded, forwardingLog, takesForwarded } from './forwarding-log.ts';
-import type { ChatRoleOptions } from './options.ts';
+import { needsInvitation, type ChatRoleOptions } from './options.ts';
 import { watchRedirects } from './redirects.ts';
 import { chatApi, type ChatRequest } from './routes.ts';
 import { chatCapacities, checkedChat, openInvitations } from './state.ts';
@@ -76,7 +76,8 @@ export async function openChatRole(context: InternalRoleContext, own: ChatRoleOp
     forwardingLog: forwardingLog(context, group, log),
     trustsVisitor: (visitor, peer) => isVouchedFor(context, visitor, { peer, role: 'web' }),
     webPage: () => (context.host.roles.get('web') as { pageUrl?(): string | undefined } | undefined)?.pageUrl?.(),
-    invitedOnly: own.invitedOnly,
+    fingerprints: () => fingerprintsOf(context),
+    invitedOnly: needsInvitation(own, { host: options.hostOf('chat'), isInsecure: options.isInsecure }),
     config: defined({ textBytesMax: own.limits?.textBytesMax, ...defined(own.config ?? {}) }),
     clock,
     logger,
@@ -106,7 +107,7 @@ export async function openChatRole(context: InternalRoleContext, own: ChatRoleOp
     notReady: () => group.notReady() ?? limits.notReady(),
     warning: () => leaderPort.warning() ?? limits.warning(),
     capacities: () => chatCapacities(machine, group),
-    routes: (app) => chatRoutes(app, requestParts(server, machine, closed), () => log.serving),
+    routes: (app) => chatRoutes(app, requestParts(context, server, machine, closed), () => log.serving),
     metrics: (registry) => chatMetrics(machine, registry),
   };
 }
@@ -128,9 +129,19 @@ export function chatRoutes(app: Router, parts: RequestParts, isServing: () => bo
   });
 }
 
-function requestParts(server: ChatServer, machine: ChatMachine, closed: ClosedAccounts): RequestParts {
+function fingerprintsOf({ clients }: InternalRoleContext): readonly string[] {
+  return clients.authorities().map(({ fingerprint }) => fingerprint);
+}
+
+function requestParts(
+  context: InternalRoleContext,
+  server: ChatServer,
+  machine: ChatMachine,
+  closed: ClosedAccounts,
+): RequestParts {
   return {
     server,
+    fingerprints: () => fingerprintsOf(context),
     async closeAccount(name, signal) {
       await server.closeAccount(name, signal);
       // Return whether the keys were revoked. If that fails, the account is closed anyway, and `closed.watch` retries.

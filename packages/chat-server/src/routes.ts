@@ -21,6 +21,8 @@ export interface ChatRequest {
   readonly token: string | undefined;
   /** Closes an account. Resolves with true if this node has also revoked the account's S3 keys. */
   readonly closeAccount: (name: string, signal: AbortSignal) => Promise<boolean>;
+  /** Returns the fingerprints of the cluster's authorities. There are none without a key. */
+  readonly fingerprints: () => readonly string[];
   /** Returns all valid invitations, newest first. */
   readonly invitations: () => readonly ChatInvitation[];
   /** Returns the retention periods in ms, by room. The empty name stands for all rooms. */
@@ -54,9 +56,10 @@ export const chatApi = {
     summary: 'For operators: create an account without an invitation',
     logs: ['name'],
     args: { name: text, password: text },
-    async answer({ server }: ChatRequest, { name, password }, { signal }) {
-      await server.createAccount(name, password, signal);
-      return asDocument('chat.create-account', { name });
+    async answer(chat: ChatRequest, { name, password }, { signal }) {
+      await chat.server.createAccount(name, password, signal);
+      const fingerprints = chat.fingerprints();
+      return asDocument('chat.create-account', { name, ...(fingerprints.length > 0 && { fingerprints }) });
     },
   }),
   password: post('/v1/chat/password', {

@@ -62,7 +62,7 @@ function open(count: number) {
   };
   const unused = (): never => expect.unreachable();
   const chat = { reads, resetPassword, createAccount: unused, deleteRoom: unused, setRetention: unused };
-  const parts = { server: chat, closeAccount: unused, invitations: unused, ages: unused };
+  const parts = { server: chat, closeAccount: unused, invitations: unused, ages: unused, fingerprints: () => [] };
   chatRoutes(server.app, parts, () => state.serving);
   onTestFinished(() => server.close(0));
   const get = async (path: string, headers: Record<string, string> = token) => {

@@ -89,10 +89,15 @@ const texts = {
     message: 'Only the sender can delete a message.',
     hint: 'Log in with the account that sent it.',
   },
+  CHAT_KEY_FILE: {
+    kind: 'usage',
+    message: 'The key file $file cannot be used: $problem.',
+    hint: "Give the client a copy of the cluster's key file that only its owner can read (mode 600).",
+  },
   CHAT_INVITATION_NEEDED: {
     kind: 'denied',
     message: 'This chat creates accounts only by invitation.',
-    hint: 'Ask a member for a link. Open it, or run: grp chat register NAME --invitation LINK',
+    hint: 'Ask a member for a link. Open it, or run: grp chat register NAME --invitation LINK. The operator can run: grp chat create-account NAME',
   },
   CHAT_INVITATION_ENDED: {
     kind: 'not-found',

@@ -68,7 +68,7 @@ export const methods = {
   listServers: [
     'ListServers',
     message({}),
-    message({ servers: texts(1), storeId: text(2), webPage: optional(text(3)) }),
+    message({ servers: texts(1), storeId: text(2), webPage: optional(text(3)), fingerprints: texts(4) }),
   ],
   whoAmI: ['WhoAmI', message({}), message({ name: text(1) })],
   createRoom: ['CreateRoom', RoomRequest, done],

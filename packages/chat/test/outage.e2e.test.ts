@@ -5,13 +5,13 @@ import { createServer as createHttp2Server } from 'node:http2';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { systemClock, type Address } from '@grp/core';
-import { credentials } from '@grpc/grpc-js';
 import { isLong, busyMs } from '@grp/testkit/long';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { slowProxy } from '@grp/testkit/slow-proxy';
 import { Channels } from '../src/client/channels.ts';
+import { Trust } from '../src/client/security.ts';
 import { ChatMachine } from '../src/chat-machine.ts';
 import { ChatClient } from '../src/client/client.ts';
 import { createChatServer, type ChatServer } from '../src/server/server.ts';
@@ -242,7 +242,7 @@ test('an attempt outlasts its timeout while its response arrives', async () => {
 
   // Time passes only after progress, so the speed of the machine does not matter.
   const clock = new ManualClock();
-  const channels = new Channels(clock, () => ({ credentials: credentials.createInsecure() }));
+  const channels = new Channels(clock, new Trust({ servers: [] }));
   endings.push(() => channels.close());
   const line = await slowProxy(Number(address.split(':')[1]));
   let until = 0;

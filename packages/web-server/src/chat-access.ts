@@ -9,13 +9,15 @@ import { tryParseAddress } from '@grp/core/internal';
 import { httpError } from '@grp/host/api';
 import type { PageSession } from './session.ts';
 
+export type ChatSecurity = Pick<ChatClientOptions, 'tls' | 'keyHolders' | 'insecure'>;
+
 interface ChatAccessOptions {
   /** Returns the chat servers that this node currently knows, as `host:port`. */
   readonly servers: () => readonly string[];
   /** Returns the chat server in this process, if there is one. */
   readonly local: () => ChatClientOptions['local'];
-  /** Returns the TLS options for connections to chat servers on other nodes. */
-  readonly tls: () => ChatClientOptions['tls'];
+  /** Returns how to secure the connections to chat servers on other nodes. */
+  readonly security: () => ChatSecurity;
   /** Returns a proof that a node of the cluster reported this visitor's IP address, so that chat servers trust it. */
   readonly vouch: (address: string) => string;
   readonly clock: Clock;
@@ -32,7 +34,7 @@ const whoAmITimeoutMs = 7_000;
 
 export type ChatAccess = ReturnType<typeof createChatAccess>;
 
-export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAccessOptions) {
+export function createChatAccess({ servers, local, security, vouch, clock }: ChatAccessOptions) {
   /** The cache of `check`, by token. The entry that was confirmed longest ago comes first. */
   const trusted = new Map<string, { readonly name: string; readonly until: number }>();
   let shared: ChatClient | undefined;
@@ -60,7 +62,7 @@ export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAcce
     }
     if (shared === undefined) {
       if (known.length === 0) throw httpError('NODE_WEB_NO_CHAT');
-      shared = new ChatClient({ servers: known, local: local(), tls: tls(), clock, logger: silentLogger });
+      shared = new ChatClient({ servers: known, local: local(), ...security(), clock, logger: silentLogger });
       given = known;
     }
     if (ip === undefined) return shared.as(session?.token);

@@ -5,10 +5,10 @@
  *
  * @module
  */
-import { tryParseAddress, is, required } from '@grp/core/internal';
+import { tryParseAddress, is, isLoopback, required, requireProtection } from '@grp/core/internal';
 import { defineRole } from '@grp/host';
 import { invalidOption, nodeError } from '@grp/host/api';
-import { isLoopback, type InternalRoleContext } from '@grp/host/internal';
+import { type InternalRoleContext } from '@grp/host/internal';
 import { webHelp, type WebPageOptions } from './options.ts';
 
 export type { WebPageOptions } from './options.ts';
@@ -21,11 +21,15 @@ export const webPage = defineRole<WebPageOptions>({
   ...webHelp,
   options: { address: required(is.string), page: required(is.string) },
   isFrontEnd: true,
-  check({ tls }, { address, page, behindProxy = false }) {
+  check({ tls, keyring, isInsecure }, { address, page, behindProxy = false }) {
     const at = tryParseAddress(address);
     if (at === undefined) throw invalidOption('web', `${JSON.stringify(address)} is not host:port`);
     if (page === '') throw invalidOption('web', 'the files of the page are missing: say where they are with `console`');
-    if (tls === undefined && !behindProxy && !isLoopback(at.host)) {
+    const isProtected = (tls ?? keyring) !== undefined;
+    if (behindProxy) return requireProtection({ address, isProtected, insecure: isInsecure, what: 'the web page' });
+    // With `insecure`, a port with a derived certificate also accepts plain connections, which passwords must not use.
+    const requiresTls = tls !== undefined || (keyring !== undefined && !isInsecure);
+    if (!requiresTls && !isLoopback(at.host)) {
       throw nodeError('NODE_WEB_PLAIN', { context: { host: at.host } });
     }
   },

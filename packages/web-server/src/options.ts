@@ -2,7 +2,7 @@ import { text, toggle } from '@grp/host/api';
 
 /** The options of the web page. */
 export interface WebPageOptions {
-  /** The `host:port` to listen on. Any address other than loopback requires TLS or `behindProxy`. */
+  /** The `host:port` to listen on. Any address other than loopback requires a cluster key or a certificate. */
   readonly address: string;
   /** The directory of the built page. */
   readonly page: string;
@@ -11,7 +11,10 @@ export interface WebPageOptions {
    * and buckets keep their own access rules.
    */
   readonly files?: boolean | undefined;
-  /** Whether browsers reach the page through a proxy that provides TLS (default false). */
+  /**
+   * Whether browsers reach the page through a proxy that provides TLS (default false). The port is then plain, unless
+   * the node has `tlsCert`.
+   */
   readonly behindProxy?: boolean | undefined;
 }
 

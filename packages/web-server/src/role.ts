@@ -10,7 +10,7 @@
 // - file-routes.ts: files, if this node has a file store
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
-import type { ChatClientOptions, LocalChat } from '@grp/chat';
+import type { LocalChat } from '@grp/chat';
 import { formatAddress, GrpError, type Logger } from '@grp/core';
 import { parseAddress, tryParseAddress } from '@grp/core/internal';
 import type { ClientListener, Membership, RunningRole } from '@grp/host';
@@ -26,7 +26,7 @@ import {
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
 import { createServer, isCrossSite, isLink, isLivenessProbe, isSameOrigin, listen } from '@grp/http-server/internal';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { createChatAccess } from './chat-access.ts';
+import { createChatAccess, type ChatSecurity } from './chat-access.ts';
 import { fileScope, type FileScopeParts } from './file-routes.ts';
 import { messageStream } from './message-stream.ts';
 import type { WebPageOptions } from './options.ts';
@@ -87,19 +87,16 @@ export function openWebRole(context: InternalRoleContext, own: WebPageOptions): 
   const { given, config, logger, tls } = options;
   const { behindProxy = false } = own;
   const at = parseAddress(own.address);
-  const scheme = tls === undefined ? 'http' : 'https';
   // Users of the page have no client certificates.
-  const listener = context.clients.listener('web', { asksCertificate: false });
+  const listener = context.clients.listener('web', { asksCertificate: false, isBehindProxy: behindProxy });
+  const urlOf = (address: string): string => `${listener.schemeAt(parseAddress(address).host)}://${address}`;
   const proxyHops = behindProxy ? config.webProxyHops : 0;
   const server = createServer({ config, clock, logger, report, guard: guardPage, proxyHops });
   const { app } = server;
   recordRefusals(app, listener);
   if (behindProxy) warnOfLongerChain(app, proxyHops, logger);
   // The URLs of the page on other nodes. A browser moves to one of them if this node stops.
-  const others = () =>
-    othersWith(membership, 'web')
-      .slice(0, othersMax)
-      .map((address) => `${scheme}://${address}`);
+  const others = () => othersWith(membership, 'web').slice(0, othersMax).map(urlOf);
   const chat = createChatAccess(chatAccessOptions(context));
   const files = [...host.roles.values()].find((role) => role.userRoutes !== undefined);
   const routes = files?.userRoutes?.bind(files);
@@ -108,7 +105,7 @@ export function openWebRole(context: InternalRoleContext, own: WebPageOptions): 
   pageRoutes(app, new PageFiles(own.page), { page: 'web.html', others });
   sessionRoutes(app, {
     chat,
-    isSecure: tls !== undefined || behindProxy,
+    behindProxy,
     files: hasCommon,
     roomFiles: routes !== undefined,
     others,
@@ -128,10 +125,7 @@ export function openWebRole(context: InternalRoleContext, own: WebPageOptions): 
       const isEverywhere = isWildcard(at.host);
       const advertised = tryParseAddress(given.advertise ?? '', 0) ?? (await reachableHost(at.host));
       // People open the URL on other devices, so replace a wildcard address with one that they can reach.
-      url =
-        isEverywhere && advertised !== undefined
-          ? `${scheme}://${formatAddress(advertised.host, port)}`
-          : listening.url;
+      url = isEverywhere && advertised !== undefined ? urlOf(formatAddress(advertised.host, port)) : listening.url;
       return { web: { port, url } };
     },
     start() {
@@ -178,20 +172,23 @@ function chatAccessOptions(context: InternalRoleContext): Parameters<typeof crea
   return {
     servers: () => chatServers(context),
     local: () => (context.host.roles.get('chat') as { readonly local?: LocalChat } | undefined)?.local,
-    tls: () => chatTls(context),
+    security: () => chatSecurity(context),
     vouch: (address) => vouchFor(context, address),
     clock: context.clock,
   };
 }
 
 /**
- * Returns the TLS options for connecting to other chat servers. If the option `tlsTrust` is not set and this node's
- * certificate is self-signed, the other nodes are expected to use the same certificate.
+ * Returns how to connect to other chat servers. A node without a certificate of its own uses its cluster key. If its own
+ * certificate is self-signed and `tlsTrust` is not set, the other nodes are expected to use the same certificate.
  */
-function chatTls({ clients, options }: InternalRoleContext): ChatClientOptions['tls'] {
+function chatSecurity({ clients, options }: InternalRoleContext): ChatSecurity {
   const files = clients.tls();
-  if (files === undefined) return undefined;
+  if (files === undefined) {
+    const keyHolders = async () => [clients.keyHolderTls() ?? []].flat();
+    return { keyHolders: options.keyring && keyHolders, insecure: options.isInsecure };
+  }
   const [cert, key] = [files.cert.toString(), files.key.toString()];
   const { issuer, subject } = new X509Certificate(cert);
-  return { cert, key, ca: options.trust?.toString() ?? (issuer === subject ? cert : undefined) };
+  return { tls: { cert, key, ca: options.trust?.toString() ?? (issuer === subject ? cert : undefined) } };
 }

@@ -63,7 +63,8 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
   const days = { type: 'integer', minimum: 1, maximum: 365 } as const;
   app.post('/api/invitations', { room, days }, async (client, body) => {
     const expiresAt = Date.now() + body.days * dayMs;
-    return { invitation: await client.invite(body.room, expiresAt, changeOptions), expiresAt };
+    const fingerprints = await client.fingerprints(changeOptions);
+    return { invitation: await client.invite(body.room, expiresAt, changeOptions), expiresAt, fingerprints };
   });
   app.post('/api/invitations/end', { id: invitation }, (client, body) => client.uninvite(body.id));
 

@@ -12,8 +12,8 @@ import { proofOf, parseSession, requireSession, setSession, type PageSession } f
 
 interface SessionRouteParts {
   readonly chat: ChatAccess;
-  /** Whether browsers connect with TLS, to this node or to a proxy. If so, the cookie is marked `Secure`. */
-  readonly isSecure: boolean;
+  /** Whether browsers connect to a proxy that provides TLS. */
+  readonly behindProxy: boolean;
   /** Whether the page also shows the files that belong to everybody. */
   readonly files: boolean;
   /** Whether people can put files into rooms. */
@@ -29,7 +29,9 @@ const findable = { invitation };
 const passwords = { old: password, new: password };
 
 export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): void {
-  const { chat, isSecure, others, ...offers } = parts;
+  const { chat, behindProxy, others, ...offers } = parts;
+  // One port can serve both TLS and, on loopback, plain requests, whose browsers may ignore a `Secure` cookie.
+  const isSecure = ({ socket }: FastifyRequest): boolean => behindProxy || 'encrypted' in socket;
   const describe = ({ name: user, token }: PageSession) => {
     return { name: user, ...offers, others: others(), proof: proofOf(token) };
   };
@@ -48,7 +50,7 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
       return describe({ ...session, name: await chat.check(session) });
     } catch (cause) {
       if ((cause as { readonly code?: unknown }).code !== 'CHAT_NOT_LOGGED_IN') throw cause;
-      setSession(reply, undefined, isSecure);
+      setSession(reply, undefined, isSecure(request));
       return { name: null };
     }
   });
@@ -61,7 +63,7 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
     // Look up the name as it was registered, because the user may have typed `ann` for `Ann`.
     const [registered = user] = await client.users(user, { signal });
     const session = { token, name: registered };
-    setSession(reply, session, isSecure);
+    setSession(reply, session, isSecure(request));
     return { client, response: describe(session) };
   };
   app.post<{ Body: BodyOf<typeof login> }>('/api/session', withBody(login), async (request, reply) => {
@@ -90,7 +92,7 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
 
   app.delete('/api/session', async (request, reply) => {
     const session = parseSession(request);
-    setSession(reply, undefined, isSecure);
+    setSession(reply, undefined, isSecure(request));
     if (session === undefined) return {};
     chat.forget(session);
     await chat.as(session).logout(changeOptions);

@@ -28,7 +28,7 @@ test('the page follows a recovery on a server that came later, and ends the stre
   const chat = createChatAccess({
     servers: () => known,
     local: () => undefined,
-    tls: () => undefined,
+    security: () => ({}),
     vouch: () => '',
     clock,
   });
@@ -71,7 +71,7 @@ test('the page of a node with a chat server sends nothing to another chat, and f
   const chat = createChatAccess({
     servers: () => [bind],
     local: () => local,
-    tls: () => undefined,
+    security: () => ({}),
     vouch: () => '',
     clock,
   });

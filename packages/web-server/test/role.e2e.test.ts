@@ -18,3 +18,18 @@ test('other hosts do not get a page without TLS', async () => {
   const roles = [webPage({ address: '0.0.0.0:0', page: 'none' })];
   await expect(createHost({ roles })).rejects.toMatchObject({ code: 'NODE_WEB_PLAIN' });
 });
+
+test('with a key, the page is served with TLS, or plainly behind a proxy', async () => {
+  const keys = [Buffer.alloc(32, 1)];
+  const page = (behindProxy: boolean) => [webPage({ address: '0.0.0.0:0', page: 'none', behindProxy })];
+  await using direct = await createHost({ roles: page(false), keys, advertise: '198.51.100.7' });
+  expect(direct.status()).toMatchObject({ web: expect.stringMatching(/^https:/) });
+  await using proxied = await createHost({ roles: page(true), keys, advertise: '198.51.100.7' });
+  expect(proxied.status()).toMatchObject({ web: expect.stringMatching(/^http:/) });
+
+  await expect(createHost({ roles: page(false), keys, insecure: true })).rejects.toMatchObject({
+    code: 'NODE_WEB_PLAIN',
+  });
+  await expect(createHost({ roles: page(true) })).rejects.toMatchObject({ code: 'PORT_UNPROTECTED' });
+  await (await createHost({ roles: page(true), insecure: true })).close();
+});

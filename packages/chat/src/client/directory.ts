@@ -33,6 +33,8 @@ export function withDefaultPorts(servers: readonly string[]): readonly string[] 
 interface DirectoryOptions {
   readonly servers: readonly string[];
   readonly channels: Ways;
+  /** Whether the client can use a server that it learns of. Without TLS, it must keep to loopback. */
+  readonly permits: (server: string) => boolean;
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -87,7 +89,7 @@ export class Directory {
     const response = await this.#list(server, signal);
     // A refusal is still a response, so do not ask the others.
     if (isSetback(response)) return response.outcome === 'refused';
-    if (response !== undefined) this.servers.learn(response.servers);
+    if (response !== undefined) this.servers.learn(response.servers.filter(this.#options.permits));
     return true;
   }
 

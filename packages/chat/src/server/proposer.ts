@@ -34,6 +34,8 @@ export interface ProposerOptions {
 export interface Caller {
   readonly token: string | undefined;
   readonly signal: AbortSignal;
+  /** Whether the caller has proved that it has the cluster key. */
+  readonly isKeyHolder?: boolean | undefined;
 }
 
 export type Success = Extract<Outcome, { ok: true }>;

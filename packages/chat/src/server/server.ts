@@ -94,7 +94,7 @@ export interface ChatServerOptions {
    * operator's methods, so that they also work on a follower.
    */
   readonly forwardingLog?: ForwardingLog | undefined;
-  /** Whether a new account needs an invitation (default false). */
+  /** Whether a new account needs an invitation, unless a holder of the cluster key registers it (default false). */
   readonly invitedOnly?: boolean | undefined;
   /**
    * Decides whether the client at `peer` is a trusted front end that may act for this visitor. If so, rate limits apply
@@ -103,6 +103,8 @@ export interface ChatServerOptions {
   readonly trustsVisitor?: ((visitor: ChatVisitor, peer: string) => boolean) | undefined;
   /** Returns the URL of this node's web page, if it has one. Clients use it to build invitation links. */
   readonly webPage?: (() => string | undefined) | undefined;
+  /** Returns the fingerprints of the cluster's authorities, which clients save and put into invitation links. */
+  readonly fingerprints?: (() => readonly string[]) | undefined;
   readonly config?: Partial<ServerConfig>;
 }
 
@@ -119,6 +121,7 @@ const optionChecks: OptionChecks<ChatServerOptions> = {
   invitedOnly: is.boolean,
   trustsVisitor: is.function,
   webPage: is.function,
+  fingerprints: is.function,
   config: is.anything,
 };
 
@@ -188,13 +191,21 @@ export interface ChatServer {
 export function createChatServer(given: ChatServerOptions): ChatServer {
   const options = checkOptions('createChatServer', given, optionChecks);
   const { bind, machine, log, clock, hasher = createPasswordHasher() } = options;
-  const { listener, forwardingLog, webPage, invitedOnly = false } = options;
+  const { listener, forwardingLog, webPage, fingerprints, invitedOnly = false } = options;
   const logger = guardedLogger(options.logger);
   const config = serverConfig.resolve(options.config);
   const streams = new Set<StreamCall>();
   const upkeep = new Upkeep({ log, view: () => machine.view, clock, logger, sessionMs: config.sessionMs });
   const logins = loginLimits(config, clock);
-  const parts = { machine, clock, hasher, config: { ...config, invitedOnly }, streams, logins, webPage };
+  const parts = {
+    machine,
+    clock,
+    hasher,
+    config: { ...config, invitedOnly },
+    streams,
+    logins,
+    about: { webPage, fingerprints },
+  };
 
   // One service for network clients, which follow redirects to the leader, and one for callers in this process.
   const { operations, unary, converse } = createService(log, upkeep, parts);
@@ -269,7 +280,8 @@ interface ServiceParts extends Required<Pick<ChatServerOptions, 'machine' | 'clo
   readonly streams: Set<StreamCall>;
   /** The rate limits for wrong passwords. Each check of a password runs inside `logins.guess`. */
   readonly logins: LoginLimits;
-  readonly webPage: ChatServerOptions['webPage'];
+  /** What `listServers` reports about this node. */
+  readonly about: Pick<ChatServerOptions, 'webPage' | 'fingerprints'>;
 }
 
 function loginLimits(config: ServerConfig, clock: Clock): LoginLimits {
@@ -281,13 +293,13 @@ function loginLimits(config: ServerConfig, clock: Clock): LoginLimits {
 function createService(
   log: ReplicatedLog,
   upkeep: Upkeep,
-  { machine, clock, hasher, config, streams, logins, webPage }: ServiceParts,
+  { machine, clock, hasher, config, streams, logins, about }: ServiceParts,
 ) {
   const view = () => machine.view;
   const operations = new ChatOperations({ log, hasher, config, view, upkeep, nowMs: () => clock.wallMs() });
   const handlers = unaryHandlers(operations, logins, config, () => clock.now());
   const converse = streamMethod(operations, config, { machine, log, clock }, streams);
-  return { operations, unary: unaryResponder(log, handlers, webPage), converse };
+  return { operations, unary: unaryResponder(log, handlers, about), converse };
 }
 
 /** Converts an error to the status that the client gets. Logs unexpected errors, whose details the client won't see. */
@@ -307,7 +319,7 @@ function statusOf(cause: unknown, method: string, log: ReplicatedLog, logger: Lo
  * Calls a user-supplied function for an optional detail of a response. If it throws, emits a warning and returns
  * undefined, so that the response is still sent.
  */
-function askOrWarn(what: string, read: () => string | undefined): string | undefined {
+function askOrWarn<Value>(what: string, read: () => Value | undefined): Value | undefined {
   try {
     return callNow(what, read);
   } catch (cause) {
@@ -355,13 +367,14 @@ function operatorCalls(
 /** Handles an encoded unary request, and resolves with the encoded response. `peer` is the key for rate limits. */
 type UnaryResponder = (method: MethodName, request: Uint8Array, caller: Caller, peer: string) => Promise<Uint8Array>;
 
-function unaryResponder(log: ReplicatedLog, unary: UnaryHandlers, webPage: ServiceParts['webPage']): UnaryResponder {
+function unaryResponder(log: ReplicatedLog, unary: UnaryHandlers, about: ServiceParts['about']): UnaryResponder {
   const handlers: Readonly<Record<MethodName, (call: never) => Promise<unknown>>> = {
     ...unary,
     listServers: async () => ({
       servers: log.servers?.() ?? [],
       storeId: log.storeName?.() ?? '',
-      webPage: askOrWarn('webPage', () => webPage?.()),
+      webPage: askOrWarn('webPage', () => about.webPage?.()),
+      fingerprints: askOrWarn('fingerprints', () => about.fingerprints?.()) ?? [],
     }),
   };
   return async (method, bytes, caller, peer) => {
@@ -390,7 +403,12 @@ function unaryMethods(respond: UnaryResponder, trusts: ChatServerOptions['trusts
       `/${serviceName}/${methods[key][0]}`,
       (call) =>
         serveUnary(call, async (bytes, abortSignal) => [
-          await respond(key, bytes, { token: parseToken(call), signal: abortSignal() }, addressOf(call)),
+          await respond(
+            key,
+            bytes,
+            { token: parseToken(call), signal: abortSignal(), isKeyHolder: call.isKeyHolder },
+            addressOf(call),
+          ),
         ]),
     ]),
   );
@@ -618,7 +636,8 @@ function registration(operations: ChatOperations, config: HandlerConfig, now: ()
   const registrations = new AttemptWindows(registrationWindowMs, now);
   return async ({ request, caller, peer }) => {
     const { requestId, name, password, invitation } = request;
-    if (config.invitedOnly && invitation === '') throw chatError('CHAT_INVITATION_NEEDED');
+    if (config.invitedOnly && invitation === '' && caller.isKeyHolder !== true)
+      throw chatError('CHAT_INVITATION_NEEDED');
 
     // A chat that is open to everybody ignores an invitation that has already ended. If the invitation ends while the
     // password is being hashed, however, `register` fails even in an open chat. The web page relies on this, because it
