@@ -83,9 +83,9 @@ test('learnt servers change only their own login, and do not bring back one that
   const dir = folder();
   for (const login of [ann, bob]) await keepLogin(dir, login);
   const learnt = ['a:1', 'b:1'];
-  await keepLearnt(dir, ann, learnt);
+  await keepLearnt(dir, ann, { learnt });
   expect([await readLogin(dir), await readLogin(dir, 'ann')]).toEqual([bob, { ...ann, learnt }]);
   await forgetLogin(dir, bob);
-  await keepLearnt(dir, bob, learnt);
+  await keepLearnt(dir, bob, { learnt });
   expect(await readLogin(dir)).toBeUndefined();
 });

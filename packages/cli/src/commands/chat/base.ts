@@ -6,27 +6,27 @@
 //
 // A saved login can have two lists of addresses: `servers`, which were used to log in, and `learnt`, which the chat
 // itself reported most recently. With the second list, a login keeps working after the first servers have been
-// replaced.
+// replaced. In the same way, it keeps the fingerprints by which it trusts the servers, and so follows a key rotation.
 //
 // The "local cluster" is one that `grp cluster up` runs on this machine. Its nodes are listed in a state file in the
 // directory that `--dir` names.
 import type { ChatClient, ChatMessage } from '@grp/chat';
 import { GrpError, sanitizeText, formatAddress, silentLogger } from '@grp/core';
-import { parseAddress, shellWord, isLoopback } from '@grp/core/internal';
+import { parseAddress, isLoopback } from '@grp/core/internal';
 import type { Interfaces } from '@oclif/core';
 import { nodeStatus } from '../../client/node-status.ts';
-import { findLogin, keepLearnt, loggedInNames, type Login } from './logins.ts';
-import { withReason } from '../../client/failure.ts';
+import { fingerprintsOf, withTrustReason, type TrustedTls } from './fingerprints.ts';
+import { findLogin, keepLearntInAll, loggedInNames, type Learnt, type Login } from './logins.ts';
 import { namedNodes, serviceAddress } from '../../client/locate.ts';
 import { readTls } from '../../client/tls.ts';
 import { withWaitingNote } from '../../client/waiting.ts';
 import { isAlive, readRunningState, type ClusterNode } from '../../client/cluster-state.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
-import { connectionFlags, list, text, verbatim } from '../../frame/flags.ts';
+import { accessWords, connectionFlags, flagWords, list, text, verbatim } from '../../frame/flags.ts';
 import { readClusterFile } from '../../frame/input.ts';
 import { type Colours, localTime } from '../../frame/output.ts';
-import { portOffsets, withDefaultPort } from '../../frame/values.ts';
+import { defaultBasePort, portOffsets, withDefaultPort } from '../../frame/values.ts';
 
 /** The flags that select the chat servers. */
 export const chatFlags = connectionFlags({
@@ -34,6 +34,7 @@ export const chatFlags = connectionFlags({
   'cluster-config': verbatim("read the servers' addresses from this cluster_config.json file", 'FILE', {
     aliases: ['config-file'],
   }),
+  fingerprint: list("trust the servers by this fingerprint of the cluster's authority; a login saves it", 'HEX'),
 });
 
 /** The flags that select the chat servers and the logged-in account. */
@@ -58,11 +59,14 @@ interface Servers {
   readonly kept: readonly string[] | undefined;
 }
 
+/** What a command does at the chat servers. */
+type Use = 'session' | 'login' | 'register';
+
 /** The base class of the commands that connect to the chat servers as a client. */
 export abstract class ChatCommand extends GrpCommand {
   /**
    * Runs `work` with a client that uses the saved login, and with the name of that account. Afterwards, it refreshes
-   * the login's `learnt` servers and closes the client. If nobody is logged in, `work` still runs, with an empty name.
+   * the login's servers and fingerprints, and closes the client. If nobody is logged in, `work` still runs, with an empty name.
    */
   async withChat<Value>(
     flags: ChatFlagValues,
@@ -75,11 +79,10 @@ export abstract class ChatCommand extends GrpCommand {
         const value = await work(client, login?.name ?? '');
         // Refresh `learnt` only if the command used the login's own servers. Other servers may belong to a copy of the
         // chat, such as a restored backup, which accepts the same session.
-        if (login?.servers === undefined || String(kept) !== String(login.servers)) return value;
-        const learnt = await learntServers(client);
-        // The command has already succeeded, so a failed write only leaves the login with its old list.
-        const cannotWrite = (): void => {};
-        if (learnt !== undefined) await keepLearnt(login.dir, login, learnt).catch(cannotWrite);
+        const isOwn = login?.servers !== undefined && String(kept) === String(login.servers);
+        if (login === undefined || !(isOwn || (login.fingerprints ?? flags.fingerprint) !== undefined)) return value;
+        const { learnt, fingerprints } = await reportOf(client);
+        await keepLearntInAll(dir, login, { learnt: isOwn ? learnt : undefined, fingerprints });
         return value;
       });
     } catch (cause) {
@@ -96,32 +99,80 @@ export abstract class ChatCommand extends GrpCommand {
   /**
    * Runs `work` with a client for the chat servers, and then closes the client. Commands that need no login, such as
    * `register` and `login`, call this directly.
+   * @param use `login` and `register` create a session or an account, perhaps in a different chat from the saved login's
    */
   async withServers<Value>(
     flags: ChatFlagValues,
     work: (client: ChatClient, servers: Servers) => Promise<Value>,
+    use: Use = 'session',
   ): Promise<Value> {
     const { ChatClient: Client } = await import('@grp/chat');
     const login = await findLogin(dirOf(flags), flags.as);
-    const tls = await readTls(flags);
-    const isSecure = Object.keys(tls).length > 0;
     const servers = await this.#servers(flags, login);
+    const { tls, keyFile } = await this.#trust(flags, { login, servers: servers.all, use });
     const timeoutMs = flags.timeout ?? timeoutMsDefault;
     const client = new Client({
       servers: servers.all,
       token: login?.token,
       config: { timeoutMs },
       logger: silentLogger, // `withWaitingNote` already tells the user about delays
-      ...(isSecure && { tls }),
+      tls,
+      keyFile,
+      insecure: flags.insecure ?? false,
     });
     try {
       const wait = { what: 'a chat server', servers: servers.all, timeoutMs };
       return await withWaitingNote(work(client, servers), wait, (note) => this.say(note));
     } catch (cause) {
-      throw await withReason(cause, servers.all, { protocol: 'chat', tls: isSecure ? tls : undefined, timeoutMs });
+      // Diagnose the failure with the same trust as the client had.
+      const isUnreachable = cause instanceof GrpError && cause.kind === 'unreachable';
+      const used = tls ?? (isUnreachable && keyFile !== undefined ? await fingerprintsOfKeys(keyFile) : undefined);
+      throw await withTrustReason(cause, servers.all, { protocol: 'chat', tls: used, timeoutMs });
     } finally {
       client.close();
     }
+  }
+
+  /**
+   * Chooses how the client trusts the servers: by the flags, or else by the fingerprints of the saved login, or else by
+   * the key file of a node on this host. Finding that file takes a request, so it is done only if it may be needed.
+   */
+  async #trust(
+    flags: ChatFlagValues,
+    {
+      login,
+      servers,
+      use,
+    }: { readonly login: Login | undefined; readonly servers: readonly string[]; readonly use: Use },
+  ): Promise<{ readonly tls: TrustedTls | undefined; readonly keyFile: string | undefined }> {
+    const files = await readTls(flags);
+    const known = [...(login?.servers ?? []), ...(login?.learnt ?? [])];
+    const isLoginsChat = use === 'session' || servers.some((server) => known.includes(server));
+    const saved = isLoginsChat && files.ca === undefined ? login?.fingerprints : undefined;
+    const fingerprints = fingerprintsOf(flags) ?? saved;
+    const tls = fingerprints === undefined ? files : { ...files, fingerprints };
+    const hasTls = Object.keys(tls).length > 0;
+
+    // A key holder can register without an invitation. A login on loopback may be redirected to a leader elsewhere.
+    const isRemote = servers.some((server) => !isLoopback(parseAddress(server).host));
+    const wantsKey =
+      use === 'register' || flags['key-file'] !== undefined || (!hasTls && (use === 'login' || isRemote));
+    return { tls: hasTls ? tls : undefined, keyFile: wantsKey ? await this.#findKeyFile(flags) : undefined };
+  }
+
+  /**
+   * Returns the key file that the user has named, or else that of a node on this host. That node can be the first in
+   * `--node`, a server in the cluster file, or the node at the default port.
+   */
+  async #findKeyFile(flags: ChatFlagValues): Promise<string | undefined> {
+    let found = await this.keyFile(flags);
+    const file = flags['cluster-config'];
+    const listed = file === undefined ? [] : await readClusterFile(file);
+    const bases = [...listed.map(({ peer }) => parseAddress(peer).port - portOffsets.raft), defaultBasePort];
+    for (const base of new Set(bases)) {
+      found ??= await this.access(flags).keyFile(`http://127.0.0.1:${base + portOffsets.http}`);
+    }
+    return found;
   }
 
   /**
@@ -162,19 +213,16 @@ export abstract class ChatCommand extends GrpCommand {
   /**
    * Returns the URL of the chat's web page, for invitation links. It asks the chat servers first, and falls back on a
    * node's HTTP API, which ordinary users may not be allowed to use. If both `--servers` and `--node` are given, it
-   * asks only that node.
+   * asks only that node. Returns undefined if it finds no page.
    */
-  async webPage(flags: ChatFlagValues): Promise<string> {
+  async webPage(flags: ChatFlagValues): Promise<string | undefined> {
     const namesOtherNode = flags.node !== undefined && flags.servers !== undefined;
     const page = namesOtherNode ? undefined : await this.#pageOfChat(flags);
     try {
-      return page ?? (await this.#pageOfNode(flags));
+      return page ?? (await nodeStatus(await this.client(flags))).web;
     } catch (cause) {
       if (!(cause instanceof GrpError) || !['unreachable', 'denied'].includes(cause.kind)) throw cause;
-      const { code, kind, context } = cause;
-      const message = 'The chat names no web page that people can open.';
-      const hint = 'Add the address at which you open the page: --page https://chat.example.org';
-      throw new GrpError({ code, kind, message, hint, context, cause });
+      return undefined;
     }
   }
 
@@ -187,17 +235,6 @@ export abstract class ChatCommand extends GrpCommand {
       // A loopback URL is useless if it refers to another host. Accept it only if all servers are on loopback too.
       return (await client.servers()).every((server) => isLoopbackUrl(`http://${server}`)) ? page : undefined;
     });
-  }
-
-  /**
-   * Returns the URL that a node reports through its HTTP API.
-   * @throws GrpError CHAT_NO_PAGE
-   */
-  async #pageOfNode(flags: ChatFlagValues): Promise<string> {
-    const node = await this.client(flags);
-    const { web } = await nodeStatus(node);
-    if (web === undefined) throw cliError('CHAT_NO_PAGE', { context: { url: node.url } });
-    return web;
   }
 
   /** Returns the chat addresses of the nodes in `--node`. It fails only if it finds none at all. */
@@ -222,33 +259,35 @@ export async function loginHint(dir: string, { code, hint = '' }: Pick<GrpError,
   return code === 'CHAT_NOT_LOGGED_IN' ? first : `${first} --node HOST\n  ${hint}`.trim();
 }
 
-/** Asks the chat for its current servers. Returns undefined if the request fails or times out, or the list is empty. */
-export async function learntServers(client: ChatClient): Promise<readonly string[] | undefined> {
-  const servers = await client.servers({ timeoutMs: followUpTimeoutMs }).catch(() => []);
-  return servers.length === 0 ? undefined : servers;
+/** Asks the chat for its current servers and fingerprints. A list is missing if its request fails, or if it is empty. */
+export async function reportOf(client: ChatClient): Promise<Learnt> {
+  const wait = { timeoutMs: followUpTimeoutMs };
+  const lists = await Promise.all(
+    [client.servers(wait), client.fingerprints(wait)].map((list) => list.catch(() => [])),
+  );
+  const [learnt, fingerprints] = lists.map((list) => (list.length === 0 ? undefined : list));
+  return { learnt, fingerprints };
 }
 
-/** These flags decide which chat a command reaches, and as whom. */
-const reachFlags = [
-  'servers',
-  'cluster-config',
-  'node',
-  'dir',
-  'as',
-  'token-file',
-  'tls-ca',
-  'tls-cert',
-  'tls-key',
-] as const;
+/** Returns the TLS options that trust the same servers as the keys in a file. */
+async function fingerprintsOfKeys(keyFile: string): Promise<TrustedTls> {
+  const [{ authorityOf }, { readClusterKeys }] = await Promise.all([
+    import('@grp/certificates/internal'),
+    import('../../client/keys.ts'),
+  ]);
+  const authorities = await Promise.all((await readClusterKeys(keyFile)).map((key) => authorityOf(key)));
+  return { fingerprints: authorities.map(({ fingerprint }) => fingerprint) };
+}
+
+/** Together with the flags for access, these flags decide which chat a command reaches, and as whom. */
+const reachFlags = ['servers', 'cluster-config', 'node', 'dir', 'as', 'fingerprint'] as const;
 
 /**
  * Returns a command line to suggest to the user: `grp chat WORDS`, followed by the flags that make it reach the same
  * chat, with the same account, as the current command.
  */
 export function suggestedCommand(words: string, flags: Partial<ChatFlagValues>): string {
-  const same = reachFlags.flatMap((flag) =>
-    flags[flag] === undefined ? [] : `--${flag} ${shellWord(String(flags[flag]))}`,
-  );
+  const same = [...reachFlags.flatMap((flag) => flagWords(flag, flags[flag])), ...accessWords(flags)];
   return sanitizeText([invocation(), 'chat', words, ...same].join(' '), { lengthMax: 4_096 });
 }
 

@@ -14,7 +14,8 @@
 // - `onlyPrints` lets the command exit when stdout is closed.
 import { randomBytes } from 'node:crypto';
 import { sanitizeText } from '@grp/core';
-import type { ChatRoom } from '@grp/chat';
+import { defined, isLoopback, parseAddress } from '@grp/core/internal';
+import type { ChatClient, ChatRoom } from '@grp/chat';
 import { Args } from '../../frame/oclif.ts';
 import type { chatApi, Terminal } from '@grp/node/api';
 import type { ResponseOf } from '../../client/http-client.ts';
@@ -29,14 +30,16 @@ import {
   chatFlags,
   hasCreatedRoom,
   isMissingRoom,
-  learntServers,
   messageFields,
   messageText,
+  reportOf,
   sessionFlags,
   suggestedCommand,
   timeoutMsDefault,
   warnOfNewRoom,
 } from './base.ts';
+import { fingerprintsOf } from './fingerprints.ts';
+import { linkOf, parseLink } from './links.ts';
 import { findLogin, forgetLogins, keepLogins } from './logins.ts';
 import { roomCommands } from './rooms.ts';
 import { ChatWatch, pipedTexts } from './watch.ts';
@@ -100,6 +103,14 @@ function openLinksText(
     lines.push(`  and ${invitationCount - invitations.length} more: see "grp chat members ROOM"`);
   }
   return lines.map((line) => sanitizeText(line)).join('\n');
+}
+
+/** Returns the address of a chat server for an invitation link, preferably one that other hosts can reach. */
+async function serverForGuests(client: ChatClient): Promise<string> {
+  const servers = await client.servers();
+  const server = servers.find((one) => !isLoopback(parseAddress(one).host)) ?? servers[0];
+  if (server !== undefined) return server;
+  throw usageError('The chat names neither a web page nor a server.', 'Add --page https://chat.example.org');
 }
 
 const passwordFlag = { 'password-stdin': toggle('read the password from the first line of stdin') };
@@ -214,7 +225,7 @@ export const chatCommands = {
   'chat:register': command(ChatCommand, {
     summary: 'Create an account',
     description:
-      'Prompts for a password, or reads it from stdin with --password-stdin. Exit code 6: the name is already taken.',
+      "Prompts for a password, or reads it from stdin with --password-stdin. A chat that other hosts can reach needs --invitation, unless you have the cluster key or can read it on a node's host. Exit code 6: the name is already taken.",
     examples: {
       'Asks for a password': 'grp chat register ann',
       'In a script': 'grp chat register ann --password-stdin --json < password',
@@ -227,26 +238,37 @@ export const chatCommands = {
     },
     oneNode: false,
     shared: { sets: ['password-stdin', 'invitation'] },
-    async run({ args, flags }) {
-      // The invitation's token is the last segment of the link.
-      const invitation = flags.invitation?.split('/').at(-1);
+    async run({ args, flags: given }) {
+      const link = given.invitation === undefined ? undefined : parseLink(given.invitation);
+      const invitation = link?.token;
+      // The link says whom to trust, and may name a server, unless the flags do.
+      const namesServers = (given.servers ?? given.node ?? given['cluster-config']) !== undefined;
+      const flags = {
+        ...given,
+        fingerprint: given.fingerprint ?? (given['tls-ca'] === undefined ? link?.fingerprints?.slice() : undefined),
+        servers: namesServers || link?.server === undefined ? given.servers : [link.server],
+      };
       const prompt = { message: 'Password', isNew: true };
       const [password = ''] = await readPasswords(flags['password-stdin'], [prompt]);
-      await this.withServers(flags, async (client) => {
-        await client.register(args.name, password, { invitation });
-        if (invitation === undefined) return;
-        // Joining the room needs a session, so log in briefly. The account has already been created, so a failure here
-        // prints a note instead of failing the command.
-        try {
-          await client.login(args.name, password);
-          // The invitation determines the room, so the name is left empty.
-          await client.join('', { invitation }).finally(() => client.logout());
-        } catch (cause) {
-          this.say(
-            `${sanitizeText((cause as Error).message)} To enter the room after the login: ${suggestedCommand('join LINK', flags)}`,
-          );
-        }
-      });
+      await this.withServers(
+        flags,
+        async (client) => {
+          await client.register(args.name, password, { invitation });
+          if (invitation === undefined) return;
+          // Joining the room needs a session, so log in briefly. The account has already been created, so a failure here
+          // prints a note instead of failing the command.
+          try {
+            await client.login(args.name, password);
+            // The invitation determines the room, so the name is left empty.
+            await client.join('', { invitation }).finally(() => client.logout());
+          } catch (cause) {
+            this.say(
+              `${sanitizeText((cause as Error).message)} To enter the room after the login: ${suggestedCommand('join LINK', flags)}`,
+            );
+          }
+        },
+        invitation === undefined ? 'register' : 'login',
+      );
       return this.show(
         document('grp.chat.register/1', { name: args.name }),
         () => `${sanitizeText(args.name)} is registered. Log in next: ${suggestedCommand(`login ${args.name}`, flags)}`,
@@ -269,12 +291,16 @@ export const chatCommands = {
       const [password = ''] = await readPasswords(flags['password-stdin'], [{ message: 'Password' }]);
       // `all` has the addresses in use. `kept` has those to save with the login, and is undefined for the cluster of
       // `grp cluster up`. `learnt` is the chat's own list, which keeps the login usable if those servers are replaced.
-      await this.withServers(flags, async (client, { all, kept: servers }) => {
-        const token = await client.login(args.name, password);
-        const learnt = servers && (await learntServers(client));
-        const login = { name: args.name, token, servers, learnt };
-        await keepLogins(flags.dir, login, all);
-      });
+      await this.withServers(
+        flags,
+        async (client, { all, kept: servers }) => {
+          const token = await client.login(args.name, password);
+          const { learnt, fingerprints = fingerprintsOf(flags) } = await reportOf(client);
+          const login = { name: args.name, token, servers, learnt: servers && learnt, fingerprints };
+          await keepLogins(flags.dir, login, all);
+        },
+        'login',
+      );
       return this.show(
         document('grp.chat.login/1', { name: args.name }),
         () => `Logged in as ${sanitizeText(args.name)}.`,
@@ -323,7 +349,7 @@ export const chatCommands = {
   'chat:create-account': command(GrpCommand, {
     summary: 'Create an account for somebody, without an invitation',
     description: `This command is for operators, and uses a node's HTTP API instead of a chat login. It generates a password and prints it.
-If the servers run with --chat-invited-only, use it to create the first account, which can then invite other people.`,
+If the cluster has a key, it also prints the fingerprint that the person needs for "chat login --fingerprint".`,
     examples: {
       'Through the node on this host': 'grp chat create-account ann',
       'Through a node on another host': 'grp chat create-account ann --node 10.0.0.1:7953 --token-file token --json',
@@ -335,15 +361,20 @@ If the servers run with --chat-invited-only, use it to create the first account,
       const password = randomBytes(12).toString('base64url');
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
-      await this.askLeader(
+      const { fingerprints } = await this.askLeader(
         flags,
         (client) => client.ask(chatApi.createAccount, { name, password }, { timeoutMs }),
         options,
       );
-      return this.show(
-        document('grp.chat.create-account/1', { name, password }),
-        () => `The password of ${sanitizeText(name)}: ${password}`,
-      );
+      const fingerprint = fingerprints?.join(',');
+      return this.show(document('grp.chat.create-account/1', { name, password, ...defined({ fingerprint }) }), () => {
+        const line = `The password of ${sanitizeText(name)}: ${password}`;
+        if (fingerprint === undefined) return line;
+        const login = sanitizeText(`grp chat login ${name} --node HOST --fingerprint ${fingerprint}`, {
+          lengthMax: 4_096,
+        });
+        return `${line}\nTo log in from another host: ${login}`;
+      });
     },
   }),
   'chat:reset-password': command(GrpCommand, {
@@ -553,7 +584,7 @@ With --local, the server in --node answers from its own replica, and nothing is 
   'chat:invite': command(ChatCommand, {
     summary: 'Create a link that lets people register and join a room',
     description:
-      'The link opens a node\'s web page. Until the link expires, anyone who has it can choose a name and a password there. "chat members" lists the links to a room, and "chat uninvite" revokes a link.',
+      'The link opens a node\'s web page. Until the link expires, anyone who has it can choose a name and a password there, or with "chat register --invitation". Without a web page, the link works only with that command. "chat members" lists the links to a room, and "chat uninvite" revokes a link.',
     examples: {
       'A link that is valid for a week': 'grp chat invite general',
       'A link that is valid for a day, to a web page behind a proxy':
@@ -572,17 +603,23 @@ With --local, the server in --node answers from its own replica, and nothing is 
         throw usageError('--page is not a URL.', 'Write it like https://chat.example.org');
       }
 
-      const page = new URL(flags.page ?? (await this.webPage(flags)));
+      const page = flags.page ?? (await this.webPage(flags));
       const expiresAt = Date.now() + (flags.days ?? 7) * 86_400_000;
-      const token = await this.withChat(flags, async (client) => {
+      const link = await this.withChat(flags, async (client) => {
         const isNew = await isMissingRoom(client, room);
-        const invitation = await client.invite(room, expiresAt);
+        const place = page === undefined ? await serverForGuests(client) : new URL(page);
+        const fingerprints = await client.fingerprints();
+        const token = await client.invite(room, expiresAt);
         if (isNew) warnOfNewRoom(room);
-        return invitation;
+        return linkOf(place, token, fingerprints);
       });
-      page.hash = `/invitation/${token}`;
-      const invitation = { room, link: page.href, expiresAt: new Date(expiresAt).toISOString() };
-      return this.show(document('grp.chat.invite/1', invitation), () => page.href);
+      if (page === undefined) {
+        this.say(
+          `The chat names no web page, so this link is for: grp chat register NAME --invitation 'LINK'\nFor a page behind a proxy, add --page https://chat.example.org`,
+        );
+      }
+      const invitation = { room, link, expiresAt: new Date(expiresAt).toISOString() };
+      return this.show(document('grp.chat.invite/1', invitation), () => link);
     },
   }),
   'chat:unread': command(ChatCommand, {

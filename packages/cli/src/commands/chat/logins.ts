@@ -26,6 +26,8 @@ export interface Login {
   readonly servers?: readonly string[] | undefined;
   /** The servers that the chat itself reported most recently. They are used in addition to `servers`. */
   readonly learnt?: readonly string[] | undefined;
+  /** The fingerprints of the cluster's authorities, as the chat reported them most recently. Absent without a key. */
+  readonly fingerprints?: readonly string[] | undefined;
 }
 
 /** The file with the most recent login, which is used without `--as`. */
@@ -130,13 +132,23 @@ export async function keepLogin(dir: string, login: Login): Promise<void> {
   await writeJsonFile(join(dir, lastFile), login, 0o600);
 }
 
-/** Updates a login's `learnt` servers if they have changed, unless the login has since been deleted or replaced. */
-export async function keepLearnt(dir: string, { name, token }: Login, learnt: readonly string[]): Promise<void> {
+/** What a chat reports about itself. A missing field leaves the saved value as it is. */
+export type Learnt = Pick<Login, 'learnt' | 'fingerprints'>;
+
+/** Updates both copies of a login, so that it follows a rotation of the cluster key in every working directory. */
+export async function keepLearntInAll(dir: string, login: Login, reported: Learnt): Promise<void> {
+  // The command has already succeeded, so a failed write only leaves that copy with its old values.
+  await Promise.allSettled(placesOf(dir).map((place) => keepLearnt(place, login, reported)));
+}
+
+/** Updates a login with what the chat has reported, unless the login has since been deleted or replaced. */
+export async function keepLearnt(dir: string, { name, token }: Login, reported: Learnt): Promise<void> {
+  const summary = ({ learnt, fingerprints }: Learnt): string => JSON.stringify([learnt?.toSorted(), fingerprints]);
   for (const file of [...(namePattern.test(name) ? [fileOf(dir, name)] : []), join(dir, lastFile)]) {
     const kept = await readLoginFile(file);
-    if (kept?.token === token && String(kept.learnt?.toSorted()) !== String(learnt.toSorted())) {
-      await writeJsonFile(file, { ...kept, learnt }, 0o600);
-    }
+    if (kept?.token !== token) continue;
+    const updated = { ...kept, ...defined(reported) };
+    if (summary(updated) !== summary(kept)) await writeJsonFile(file, updated, 0o600);
   }
 }
 
@@ -164,8 +176,8 @@ async function readLoginFile(file: string): Promise<Login | undefined> {
   }
   const value: unknown = JSON.parse(text);
   if (!isRecord(value) || typeof value['name'] !== 'string' || typeof value['token'] !== 'string') return undefined;
-  const [servers, learnt] = [value['servers'], value['learnt']].map((all) =>
+  const [servers, learnt, fingerprints] = [value['servers'], value['learnt'], value['fingerprints']].map((all) =>
     Array.isArray(all) ? all.map(String) : undefined,
   );
-  return { name: value['name'], token: value['token'], ...defined({ servers, learnt }) };
+  return { name: value['name'], token: value['token'], ...defined({ servers, learnt, fingerprints }) };
 }

@@ -9,12 +9,13 @@
 // - The identity key of a nick (`--data-dir`) proves to the tracker who the user is. The user's roles in a group, such
 //   as moderator, are tied to it. The code calls it `seed`.
 // - The group key (`--group-key-file`) is the password for joining a group. The help calls it the channel password.
-// - The encryption key (`--key-file`) protects the messages between members.
+// - The encryption key (`--key-file`) protects the messages between members. For other commands, this flag names the
+//   cluster key, so the messenger never takes its value from a variable or a config file.
 import { fstatSync } from 'node:fs';
 import { formatAddress, GrpError } from '@grp/core';
 import { parseAddress } from '@grp/core/internal';
 import type { JoinOptions, MessengerEvent, OpenedMessenger } from '@grp/messenger';
-import { isClosed, withReason } from '../../client/failure.ts';
+import { isClosed } from '../../client/failure.ts';
 import { serviceAddress } from '../../client/locate.ts';
 import { withWaitingNote } from '../../client/waiting.ts';
 import { Flags } from '../../frame/oclif.ts';
@@ -22,8 +23,16 @@ import { command, dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.t
 import { choice, list, text, toggle, verbatim } from '../../frame/flags.ts';
 import { cliError, usageError } from '../../frame/errors.ts';
 import { isAlive, readState } from '../../client/cluster-state.ts';
+import { withTrustReason } from '../chat/fingerprints.ts';
 
-export const Messenger = command(GrpCommand, {
+abstract class MessengerCommand extends GrpCommand {
+  /** `--key-file` is the channel's key here. To ask a node for its tracker, use only the cluster's usual sources. */
+  override clusterKeyFile(): string | undefined {
+    return this.untypedValue('key-file');
+  }
+}
+
+export const Messenger = command(MessengerCommand, {
   summary: 'Chat in channels, sending messages directly to the other members',
   description: `Members find each other through a server called the tracker. Each line that you type goes to everybody in the current channel (also called a group), unless it is a command. A command starts with ! or /, so !j and /j do the same. !h lists all commands. These are the main ones:
   !g  list the channels      !lm  list the members       !j  join a channel
@@ -45,8 +54,10 @@ The messenger uses three separate secrets:
     tied to it. grp creates one for each nick, and stores it in --data-dir.
   - A channel password (--group-key-file) lets you join a channel that needs
     one. !h and error messages call it the channel's key.
-  - An encryption key (--key-file) encrypts the messages between members if
-    all of them use it. It does not keep anybody out of a channel.
+  - An encryption key (--key-file) is shared by the members of a channel.
+    Nobody else can read or write there, not even the tracker. You need one if
+    the tracker is on another host. Create it with "grp keygen channel.key".
+    Never use the cluster key, which gives all rights in the cluster.
 
 Without a terminal, or with --plain or --json, the messenger reads lines from stdin and exits at the end of the input, unless you pass --stay. In this mode, only ! starts a command, unless you change that with --commands. Messages go to stdout, and notices and the final metrics go to stderr. With --json, everything goes to stdout.
 If a line is too long, the messenger fails. It checks the input before it sends anything, but if the input is slow or very large, earlier lines may already have been sent. Exit code 1 means that a line was not sent or may not have been delivered. A notice says which line.`,
@@ -79,7 +90,11 @@ If a line is too long, the messenger fails. It checks the input before it sends 
     'metrics-out': verbatim('on exit, write the metrics to this file as JSON', 'FILE'),
     bind: text('UDP address to listen on (default: a free port)', 'HOST:PORT'),
     advertise: text('address at which others reach you, if it differs from --bind', 'HOST:PORT'),
-    'key-file': verbatim('file with the encryption key for messages between members (base64, mode 600)', 'FILE'),
+    'key-file': verbatim("file with the channel's encryption key (mode 600); only on the command line", 'FILE'),
+    fingerprint: list(
+      'connect to the tracker with TLS, and trust it by what "grp node ca --fingerprint" prints',
+      'HEX',
+    ),
     tls: toggle('connect to the tracker with TLS, and verify it against --tls-ca or the CAs of Node.js'),
   },
   // The next five properties are "traits", which the common code of all commands reads (frame/traits.ts).
@@ -104,11 +119,10 @@ If a line is too long, the messenger fails. It checks the input before it sends 
       'metrics-out',
       'bind',
       'advertise',
-      'key-file',
+      'fingerprint',
       'tls',
     ],
   },
-  // An invalid value in this flag's variable is an error, instead of silently turning TLS off.
   // A node has flags of these names too, with other meanings. Ignore `group` in a config file that is clearly a node's,
   // and `data-dir` even in a file that a node may share with other commands.
   nodeFile: { skips: ['group'], alwaysSkips: ['data-dir'] },
@@ -122,7 +136,14 @@ If a line is too long, the messenger fails. It checks the input before it sends 
     const [{ openMessenger }, io] = await Promise.all([import('@grp/messenger'), import('./run.ts')]);
     const { signal, cutShort: interruptedError } = this.armSignals();
     const tracker = await findTracker(this, flags);
-    const { key: groupKey, ...settings } = await io.messengerInput({ ...flags, tracker });
+    const keyFile = this.isTyped('key-file') ? flags['key-file'] : undefined;
+    if (keyFile === undefined && this.clusterKeyFile() !== undefined) {
+      // Print this even with `--json`, because the user may believe that the messages are encrypted.
+      process.stderr.write(
+        'grp: The key file from the environment or the config file does not encrypt your messages. The messenger takes only --key-file.\n',
+      );
+    }
+    const { key: groupKey, ...settings } = await io.messengerInput({ ...flags, tracker, 'key-file': keyFile });
     const timeoutMs = flags.timeout ?? 10_000;
 
     /** Events that arrive while connecting, such as the message of the day. They are shown once there is a screen. */
@@ -145,7 +166,7 @@ If a line is too long, the messenger fails. It checks the input before it sends 
       } catch (cause) {
         await attempt.close();
         // If the tracker is unreachable, probe its address so that the error can say why.
-        throw await withReason(cause, [settings.tracker], { protocol: 'tracker', tls: settings.tls, timeoutMs });
+        throw await withTrustReason(cause, [settings.tracker], { protocol: 'tracker', tls: settings.tls, timeoutMs });
       }
       unsubscribe();
       return attempt;

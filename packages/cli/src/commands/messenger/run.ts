@@ -40,7 +40,7 @@ import {
   parsePipedLine,
   type CommandSigns,
 } from './conversation.ts';
-import type { TlsMaterial } from '../../client/tls.ts';
+import { fingerprintsOf, type TrustedTls } from '../chat/fingerprints.ts';
 import { withDefaultPort } from '../../frame/values.ts';
 import { linesWaitingMax, openLineEditor, type LineEditorOptions } from '../../frame/line-editor.ts';
 import { userStateDir } from '../../client/cluster-state.ts';
@@ -192,12 +192,15 @@ export function plainScreen(out: (text: string) => void, err: (text: string) => 
   };
 }
 
-type MessengerFlags = { readonly tls: boolean; readonly tracker: string } & Partial<
-  Record<'bind' | 'advertise' | 'key-file' | 'group-key-file' | 'tls-ca', string | undefined>
->;
+type MessengerFlags = {
+  readonly tls: boolean;
+  readonly tracker: string;
+  readonly insecure?: boolean | undefined;
+  readonly fingerprint?: readonly string[] | undefined;
+} & Partial<Record<'bind' | 'advertise' | 'key-file' | 'group-key-file' | 'tls-ca', string | undefined>>;
 
 interface MessengerInput extends Omit<OpenMessengerOptions, 'nick' | 'tls'> {
-  readonly tls: TlsMaterial | undefined;
+  readonly tls: TrustedTls | undefined;
   /** The password for joining groups (`--group-key-file`). In contrast, `keys` encrypt messages (`--key-file`). */
   readonly key: string | undefined;
 }
@@ -213,8 +216,17 @@ export async function messengerInput(flags: MessengerFlags): Promise<MessengerIn
   const caFile = flags['tls-ca'];
   const keys = keyFile === undefined ? undefined : await readKeyFile(keyFile);
   const key = await loadSecret(groupKeyFile);
-  const tls = flags.tls || caFile !== undefined ? defined({ ca: caFile && (await readTextFile(caFile)) }) : undefined;
-  return { tracker: withDefaultPort(tracker, 'tracker'), bind, advertise, keys, tls, key };
+  const trust = defined({ fingerprints: fingerprintsOf(flags), ca: caFile && (await readTextFile(caFile)) });
+  const tls = flags.tls || Object.keys(trust).length > 0 ? trust : undefined;
+  return {
+    tracker: withDefaultPort(tracker, 'tracker'),
+    bind,
+    advertise,
+    keys,
+    tls,
+    key,
+    insecure: flags.insecure ?? false,
+  };
 }
 
 /**
