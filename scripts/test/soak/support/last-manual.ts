@@ -59,8 +59,9 @@ export async function followLastManual(machine: Machine, root: string): Promise<
     ...running.map((program) => [program.place, () => runProgram(machine, program)] as const),
   ].values();
   const work = async (): Promise<void> => {
-    for (const [place, task] of tasks)
+    for (const [place, task] of tasks) {
       await task().catch(({ message }: Error) => problems.push(`${place}: ${message}`));
+    }
   };
   await Promise.all(Array.from({ length: programsAtOnce }, work));
   process.stderr.write(`The programs have run, with ${problems.length} problems. Next are the commands.\n`);
@@ -122,8 +123,9 @@ function folderOf(project: string, { place }: Program): string {
 
 /** Returns the compiler's errors. JavaScript need not have the right types, but the names that it uses must exist. */
 async function compile(project: string, root: string, programs: readonly Program[]): Promise<string[]> {
-  for (const program of programs)
+  for (const program of programs) {
     writeFileSync(join(folderOf(project, program), `source.${program.language}`), program.code);
+  }
   const compilerOptions = {
     noEmit: true,
     checkJs: true,
