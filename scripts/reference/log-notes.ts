@@ -55,12 +55,9 @@ export const logNotes: Readonly<Record<string, Note>> = {
     'If the problem lasts, check that the file store has a leader.',
   ],
   'chat.stalled': stalled,
-  'chat.time-set-back': [
-    'Check the clocks of all servers, because one of them is or was wrong. The chat needs no repair.',
-  ],
   'chat.upkeep-failed': [
-    'A round of housekeeping failed, or the format level could not be raised for it.',
-    'Nothing if it happens once, because the server retries. If it repeats, start or upgrade the server that `problem` names.',
+    'A round of housekeeping failed.',
+    'Nothing if it happens once, because the server retries. If it repeats, `problem` says why.',
   ],
   'client.refused': [
     'If the client is yours, correct its token, its certificate or the allowed networks: see the [reasons](../details/security.md#refusals-and-changes-in-the-log). Otherwise, nothing.',
@@ -196,10 +193,6 @@ export const logNotes: Readonly<Record<string, Note>> = {
     'Keys that belong to the lease are deleted when it expires, so **another process may hold the lock now**.',
     'The program must stop the work that the lock protected. Check for an outage or a blocked event loop, and consider a longer `ttlMs`.',
   ],
-  'kv.path-ignored': [
-    'A URL in the option `servers` has a path, which the client ignores.',
-    'Remove the path. If a proxy needs it, pass a transport that adds it.',
-  ],
   'kv.release-failed': [
     'The client could not release a lock or a lease. It retries until it is closed.',
     'Usually nothing. At worst, other processes wait until the lease expires.',
@@ -245,7 +238,7 @@ export const logNotes: Readonly<Record<string, Note>> = {
   ],
   'network.listener-failed': callback,
   'network.unsealed': [
-    'For `no-key`, check that the peer is yours, and only then give it the [cluster key](../security.md#set-up-a-cluster-key). For `old-handshake`, [upgrade it](../security.md#switch-off-the-old-handshake). A single `downgrade` can come from a restart. If that or `altered` repeats, find out what interferes with the traffic.',
+    'For `no-key`, check that the peer is yours, and only then give it the [cluster key](../security.md#set-up-a-cluster-key). A single `old-handshake` can come from a restart of the peer. If that or `altered` repeats, check the release of the peer, and find out what interferes with the traffic.',
   ],
   'node.address-unwritten': ['The node may choose a different address at its next start.', writable],
   'node.advertised-bridge': [
@@ -253,9 +246,6 @@ export const logNotes: Readonly<Record<string, Note>> = {
   ],
   'node.advertised-loopback': [
     'Nothing if all nodes run on this host. Otherwise, [set an address](../operations.md#addresses) that the other hosts can reach.',
-  ],
-  'node.base-port-moved': [
-    'Nothing if you run several nodes on one host. Otherwise, find out what uses the usual port, and set the one you want with `--bind`.',
   ],
   'node.bind-needed': [
     'Nothing if the node is now meant to run alone. Otherwise, restart it with [`--bind`](../operations.md#addresses).',
@@ -363,7 +353,6 @@ export const logNotes: Readonly<Record<string, Note>> = {
     "The group's servers were changed as requested, but the result has a drawback.",
     'Read `message`, and check that the group has the voters you intended.',
   ],
-  'raft.cluster-file-doubtful': ['It has a duplicate or unknown key.', 'Correct the file.'],
   'raft.cluster-file-unreadable': [
     'The node keeps the addresses that it last read.',
     'Correct the file or its permissions. The node reads it again by itself.',
@@ -434,14 +423,6 @@ export const logNotes: Readonly<Record<string, Note>> = {
   'raft.other-group': [
     'The two groups have the same name, but never mix their data. The level is `error` if this server does not serve because of a conflict.',
     "**Both groups may hold writes**, so don't delete either directory. Follow the hint, and see [split brain](../cluster.md#split-brain-when-two-groups-meet).",
-  ],
-  'raft.plaintext-accepted': [
-    '**Anyone who reaches the Raft port can impersonate these servers.**',
-    'Upgrade them and give them the [cluster key](../security.md#set-up-a-cluster-key), or start this node with `--raft-plaintext refuse`. That flag cuts these servers off, so use it only if the rest are a majority.',
-  ],
-  'raft.plaintext-not-noted': [
-    'After a restart, it may accept unencrypted messages until all servers have proved again that they have the key.',
-    writable,
   ],
   'raft.query-failed': [
     'The client gets the error, and the server keeps running.',

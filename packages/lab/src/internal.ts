@@ -12,3 +12,4 @@ export { labStudies } from './studies/index.ts';
 export { chapters, type Topic } from './topics.ts';
 export { unpackTrace, type PackedTrace } from './trace/pack.ts';
 export { lanesOf } from './trace/trace.ts';
+export type { Divergence } from './gms/levels/divergence.ts';

@@ -311,8 +311,7 @@ export type ListUsersRequest = Message$1<"grp.chat.v1.ListUsersRequest"> & {
   after: string;
 
   /**
-   * If set, lists the accounts that had been registered by this Unix time, including deleted ones. Servers up to 0.4.0
-   * ignore this field.
+   * If set, lists the accounts that had been registered by this Unix time, including deleted ones.
    *
    * @generated from field: optional uint64 registered_by_ms = 4;
    */
@@ -1020,15 +1019,14 @@ export type DescribeRoomResponse = Message$1<"grp.chat.v1.DescribeRoomResponse">
   incarnation?: string | undefined;
 
   /**
-   * 0 if the room does not exist. Servers up to 0.4.0 send neither this field nor `incarnation`.
+   * 0 if the room does not exist.
    *
    * @generated from field: optional uint64 created_at_ms = 7;
    */
   createdAtMs?: bigint | undefined;
 
   /**
-   * True if the chat was never restored, recovered or forked, any of which can lose rooms. Servers up to 0.5.0 do not
-   * set this field.
+   * True if the chat was never restored, recovered or forked, any of which can lose rooms.
    *
    * @generated from field: bool is_original_chat = 8;
    */
