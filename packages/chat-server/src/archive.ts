@@ -26,7 +26,7 @@ export async function* chatLines(
   given: ArchiveOptions & { readonly file: string },
 ): AsyncGenerator<object> {
   checkValue('chatLines', 'parts', parts, is.objectWith('next'));
-  const { file, ...options } = checkOptions('chatLines', given, { file: is.string, passwords: is.anything });
+  const { file, ...options } = checkOptions('chatLines', given, { file: is.string, passwords: is.boolean });
   const { archiveLines, ChatMachine, stateConfig } = await import('@grp/chat');
   const { LimitedState } = await import('@grp/host/internal/raft');
   const { SessionedStateMachine } = await import('@grp/raft/protocol');

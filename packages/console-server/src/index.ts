@@ -20,7 +20,7 @@ export type { ConsoleOptions } from './options.ts';
 export const webConsole = defineRole<ConsoleOptions>({
   name: 'console',
   summary: 'The state of the whole cluster',
-  options: { page: is.string, dfsReplicas: is.anything },
+  options: { page: is.string, dfsReplicas: is.whole({ min: 1 }) },
   aliases: { console: 'page' },
   isFrontEnd: true,
   needs: [httpApi],

@@ -6,7 +6,6 @@
 import { checkOptions, checkValue, is } from './edge/checks.ts';
 import { detached, firstTimers } from './edge/context.ts';
 import { edgeError } from './edge/errors.ts';
-import { warn } from './edge/guard.ts';
 import type { Cancel, Clock, Random } from './ports.ts';
 
 // setTimeout accepts at most 2³¹−1 ms, so a longer wait needs several timers.
@@ -26,7 +25,7 @@ export function systemClock(options: { readonly keepsAlive?: boolean } = {}): Cl
     wakeAt(at, callback) {
       if (typeof callback !== 'function') checkValue('clock.wakeAt', 'the callback', callback, is.function);
       // The comparison is false for NaN and for values such as undefined.
-      if (!(at >= -Infinity)) warn(edgeError('ARGUMENT_INVALID', { context: noTime }), 'The timer ends at once.');
+      if (!(at >= -Infinity)) throw edgeError('ARGUMENT_INVALID', { context: noTime });
       let cancel: Cancel;
       const arm = (): void => {
         // Timers can fire up to a millisecond early, which `Clock` does not allow, so check the time and rearm.

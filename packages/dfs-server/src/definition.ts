@@ -23,8 +23,8 @@ export const dfs = defineRole<DfsRoleOptions, DfsClient>({
     store: async () => (await import('@grp/dfs/node')).storeConfig,
     s3Server: async () => (await import('@grp/s3')).s3Config,
   },
-  // The metadata service validates `replicas`, and `check` below validates the address in `s3`.
-  options: { replicas: is.anything, s3: is.string },
+  // The metadata service knows the upper limit of `replicas`, and `check` below validates the address in `s3`.
+  options: { replicas: is.whole({ min: 1 }), s3: is.string },
   // The limits on streams are high because each client of the file store has two connections to each server.
   port: { offset: 6, protectedBy: 'key', streams: { maxStreams: 2_048, maxStreamsPerPeer: 1_024 } },
   replicated: {

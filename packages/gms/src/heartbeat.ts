@@ -154,13 +154,18 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
     onSuspect: (listener) => events.suspect.on(listener),
     onTrust: (listener) => events.trust.on(listener),
     hint(member, reason) {
-      checkValue('detector.hint', 'the member', member, is.string);
+      checkHint(member, reason);
       // Ignore hints that only report silence. They would shorten the timeout to `hintMs`, so a member that is merely
       // busy could be excluded long before `suspectMs`.
       if (reason !== 'silent') driver.push({ type: 'hint', member });
     },
     close: () => driver.stop(),
   };
+}
+
+function checkHint(member: unknown, reason: unknown): void {
+  checkValue('detector.hint', 'the member', member, is.string);
+  if (reason !== undefined) checkValue('detector.hint', 'the reason', reason, is.oneOf('refused', 'silent'));
 }
 
 const heartbeatChecks = {

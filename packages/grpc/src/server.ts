@@ -61,8 +61,9 @@ export interface GrpcServerOptions {
   readonly errorOf: (cause: unknown, path: string, peer?: string) => GrpcStatus;
 }
 
-/** `node:tls` checks the values. A misspelt `ca` must be refused here, or clients would need no certificate. */
-const tlsCheck = secret(is.options({ cert: required(is.anything), key: required(is.anything), ca: is.anything }));
+const pem = is.either(is.string, is.bytes, is.listOf(is.anything));
+/** A misspelt `ca` must be refused here, or clients would need no certificate. */
+const tlsCheck = secret(is.options({ cert: required(pem), key: required(pem), ca: pem }));
 const amountCheck = is.numeric(is.number({ min: 0, max: Infinity }));
 
 const optionChecks: OptionChecks<GrpcServerOptions> = {

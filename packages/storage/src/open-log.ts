@@ -105,8 +105,7 @@ export interface LogInspection extends Pick<Log, 'entries' | 'recovered' | 'dama
  * @throws GrpError DISK_IO, STORAGE_NEWER
  */
 export async function inspectLog(options: Pick<OpenLogOptions, 'disk' | 'logger' | 'folder'>): Promise<LogInspection> {
-  // Accept all options of `openLog`, so that a caller can pass the same object to both, but don't require a clock.
-  const checks = { ...optionChecks, clock: is.anything };
+  const checks = { disk: diskCheck, folder: folderCheck, logger: openChecks.logger };
   const { disk, folder = 'log', logger } = checkOptions('inspectLog', options, checks);
   return inspectionOf(disk, folder, await readFolder(disk, folder, guardedLogger(logger)));
 }

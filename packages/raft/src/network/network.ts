@@ -175,6 +175,8 @@ export class RaftNetwork {
 
   /** Returns the address of the current connection to a server, or of the next attempt. Undefined if none is known. */
   addressOf(group: string, id: ServerId): string | undefined {
+    checkValue('network.addressOf', 'group', group, is.string);
+    checkValue('network.addressOf', 'id', id, is.string);
     return this.#groups.get(group)?.addressOf(id) ?? this.#learned.get(group)?.get(id)?.[0];
   }
 

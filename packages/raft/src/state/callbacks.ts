@@ -102,9 +102,12 @@ export function failureOf(what: string, thrown: unknown): GrpError {
  */
 export function checkMachine(call: string, name: string, machine: unknown): void {
   checkValue(call, name, machine, is.objectWith('apply'));
-  const { apply, query } = machine as Record<string, unknown>;
-  checkApply(call, `${name}.apply`, apply);
-  if (query !== undefined && query !== null) checkValue(call, `${name}.query`, query, is.function);
+  const members = machine as Record<string, unknown>;
+  checkApply(call, `${name}.apply`, members['apply']);
+  for (const member of ['query', 'snapshot', 'restore']) {
+    const value = members[member];
+    if (value !== undefined && value !== null) checkValue(call, `${name}.${member}`, value, is.function);
+  }
 }
 
 /**

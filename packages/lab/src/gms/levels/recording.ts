@@ -90,6 +90,7 @@ export async function measureLevel(
   condition: keyof typeof levelConditions,
   seedCount: number,
 ): Promise<LevelRates> {
+  checkValue('measureLevel', 'level', level, is.oneOf(...Object.keys(levels)));
   checkValue('measureLevel', 'condition', condition, is.oneOf(...Object.keys(levelConditions)));
   checkValue('measureLevel', 'seedCount', seedCount, is.whole());
   let diverged = 0;
