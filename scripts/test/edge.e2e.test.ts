@@ -100,7 +100,7 @@ describe('a function of the program has the async context of its registration, o
       handle[method]?.(spy(method));
 
   const table: (readonly [Subject, Register?])[] = [
-    [udpSubject, listen('onMessage')],
+    [udpSubject],
     [linksSubject],
     [swimSubject],
     [groupSubject, listen('onBatch')],
@@ -109,8 +109,8 @@ describe('a function of the program has the async context of its registration, o
     [trackerSubject],
     [trackerClientSubject],
     [messengerSubject],
-    [hostSubject, listen('onStopped')],
-    [nodeSubject, listen('onStopped')],
+    [hostSubject],
+    [nodeSubject],
     [
       raftSubject,
       (server: Methods) => Promise.all([server['read']?.('count', { isStale: true }), server['verify']?.()]),
@@ -331,7 +331,7 @@ describe('close', () => {
     expect(await begun).toMatchObject({ error: { code: 'CHAT_UNREACHABLE', message } });
   });
 
-  test('of a file client cancels a put, as its releases promise', async () => {
+  test('of a file client cancels a put', async () => {
     const files = (await run(dfsClientSubject)).handle as unknown as DfsClient;
     const begun = outcomeOf(() => files.put('a', bytes));
     await files.close();

@@ -6,8 +6,14 @@ import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { asPassed } from '../../packages/core/src/internal.ts';
 import { dfs } from '../../packages/dfs-server/src/index.ts';
-import { defineRole, type Host, type RoleContext } from '../../packages/host/src/index.ts';
-import { checksOf, commonChecks, hostSettings, type DeclaredOptions } from '../../packages/host/src/internal.ts';
+import { defineRole, type Host } from '../../packages/host/src/index.ts';
+import {
+  checksOf,
+  commonChecks,
+  hostSettings,
+  type DeclaredOptions,
+  type InternalRoleContext,
+} from '../../packages/host/src/internal.ts';
 import { httpApi } from '../../packages/http-server/src/index.ts';
 import { kv } from '../../packages/kv-server/src/index.ts';
 import { definitions } from '../../packages/node/src/internal.ts';
@@ -163,8 +169,12 @@ async function loadTables({ settings = {} }: DeclaredOptions): Promise<readonly 
 const ofLocalClient = 'client: getTimeoutMs in packages/dfs/src/nodejs/client/dfs-client.ts';
 
 /** A role whose context shows whether the node is ready. */
-function watcher(see: (context: RoleContext) => void) {
-  return defineRole({ name: 'watcher', summary: 'Sees the host', open: (context) => (see(context), {}) })();
+function watcher(see: (context: InternalRoleContext) => void) {
+  return defineRole({
+    name: 'watcher',
+    summary: 'Sees the host',
+    open: (context: InternalRoleContext) => (see(context), {}),
+  })();
 }
 
 const withSettings: readonly Factory[] = roleEffects.map(([role]) => role).filter((role) => role.definition.settings);
@@ -178,7 +188,7 @@ describe.for(withSettings.map((role) => [role.definition.name, role] as const))(
     const followed = [...own, ...needed].map((one) => ({ ...one, arrivals: arrivalsAt(one.table) }));
     const optionsFor = (tables: typeof own): Options =>
       Object.fromEntries(tables.map(({ option, values }) => [option, values]));
-    let context: RoleContext | undefined;
+    let context: InternalRoleContext | undefined;
     const scene = newScene();
     const s3 = role === dfs ? { s3: '127.0.0.1:0' } : {};
     const wish = { role, ofRole: { ...optionsFor(own), ...s3 }, ofHost: optionsFor(needed) };

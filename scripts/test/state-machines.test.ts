@@ -177,10 +177,7 @@ interface Page {
 }
 
 const edits = fc.record({ key: fc.constantFrom(...keys), text: rarely(fc.string(), largestValue, '$n1', '\ud800') });
-const ports = {
-  levels: () => ({ obtain: async () => undefined }),
-  report: (error: Error) => expect.fail(error.message),
-};
+const ports = { report: (error: Error) => expect.fail(error.message) };
 
 /** A program that keeps the bytes of its commands, and changes them later. */
 function program(codec: Codec, isInParts: boolean): Subject<Edit> {

@@ -20,7 +20,6 @@ import {
   random,
   settings,
   shown,
-  shownIn,
   signal,
   soon,
   through,
@@ -88,25 +87,21 @@ const jobsSubject = subject<Jobs, void>({
 });
 
 /** The jobs ask their store for a lease of 7 s. */
-function ttl(value: number): Effect<Jobs> {
-  return async ({ name, work, scene }) => {
-    const lease = vi.spyOn(await openStore(scene), 'lease');
-    await work({ [name]: value, blockLimitMs: 0 });
-    expect(await lease.mock.results[0]?.value).toMatchObject({ ttlMs: 7_000 });
-  };
-}
+const ttlMs: Effect<Jobs> = async ({ work, scene }) => {
+  const lease = vi.spyOn(await openStore(scene), 'lease');
+  await work({ ttlMs: 7_000, blockLimitMs: 0 });
+  expect(await lease.mock.results[0]?.value).toMatchObject({ ttlMs: 7_000 });
+};
 
 /** While a job runs, its lease is kept for 7 s of a blocked event loop. */
-function blockLimit(value: number): Effect<Jobs> {
-  return async ({ name, work, scene }) => {
-    const store = await openStore(scene);
-    const lease = await store.lease({ ttlMs: 60_000 });
-    const keep = vi.spyOn(lease, 'keepWhileBlocked').mockResolvedValue(nothing);
-    vi.spyOn(store, 'lease').mockResolvedValueOnce(lease);
-    await work({ [name]: value });
-    expect(keep).toHaveBeenCalledWith(expect.objectContaining({ limitMs: 7_000 }));
-  };
-}
+const blockLimitMs: Effect<Jobs> = async ({ work, scene }) => {
+  const store = await openStore(scene);
+  const lease = await store.lease({ ttlMs: 60_000 });
+  const keep = vi.spyOn(lease, 'keepWhileBlocked').mockResolvedValue(nothing);
+  vi.spyOn(store, 'lease').mockResolvedValueOnce(lease);
+  await work({ blockLimitMs: 7_000 });
+  expect(keep).toHaveBeenCalledWith(expect.objectContaining({ limitMs: 7_000 }));
+};
 
 /** The function hears of a job that fails. */
 function hearsOfFailure(first: object): Effect<Jobs> {
@@ -122,10 +117,8 @@ function hearsOfFailure(first: object): Effect<Jobs> {
 const ofJobs: Effects<Jobs> = {
   signal,
   clock,
-  ttlMs: ttl(7_000),
-  ttl: ttl(7),
-  blockLimitMs: blockLimit(7_000),
-  blockLimit: blockLimit(7),
+  ttlMs,
+  blockLimitMs,
   onError: hearsOfFailure({ message: 'no paper' }),
   onChange: hearsOfFailure({ name: 'report', state: 'failing' }),
   tags: async ({ open, scene }) => runJob(await open({ tags: { disk: 'large' } }), scene, nothing, { disk: 'large' }),
@@ -160,15 +153,12 @@ const ofChatClient: Effects<ChatClient> = {
     await (await open({ local })).register('eve', 'a long password');
     expect(given.machine.view.account('eve')).toBeDefined();
   },
-  credentials: shownIn('chat/test/credentials.e2e.test.ts', { credentials: undefined }),
   async logger({ open }) {
     const logger = recordingLogger();
     const client = await open({ servers: [await freeAddress()], logger });
     await expect(client.whoAmI({ timeoutMs: 1_000 })).rejects.toMatchObject({ code: 'CHAT_UNREACHABLE' });
     expect(logger.events()).toContain('chat.client-retry');
   },
-  // It is deprecated, and says that it has no effect.
-  leaders: ({ open }) => open({ leaders: [] }),
   async token({ open, work }) {
     const first = await work({});
     expect(await (await open({ token: first.token })).whoAmI()).toBe(await first.whoAmI());

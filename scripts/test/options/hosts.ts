@@ -13,7 +13,8 @@ import { webConsole } from '../../../packages/console-server/src/index.ts';
 import { Keyring, systemRandom } from '../../../packages/core/src/index.ts';
 import { dfs } from '../../../packages/dfs-server/src/index.ts';
 import { gms } from '../../../packages/gms-server/src/index.ts';
-import { createHost, defineRole, type Host, type RoleContext } from '../../../packages/host/src/index.ts';
+import { createHost, defineRole, type Host } from '../../../packages/host/src/index.ts';
+import type { InternalRoleContext } from '../../../packages/host/src/internal.ts';
 import { httpApi } from '../../../packages/http-server/src/index.ts';
 import { kv } from '../../../packages/kv-server/src/index.ts';
 import { keyFingerprint } from '../../../packages/host/src/options/secrets.ts';
@@ -43,14 +44,14 @@ import { oldHandshake } from './members.ts';
 import { fileWith, token } from './services.ts';
 
 /** Its service is what a role gets from its host. */
-const insider = defineRole<{}, RoleContext>({
+const insider = defineRole<{}, InternalRoleContext>({
   name: 'insider',
   summary: 'Shows its context',
   port: { offset: 9 },
-  open: (context) => ({ service: context }),
+  open: (context: InternalRoleContext) => ({ service: context }),
 });
 
-const contextOf = (host: Host): RoleContext => host.service(insider) as RoleContext;
+const contextOf = (host: Host): InternalRoleContext => host.service(insider) as InternalRoleContext;
 const groupOf = (host: Host) => contextOf(host).host.groups()[0];
 const urlOf = (host: Host): string => host.service(httpApi)?.url ?? '';
 const memberOf = (host: Host) => host.service(swim)?.self;
@@ -136,25 +137,18 @@ export const hostEffects: Effects<Host> = {
   keys: encrypts(() => keys),
   keyFile: encrypts((scene) => fileWith(scene, base64)),
   keyring: encrypts(() => new Keyring({ aead: nodeAead(), random: systemRandom(), keys })),
-  oldHandshake: (use) =>
-    oldHandshake<Host>((host) => `127.0.0.1:${host.status().ports['raft']}`, { roles: [raftMap()] })({
-      ...use,
-      open: use.work,
-    }),
+  oldHandshake,
   loss: fault(0.25),
   delayMs: fault(2),
   duplicate: fault(0.25),
   tlsCert: servesTls,
   tlsKey: servesTls,
   tlsClientCa: asksForCertificate,
-  tlsCa: asksForCertificate,
   tlsTrust: (use) => shown<Host>(fileWith(use.scene, cert), (host) => String(contextOf(host).options.trust), cert)(use),
   bootstrap: foundsNothing(false),
   neverVote: foundsNothing(true),
   clusterConfig: async (use) =>
     expect(groupOf(await pair(use, {}))?.raft.status().configuration.voters).toEqual(['a', 'b']),
-  // `b` has no key.
-  raftPlaintext: (use) => pair(use, { keys, raftPlaintext: 'accept' }),
   // Otherwise, the highest id leads.
   async priority(use) {
     const a = await pair(use, { priority: 1 });

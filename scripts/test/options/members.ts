@@ -1,6 +1,9 @@
 // The effect of each option of the openers for datagrams, membership and groups.
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { expect, onTestFinished, vi } from 'vitest';
 import { freeAddress } from '@grp/testkit/free-ports';
+import { parseAddress } from '../../../packages/core/src/address.ts';
 import { BandwidthMeter, jsonCodec, Keyring, systemClock } from '../../../packages/core/src/index.ts';
 import { gmsConfig, heartbeatConfig } from '../../../packages/gms/src/index.ts';
 import { openGroup } from '../../../packages/gms/src/nodejs/open.ts';
@@ -85,12 +88,19 @@ export function sealedBy<Handle>(addressOf: (handle: Handle) => string): Effect<
 }
 
 /** The option has one value, which is also the default. */
-export function oldHandshake<Handle>(more = {}): Effect<Handle> {
-  return async ({ open }) => {
-    await open({ ...more, keys, oldHandshake: 'refuse' });
-    await expect(open({ ...more, keys, oldHandshake: 'accept' })).rejects.toThrow('oldHandshake must be "refuse"');
-  };
-}
+export const oldHandshake: Effect<unknown> = async ({ open }) => {
+  await open({ keys, oldHandshake: 'refuse' });
+  await expect(open({ keys, oldHandshake: 'accept' })).rejects.toThrow('oldHandshake must be "refuse"');
+};
+
+/** Only a handle with streams needs the TCP port of its address. */
+const streams: Effect<unknown> = async ({ open, scene }) => {
+  const address = await freeAddress();
+  const { host, port } = parseAddress(address);
+  await once(scene.own(createServer()).listen(port, host), 'listening');
+  await expect(open({ bind: address, streams: true })).rejects.toMatchObject({ code: 'NETWORK_PORT_IN_USE' });
+  await open({ bind: address, streams: false });
+};
 
 /** `logger` and `onError` of a handle whose `works` causes its event. */
 export function reportingOf({ event = '', ...subject }: Subject): Effects<unknown> {
@@ -126,9 +136,8 @@ const ofLinks: Effects<OpenedLinks> = {
   ...reportingOf(linksSubject),
   config: settings(linkConfig),
   keys: sealedBy(({ self }) => self),
-  // Without streams, there is no handshake.
-  oldHandshake: oldHandshake(({ self }) => self, { streams: true }),
-  streams: oldHandshake(({ self }) => self, { streams: true }),
+  oldHandshake,
+  streams,
 };
 
 const ofSwim: Effects<Opened<typeof openSwim>> = {
@@ -183,7 +192,7 @@ const ofGroup: Effects<Group> = {
   config: settings(gmsConfig),
   heartbeat: settings(heartbeatConfig),
   keys: sealedBy(ownAddress),
-  oldHandshake: oldHandshake(ownAddress),
+  oldHandshake,
   async codec({ open }) {
     const group = await open({ codec: jsonCodec });
     await group.join();
@@ -220,9 +229,8 @@ const ofOrdering: Effects<Opened<typeof openOrdering>> = {
   order: shown('causal', ({ order }) => order),
   config: settings(orderingConfig),
   keys: sealedBy(ownAddress),
-  // Without streams, there is no handshake.
-  oldHandshake: oldHandshake(ownAddress, { streams: true }),
-  streams: oldHandshake(ownAddress, { streams: true }),
+  oldHandshake,
+  streams,
   async members({ open }) {
     const address = await freeAddress();
     const member = await open({ bind: address, members: [address] });

@@ -33,8 +33,6 @@ const ofNode: Effects<Node> = {
   extraRoles: opensRole,
   roleOptions: shown({ swim: { tags: { zone: 'a' } } }, (node) => node.swim?.self.tags['zone'], 'a'),
   console: (use) => shown<Node>(pageFolder(use.scene), async ({ http }) => (await fetch(http)).text(), 'the page')(use),
-  // It is deprecated, and says that it has no effect.
-  keepBlocks: ({ open }) => open({ keepBlocks: true }),
 };
 
 const ofKv: Effects<Kv> = {

@@ -172,11 +172,11 @@ type RaftClient = Opened<typeof connectRaft>;
 const addressOf = ({ raft }: RaftServer): string => raft.status().configuration.addresses['a'] ?? '';
 const longWait = { timeoutMs: 20_000 };
 
-/** A client with the same value is served. @param other what the client needs, if that is another option */
-function servesClient(value: unknown, other?: Options): Effect<RaftServer> {
+/** A client with the same value is served. */
+function servesClient(value: unknown): Effect<RaftServer> {
   return async ({ name, open, scene }) => {
     const servers = [addressOf(await open({ [name]: value }))];
-    await scene.own(connectRaft({ servers, ...(other ?? { [name]: value }) })).propose('add', longWait);
+    await scene.own(connectRaft({ servers, [name]: value })).propose('add', longWait);
   };
 }
 
@@ -194,11 +194,9 @@ const ofRaft: Effects<RaftServer> = {
     ),
   group: servesClient('tea'),
   keys: servesClient(keys),
-  key: servesClient(keys[0], { keys }),
-  oldHandshake: oldHandshake(addressOf),
+  oldHandshake,
   autopilot: shownIn('raft/test/operations.e2e.test.ts', { autopilot: true }),
   onFault: shownIn('raft/test/options.e2e.test.ts', { onFault: nothing }),
-  folder: (use) => dataDir({ ...use, work: (options) => use.work({ dataDir: undefined, folder: options['dataDir'] }) }),
   id: async ({ open }) =>
     expect((await open({ id: 'b', servers: { b: await freeAddress() } })).raft.status().id).toBe('b'),
   async servers({ open }) {
@@ -241,8 +239,7 @@ const ofRaftClient: Effects<RaftClient> = {
   servers: async (use) => reaches(undefined, {})({ ...use, name: 'group' }),
   group: reaches('tea'),
   keys: reaches(keys),
-  key: reaches(keys[0], { keys }),
-  oldHandshake: shownIn('raft/test/open-raft.e2e.test.ts', { keys, oldHandshake: 'refuse' }),
+  oldHandshake,
   timeoutMs: async ({ open, scene }) =>
     givesUp((await open({ servers: [await silentServer(scene)], timeoutMs: 50 })).propose('add')),
   async label({ open, scene }) {

@@ -35,8 +35,6 @@ export function watchProcess(): Watch {
   const spy = vi.spyOn(process, 'emitWarning').mockImplementation((message) => {
     // On a busy machine, this warning comes without a mistake in the call.
     if (!String(message).includes('is not open yet, because')) watch.warnings.push(String(message));
-    // Ends a call of `optionNames` before it does anything.
-    if (String(message).includes(` ${probeName}`) || String(message).includes(`.${probeName}`)) throw message;
   });
   const note = (error: unknown): void => void watch.escaped.push(error);
   process.on('unhandledRejection', note).on('uncaughtException', note);

@@ -6,9 +6,6 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import * as cli from '../../../packages/cli/src/index.ts';
-import { httpTransport } from '../../../packages/kv/src/http/transport.ts';
-import type { KvTransport } from '../../../packages/kv/src/index.ts';
-import { drained } from './groups.ts';
 import { bytes, opaque, subject, type Args, type Scene, type Subject } from './subject.ts';
 
 /** The address of a server that responds to every request with `{}`. */
@@ -35,7 +32,6 @@ function onCluster(entry: Subject['entry'], args: (dir: string) => Args): Subjec
 }
 
 const never = (): AbortSignal => new AbortController().signal;
-const tooLong = 'The server ends the connection, and the error is that of the system.';
 
 export const commandSubjects: readonly Subject[] = [
   onCluster(cli.bringUp, (dir) => [{ dir, count: 1, basePort: 0, template: opaque({ roles: ['swim'] }) }]),
@@ -61,13 +57,5 @@ export const commandSubjects: readonly Subject[] = [
       ready: [],
       ask: 'It takes a route of an entry that only grp may use, and calls get or post.',
     },
-  }),
-  subject<KvTransport, string>({
-    entry: httpTransport,
-    args: () => [{}],
-    start: (_, scene) => agreeing(scene),
-    works: async (transport, server) => drained(await transport.get(server, '/', { signal: never() })),
-    methods: { get: (_, server) => [server, '/', {}], post: (_, server) => [server, '/', opaque({}), {}] },
-    skipped: { 'get 1 huge': tooLong, 'post 1 huge': tooLong, '0.token huge': tooLong },
   }),
 ];

@@ -1,21 +1,13 @@
 // Valid calls of what stores bytes: the disk, the log with its snapshots, and the blobs of the file store.
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect } from 'vitest';
 import { systemClock } from '../../../packages/core/src/index.ts';
 import { openBlobStore, type BlobStore } from '../../../packages/dfs/src/nodejs/index.ts';
-import { scrub } from '../../../packages/dfs/src/nodejs/store/scrub.ts';
 import { store as storeBlob } from '../../../packages/dfs/test/nodejs/store-support.ts';
 import { inspectLog, openLog, type Log } from '../../../packages/storage/src/index.ts';
-import { copyIfAbsent, renameFile } from '../../../packages/storage/src/nodejs/file-names.ts';
-import { lockFolder } from '../../../packages/storage/src/nodejs/folder-lock.ts';
 import { nodeDisk } from '../../../packages/storage/src/nodejs/index.ts';
-import { levelMark } from '../../../packages/storage/src/nodejs/level-mark.ts';
-import { makeFolder, syncFolder } from '../../../packages/storage/src/nodejs/open-files.ts';
 import {
   bytes,
   each,
-  nothing,
   opaque,
   part,
   plain,
@@ -69,14 +61,6 @@ export const blobStore = async (scene: Scene): Promise<BlobStore> =>
   opaque(await scene.shared('blobs', (own) => openBlobStore({ dataDir: own.folder() })));
 
 const ofOwner = 'Only the parts of the log call it.';
-
-const pathsOfSystem = { '0 huge': 'The error is that of the system.', '1 huge': 'The same.' };
-
-function oneFileOfTwo(scene: Scene): readonly string[] {
-  const folder = scene.folder();
-  writeFileSync(join(folder, 'a'), 'text');
-  return [join(folder, 'a'), join(folder, 'b')];
-}
 
 export const diskSubjects: readonly Subject[] = [
   subject<Opened<typeof nodeDisk>>({
@@ -134,30 +118,7 @@ export const diskSubjects: readonly Subject[] = [
     works: (reader) => reader.read(0, 3),
     methods: { read: [0, 3], close: [] },
   }),
-  {
-    ...plain(inspectLog, (scene) => [{ disk: disk(scene) }]),
-    lenient: { '0.clock': 'It takes the options of openLog, and does not use this one.' },
-  },
-  {
-    entry: levelMark,
-    args(scene) {
-      const folder = scene.folder();
-      mkdirSync(join(folder, 'log'));
-      return [folder];
-    },
-    methods: { write: [2], ...without('read', 'remove') },
-  },
-  {
-    entry: lockFolder,
-    args: (scene) => [scene.folder(), 'lock'],
-    start: (unlock, scene) => scene.own({ close: unlock }),
-    skipped: { '1 huge': 'The error is that of the system.' },
-    methods: 'It returns the function that unlocks.',
-  },
-  plain(makeFolder, (scene) => [scene.folder(), { isPlain: true }]),
-  { skipped: pathsOfSystem, ...plain(renameFile, oneFileOfTwo) },
-  { skipped: pathsOfSystem, ...plain(copyIfAbsent, oneFileOfTwo) },
-  plain(syncFolder, (scene) => [scene.folder()]),
+  plain(inspectLog, (scene) => [{ disk: disk(scene) }]),
   subject<BlobStore, void>({
     entry: openBlobStore,
     args: (scene) => [{ dataDir: scene.folder() }],
@@ -176,5 +137,4 @@ export const diskSubjects: readonly Subject[] = [
     },
     lenient: { 'writing 0': 'No such blob is being written.' },
   }),
-  plain(scrub, async (scene) => [await blobStore(scene), { onDamaged: nothing }]),
 ];

@@ -56,7 +56,7 @@ export const udpSubject = subject<Opened<typeof udp.openUdp>, Opened<typeof udp.
     await next(socket, 'message').finally(() => clearInterval(again));
   },
   event: 'message',
-  methods: { send: (_, peer) => [peer.self, 'ping', wait], onMessage: [nothing], close: [] },
+  methods: { send: (_, peer) => [peer.self, 'ping', wait], close: [] },
 });
 
 export const swimSubject = subject<Opened<typeof openSwim>, Opened<typeof openSwim>>({
@@ -257,7 +257,6 @@ export const groupSubjects: readonly Subject[] = [
     entry: createHeartbeatDetector,
     args: async (scene) => [{ links: await links(scene), id: 'ann' }],
     methods: { watch: [[]], hint: ['bob', 'silent'], onSuspect: [nothing], onTrust: [nothing], close: [] },
-    lenient: { 'hint 1': 'Programs pass hint to forEach, which adds an index.' },
   },
   ...stateSubjects(
     'state',

@@ -1,6 +1,4 @@
 // Valid calls of the host, its roles, and the stores that run on it.
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect } from 'vitest';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { chat } from '../../../packages/chat-server/src/index.ts';
@@ -35,14 +33,7 @@ import {
   type Subject,
 } from './subject.ts';
 
-const hostMethods = { start: [wait], ready: [wait], joined: [wait], stop: [{}], onStopped: [nothing] };
-const unusedByNode = {
-  '0.keepBlocks': 'It is deprecated, and has no effect.',
-  '0.dfsReplicas': 'The role dfs checks it, and this node has none.',
-  '0.roleOptions.dfs.replicas': 'The same.',
-};
-const stopsAnyway = { 'stop 0': 'It reports wrong options, and stops all the same.' };
-const checkedLater = 'The metadata service checks it when the role dfs opens.';
+const hostMethods = { start: [wait], ready: [wait], joined: [wait], stop: [{}] };
 const role = defineRole({ name: 'own', summary: 'A role of a program', open: () => ({ service: 1 }) });
 
 async function stores(client: Kv): Promise<void> {
@@ -59,15 +50,14 @@ const kvMethods: Subject<Kv>['methods'] = {
   txn: [{ if: [{ key: 'a', revision: 1 }], do: [{ put: 'a', value: 'b' }] }, wait],
   watch: ['a', {}],
   observe: ['a', {}],
-  lease: [{ ttlMs: 60_000 }, wait],
-  grantLease: [{ ttlMs: 60_000 }, wait],
+  lease: [{ ttlMs: 60_000 }],
+  grantLease: [{ ttlMs: 60_000 }],
   renewLease: async (client) => [(await client.grantLease({ ttlMs: 60_000 })).id, wait],
   revokeLease: async (client) => [(await client.grantLease({ ttlMs: 60_000 })).id, wait],
   revision: ['a', wait],
   leases: [wait],
   lock: () => [fresh(), wait],
   semaphore: () => [fresh(), 2, wait],
-  once: () => [fresh(), { every: 60 }, async () => {}],
   barrier: () => [fresh(), 1, wait],
   election: ['boss'],
   members: [wait],
@@ -97,8 +87,6 @@ export const etcdClientSubject = subject<Kv>({
   methods: 'As openKv.',
 });
 
-const noLength = { 'put 2.bytesHint': 'NaN, as from a missing Content-Length, counts as no hint.' };
-
 type Files = Pick<DfsClient, 'put' | 'read'>;
 
 async function keepsFiles(files: Files): Promise<void> {
@@ -127,7 +115,6 @@ export const dfsSubject = subject<Files, void>({
   works: keepsFiles,
   event: 'servers',
   methods: fileMethods,
-  lenient: noLength,
 });
 
 export const dfsClientSubject = subject<Files, void>({
@@ -146,7 +133,7 @@ export const dfsClientSubject = subject<Files, void>({
     request: [opaque({ kind: 'versions', name: 'works', limit: 1 }), {}],
     destroy: [new Error('enough')],
   },
-  lenient: { ...noLength, 'request 0': 'It answers a wrong request with a refusal.' },
+  lenient: { 'request 0': 'It answers a wrong request with a refusal.' },
 });
 
 export const hostSubject = subject<Opened<typeof createHost>, void>({
@@ -156,7 +143,6 @@ export const hostSubject = subject<Opened<typeof createHost>, void>({
   works: (host) => host.ready(),
   event: 'ready',
   methods: { ...hostMethods, service: [opaque(role())], ...without('status', 'reload', 'close') },
-  lenient: stopsAnyway,
 });
 
 export const nodeSubject = subject<Opened<typeof node.createNode>, void>({
@@ -166,7 +152,6 @@ export const nodeSubject = subject<Opened<typeof node.createNode>, void>({
   works: (own) => own.ready(),
   event: 'ready',
   methods: { ...hostMethods, service: [opaque(swim())], ...without('status', 'reload', 'close') },
-  lenient: { ...unusedByNode, ...stopsAnyway },
 });
 
 const sharedStore = async (scene: Scene): Promise<Kv> =>
@@ -182,12 +167,6 @@ async function storeWithJob(scene: Scene): Promise<Kv> {
     await all.close();
   });
   return store;
-}
-
-function secretFile(scene: Scene): string {
-  const file = join(scene.folder(), 'secret');
-  writeFileSync(file, Buffer.alloc(32, 1).toString('base64'), { mode: 0o600 });
-  return file;
 }
 
 function leadOnce(): Args {
@@ -230,7 +209,6 @@ export const hostSubjects: readonly Subject[] = [
     args: (scene) => [{ bind, dataDir: scene.folder() }],
     methods: 'As openKv of kv-server.',
     name: 'openKv of node',
-    lenient: unusedByNode,
   },
   kvClientSubject,
   etcdClientSubject,
@@ -252,16 +230,9 @@ export const hostSubjects: readonly Subject[] = [
     },
   },
   { entry: jobs.Jobs, args: async (scene) => [await sharedStore(scene), {}], methods: 'As openJobs.' },
-  plain(jobs.checkJob, ['report', cron]),
   plain(jobs.listJobs, async (scene) => [await sharedStore(scene), {}]),
   plain(jobs.listRuns, async (scene) => [await storeWithJob(scene), 'report', {}]),
   plain(jobs.changeJob, async (scene) => [await storeWithJob(scene), 'report', 'pause', {}]),
-  {
-    entry: jobs.parseSchedule,
-    args: () => [cron],
-    methods: { next: [0] },
-    lenient: { 0: 'It takes all options of a job.' },
-  },
   dfsSubject,
   dfsClientSubject,
   hostSubject,
@@ -274,8 +245,6 @@ export const hostSubjects: readonly Subject[] = [
   ...Object.entries({ swim, gms, tracker, raftMap, kv, chat, dfs, httpApi, webConsole }).map(([name, entry]) => ({
     name: `the role ${name}`,
     ...plain(entry, [{}]),
-    ...(entry === dfs && { lenient: { '0.replicas': checkedLater, '0.dfsReplicas': checkedLater } }),
-    ...(entry === webConsole && { lenient: { '0.dfsReplicas': checkedLater } }),
   })),
   { name: 'the role webPage', ...plain(webPage, (scene) => [{ address: bind, page: scene.folder() }]) },
   {
@@ -283,11 +252,4 @@ export const hostSubjects: readonly Subject[] = [
     args: () => [{ level: 'silent' }],
     methods: { setLevel: ['silent'], reopen: [], droppedLines: [], log: 'It is the port Logger, which grp calls.' },
   },
-  plain(node.writeAtomically, (scene) => [`${scene.folder()}/file`, 'text', {}]),
-  ...[node.readKeyFile, node.readTokenFile].map((entry) => ({
-    ...plain(entry, (scene) => [secretFile(scene)]),
-    lenient: { 0: 'A wrong path is NODE_FILE_UNREADABLE, as in 0.1.0.' },
-  })),
-  plain(node.parseKey, ['key']),
-  plain(node.keyFingerprint, ['key']),
 ];

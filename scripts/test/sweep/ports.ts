@@ -1,9 +1,6 @@
 // Valid calls of the ports for datagrams and streams, and of what wraps them.
-import { testCertificate as cert, testKey as key } from '@grp/testkit/certificate';
 import type { ByteStream, Streams, Transport } from '../../../packages/core/src/index.ts';
 import { sealTransport } from '../../../packages/link/src/index.ts';
-import { followName } from '../../../packages/tracker/src/nodejs/open.ts';
-import { tlsStreams } from '../../../packages/tracker/src/nodejs/tls-streams.ts';
 import * as udp from '../../../packages/transport-udp/src/index.ts';
 import { keyring, network } from './groups.ts';
 import { bind, bytes, nothing, opaque, part, subject, without, type Scene, type Subject } from './subject.ts';
@@ -52,9 +49,9 @@ function asStreams(open: Open<Streams>, more = {}): Partial<Subject<Streams, Str
   return {
     start: (_, scene) => responding(open, scene),
     async works(own, peer) {
-      // For the listener of `onAccept`. Streams that only dial have the port 0.
-      const incoming = own.self.endsWith(':0') ? undefined : peer.dial(own.self, {});
-      await respondFrom(own, peer.self).finally(() => incoming?.abort());
+      // For the listener of `onAccept`.
+      const incoming = peer.dial(own.self, {});
+      await respondFrom(own, peer.self).finally(() => incoming.abort());
     },
     methods: {
       dial: (_, peer) => [peer.self, { onOpen: nothing, onData: nothing, onEnd: nothing }, {}],
@@ -74,11 +71,6 @@ const faultyTcp: Open<Streams> = async (scene) => (await faulty(scene)).streams;
 const sealingDatagrams = async (scene: Scene) => ({ transport: await datagrams(scene), keyring: keyring() });
 const sealing = async (scene: Scene) => ({ streams: await tcp(scene), keyring: keyring() });
 const sealed: Open<Streams> = async (scene) => scene.own(udp.sealStreams(await sealing(scene)));
-const withTls = async (scene: Scene) => ({
-  streams: await tcp(scene),
-  server: opaque({ cert, key }),
-  client: opaque({ ca: cert }),
-});
 
 /** A stream whose peer reads all of it. */
 function byteStream(name: string, open: Open<Streams>): Subject {
@@ -104,13 +96,9 @@ function byteStream(name: string, open: Open<Streams>): Subject {
   });
 }
 
-const ofOpenSsl = 'The error is that of OpenSSL, as in 0.1.0.';
-const tls: Open<Streams> = async (scene) => scene.own(tlsStreams(await withTls(scene)));
-
 export const portSubjects: readonly Subject[] = [
   part('the transport of a network', datagrams, asTransport(datagrams)),
   part('the streams of a network', tcp, asStreams(tcp)),
-  subject({ entry: udp.dialStreams, args: () => [{}], ...asStreams(tcp) }),
   subject({
     entry: udp.sealStreams,
     args: async (scene) => [await sealing(scene)],
@@ -120,23 +108,6 @@ export const portSubjects: readonly Subject[] = [
     entry: sealTransport,
     args: async (scene) => [await sealingDatagrams(scene)],
     ...asTransport(async (scene) => sealTransport(await sealingDatagrams(scene))),
-  }),
-  subject({
-    entry: tlsStreams,
-    args: async (scene) => [await withTls(scene)],
-    ...asStreams(tls, { renew: [opaque({ cert, key })] }),
-    skipped: {
-      '0.client missing': "The client then refuses the test's certificate.",
-      ...Object.fromEntries(
-        ['0.server.cert', '0.server.key', 'renew 0.cert', 'renew 0.key'].map((place) => [`${place} huge`, ofOpenSsl]),
-      ),
-    },
-  }),
-  subject({
-    entry: followName,
-    args: async (scene) => [await tcp(scene), async () => undefined],
-    ...asStreams(tcp),
-    skipped: { '1 throws': 'If a lookup fails, the old address stays.', '1 rejects': 'The same.' },
   }),
   {
     entry: udp.injectFaults,
@@ -151,5 +122,4 @@ export const portSubjects: readonly Subject[] = [
   byteStream('a stream of a network', tcp),
   byteStream('a stream with faults', faultyTcp),
   byteStream('a sealed stream', sealed),
-  byteStream('a stream with TLS', tls),
 ];

@@ -1,4 +1,4 @@
-// Valid calls of the parts from which the roles are built: the servers of S3, etcd, gRPC, the chat and the file store.
+// Valid calls of the parts from which the roles are built: the servers of S3, gRPC, the chat and the file store.
 import { equal } from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
@@ -9,15 +9,10 @@ import { schema } from '../../../packages/chat/src/gen/schema.ts';
 import { systemClock, systemRandom, type Address } from '../../../packages/core/src/index.ts';
 import { createMetaService, DfsMeta } from '../../../packages/dfs/src/index.ts';
 import { createFileServer, fileServerOrders, Peers } from '../../../packages/dfs/src/nodejs/index.ts';
-import { InlineWriter } from '../../../packages/dfs/src/nodejs/store/inline-writer.ts';
 import { GrpcServer, Health, reflection } from '../../../packages/grpc/src/index.ts';
-import { skipLostRevisions } from '../../../packages/kv/src/clock-revisions.ts';
-import { EtcdServer } from '../../../packages/kv/src/etcd/server.ts';
 import { Kv } from '../../../packages/kv/src/index.ts';
-import { KvMachine } from '../../../packages/kv/src/kv-machine.ts';
-import { KvService } from '../../../packages/kv/src/service.ts';
 import { memoryKv } from '../../../packages/kv/src/testing.ts';
-import { aloneInCluster, localService } from '../../../packages/kv/test/local-log.ts';
+import { localService } from '../../../packages/kv/test/local-log.ts';
 import { Access, S3Server } from '../../../packages/s3/src/index.ts';
 import { MemoryStore } from '../../../packages/s3/test/memory-store.ts';
 import { blobStore } from './disks.ts';
@@ -30,7 +25,6 @@ import {
   fresh,
   nothing,
   opaque,
-  plain,
   subject,
   wait,
   without,
@@ -93,46 +87,14 @@ const s3Subjects: readonly Subject[] = [
   }),
 ];
 
-const service = (scene: Scene): KvService => scene.own(localService().service);
-
 const kvSubjects: readonly Subject[] = [
-  subject<EtcdServer, number>({
-    entry: EtcdServer,
-    args: (scene) => [{ bind, service: service(scene), cluster: opaque(aloneInCluster), clock }],
-    start: async (server) => (await server.start()).port,
-    // With a token, the request is refused. It is enough that the server responds.
-    works: (_, port) => statusAt(port, '/v3/kv/range', { method: 'POST', body: '{"key":"YQ=="}' }),
-    methods: { start: startedOnce, setTls: [tls], close: [0] },
-  }),
-  {
-    entry: KvService,
-    args() {
-      const machine = new KvMachine();
-      const log = opaque({ propose: async (command: Uint8Array) => machine.apply(command), serving: true });
-      return [{ machine, log, clock }];
-    },
-    methods: perRequest,
-  },
   {
     entry: Kv,
-    args: (scene) => [service(scene), {}],
+    args: (scene) => [scene.own(localService().service), {}],
     methods: 'As openKv.',
     lenient: { '1.ended': 'It is a promise.' },
   },
   { entry: memoryKv, args: () => [{ clock }], methods: 'As openKv.' },
-  {
-    entry: KvMachine,
-    args: () => [{}],
-    methods: {
-      apply: [bytes, 1],
-      setLimits: [{}],
-      snapshot: [],
-      restore: restoring,
-      ...each('onApplied onRestored', 'Its listeners are parts of a server, whose errors must stop it.'),
-    },
-    lenient: { 'apply 1': 'Up to 0.7.0, it has no such argument, so a program may pass anything.' },
-  },
-  plain(skipLostRevisions, () => [new KvMachine().state.store, 1]),
 ];
 
 const grpcSubjects: readonly Subject[] = [
@@ -161,10 +123,7 @@ const hasher = opaque({
 export function chatOptions(): chat.ChatServerOptions {
   const machine = new chat.ChatMachine();
   machine.raiseLevel(4);
-  const log = Object.assign(new LocalLog(machine), {
-    commandVersion: () => 2,
-    levels: { current: 4, raise: async () => undefined },
-  });
+  const log = new LocalLog(machine);
   return { bind: bind as Address, machine, log, clock, hasher };
 }
 
@@ -272,12 +231,6 @@ const chatSubjects: readonly Subject[] = [
       ...each('onMessage onRestored', [nothing]),
     },
   },
-  { entry: chat.createPasswordHasher, args: () => [{}], methods: perRequest },
-  {
-    entry: chat.LoginLimits,
-    args: () => [{ failuresMax: 1, failuresTotalMax: 1, windowMs: 1, now: () => 0 }],
-    methods: perRequest,
-  },
 ];
 
 const peersOptions = async (scene: Scene) => ({ streams: (await network(scene)).streams, config: opaque({}) });
@@ -303,7 +256,7 @@ const dfsSubjects: readonly Subject[] = [
       return [{ log, meta, membership, orders, clock, random: opaque(systemRandom()) }];
     },
     works: (own) => own.answer({ kind: 'repair-status' }),
-    methods: { answer: [status], ...without('leadershipChanged', 'standingChanged', 'close', 'stop') },
+    methods: { answer: [status], ...without('leadershipChanged', 'close') },
     lenient: refusesInReply,
     skipped: {
       '0.defer rejects': 'It is the scheduler, without which nothing runs.',
@@ -315,7 +268,6 @@ const dfsSubjects: readonly Subject[] = [
     args: () => [{}, opaque({})],
     methods: {
       apply: [bytes, 1],
-      raiseLevel: [1],
       setLimits: [{}],
       restore: () => [new DfsMeta().snapshot()],
       restorePiece: restoring,
@@ -336,13 +288,6 @@ const dfsSubjects: readonly Subject[] = [
   },
   { entry: Peers, args: async (scene) => [await peersOptions(scene)], methods: { at: ['127.0.0.1:1'], close: [] } },
   { entry: fileServerOrders, args: async (scene) => [await peers(scene)], methods: perRequest },
-  {
-    entry: InlineWriter,
-    args: async (scene) => [
-      { node: 'a', meta: new DfsMeta(), store: await blobStore(scene), incarnation: () => 1, ask: nothing, clock },
-    ],
-    methods: without('close', 'stop'),
-  },
 ];
 
 export const serverSubjects: readonly Subject[] = [

@@ -12,14 +12,13 @@ import { checkStateMachine } from '../../../packages/raft/src/nodejs/testing/ind
 import { openLog } from '../../../packages/storage/src/index.ts';
 import { nodeDisk } from '../../../packages/storage/src/nodejs/index.ts';
 import { createTracker, createTrackerClient, verifyTicket } from '../../../packages/tracker/src/index.ts';
-import * as tracker from '../../../packages/tracker/src/nodejs/index.ts';
+import * as tracker from '../../../packages/tracker/src/nodejs/main.ts';
 import { codec, network, restOfNetwork } from './groups.ts';
 import {
   bind,
   bytes,
   fresh,
   next,
-  nothing,
   opaque,
   plain,
   subject,
@@ -35,8 +34,8 @@ type Client = Opened<typeof tracker.openTrackerClient>;
 const clock = opaque(systemClock());
 const crypto = opaque(tracker.nodeCrypto());
 const fromPeer = 'A ticket comes from a peer. The result says what is wrong with it.';
-const unknownServer = 'It knows no address of such a server.';
 const own = 'It is an object of the program, which may have further members.';
+const ownName = 'Without isDatabase, the program may use this name as it likes.';
 const noRates = { joinsBurst: 10_000, changesBurst: 10_000, readsBurst: 10_000, linesBurst: 100_000 };
 export const trackerAddress = async (scene: Scene): Promise<string> =>
   scene.own(await tracker.openTracker({ bind, config: noRates })).address;
@@ -49,7 +48,7 @@ export const trackerSubject = subject<Opened<typeof tracker.openTracker>, Client
   start: async ({ address }, scene) => scene.own(await tracker.openTrackerClient({ tracker: address, nick: 'ann' })),
   works: (_, client) => client.request('groups', {}),
   event: 'fault',
-  methods: { execute: [opaque({ do: 'groups' }), wait], onFault: [nothing], ...without('close', 'metrics', 'groups') },
+  methods: { execute: [opaque({ do: 'groups' }), wait], ...without('close', 'metrics', 'groups') },
 });
 
 export const trackerClientSubject = subject<Client, void>({
@@ -71,9 +70,7 @@ export const trackerClientSubject = subject<Client, void>({
     group: ['tea'],
     verifyTicket: ['tea', 'a.b'],
     adopt: [opaque({ group: 'tea', removed: [], signatures: [] })],
-    onMessage: [nothing],
     start: 'openTrackerClient has called it, and a second call fails.',
-    stop: [{}],
     close: [{}],
     ...without('groups', 'rttMs', 'trackerWallMs'),
   },
@@ -124,6 +121,7 @@ export const raftSubject = subject<Opened<typeof openRaft>, string>({
     clearAlarm: [],
     close: [],
   },
+  lenient: { '0.stateMachine.appliedIndex': ownName },
 });
 
 /** The options of a server that has run and is stopped, and its backup. */
@@ -176,7 +174,6 @@ export const serviceSubjects: readonly Subject[] = [
       { crypto, trackerKey: new Uint8Array(32), group: 'tea', wallMs: 1, view: opaque({ number: 1, members: [] }) },
     ]),
   },
-  plain(tracker.storedSeed, (scene) => [scene.folder(), 'ann']),
   {
     entry: openMessenger,
     args: async (scene) => [{ tracker: await trackerAddress(scene), nick: 'ann', bind }],
@@ -208,7 +205,6 @@ export const serviceSubjects: readonly Subject[] = [
       group: ['tea'],
       ignore: ['bob', true],
       close: [{}],
-      stop: [{}],
       ...without('groups', 'metrics'),
     },
   }),
@@ -252,7 +248,7 @@ export const serviceSubjects: readonly Subject[] = [
         return [[{ type: 'add-learner', id: fresh(), address: await freeAddress() }], wait];
       },
       transfer: ['a', wait],
-      ...without('start', 'close', 'stop', 'isLeased', 'snapshot', 'status'),
+      ...without('start', 'close', 'isLeased', 'snapshot', 'status'),
     },
   }),
   {
@@ -264,12 +260,11 @@ export const serviceSubjects: readonly Subject[] = [
     entry: raft.RaftNetwork,
     args: async (scene) => [{ streams: (await network(scene)).streams, clock, logger: opaque(silentLogger) }],
     methods: { learn: ['raft', 'a', []], addressOf: ['raft', 'a'], close: [], join: 'Only createRaft calls it.' },
-    lenient: { 'addressOf 0': unknownServer, 'addressOf 1': unknownServer },
   },
   {
     entry: raft.typedStateMachine,
     args: () => [counter(), codec],
-    lenient: { 0: own, 1: own },
+    lenient: { 0: own, 1: own, '0.appliedIndex': ownName },
     methods: 'Only createRaft calls it.',
   },
   subject<raft.MapStateMachine>({

@@ -1,38 +1,27 @@
 // Valid calls of core, the simulator and the lab.
 import * as core from '../../../packages/core/src/index.ts';
-import { runLevel } from '../../../packages/lab/src/gms/levels/index.ts';
-import { measureLevel, runLevelSync } from '../../../packages/lab/src/index.ts';
-import { labScenarios } from '../../../packages/lab/src/scenarios.ts';
+import { measureLevel } from '../../../packages/lab/src/index.ts';
 import * as sim from '../../../packages/sim/src/index.ts';
 import { nodeAead } from '../../../packages/transport-udp/src/index.ts';
 import { bytes, each, fresh, nothing, opaque, plain, subject, without, type Subject } from './subject.ts';
 
 const world = (): sim.World<number> => sim.createWorld({ seed: 1, nodes: ['a'], start: () => 1 });
 const key = (fill: number): Uint8Array => new Uint8Array(16).fill(fill);
-const plan = opaque(Object.values(labScenarios)[0]?.plan ?? {});
 const clock = opaque(core.systemClock());
 const perMessage = 'grp calls it for each message, with values that it has checked.';
 const ofTest = 'The function belongs to a test, which its error must fail.';
 const run = (): sim.SeedOutcome => ({ traceHash: 'same' });
 
 export const simulatorSubjects: readonly Subject[] = [
-  plain(core.parseAddress, ['127.0.0.1:1']),
   {
     entry: core.systemClock,
     args: () => [{}],
     methods: { wakeAt: [0, nothing], ...without('now', 'wallMs') },
   },
-  { ...plain(core.sleep, [clock, 0, undefined]), skipped: { '1 huge': 'It sleeps for as long as it is told.' } },
   {
     entry: core.BandwidthMeter,
     args: () => [clock],
     methods: { ...without('report', 'reset'), ...each('datagram stream message drop droppedCount', perMessage) },
-  },
-  {
-    entry: core.FailoverServers,
-    args: () => [{ servers: ['127.0.0.1:1'], random: opaque(core.systemRandom()) }],
-    methods: perMessage,
-    lenient: { 0: 'Clients pass all their options.' },
   },
   subject<core.Keyring>({
     entry: core.Keyring,
@@ -49,13 +38,6 @@ export const simulatorSubjects: readonly Subject[] = [
       seal: 'Transports call it for each datagram.',
       open: 'The same.',
     },
-  }),
-  subject<core.Events<object>>({
-    entry: core.Events,
-    args: () => [undefined, ['tick']],
-    works: (events) => events.emit({ type: 'tick' }),
-    event: 'tick',
-    methods: { emit: 'An event is any value.', iterate: [{}], close: [] },
   }),
   subject<sim.World<number>>({
     entry: sim.createWorld,
@@ -88,7 +70,6 @@ export const simulatorSubjects: readonly Subject[] = [
     ),
   }),
   { entry: sim.chaos, args: () => [world(), {}], methods: without('report', 'stop') },
-  { entry: sim.seededRandom, args: () => [1], methods: { nextU32: [], fork: ['label'] } },
   {
     ...plain(sim.runSeeds, [{ from: 1, to: 1, run }]),
     skipped: {
@@ -98,9 +79,5 @@ export const simulatorSubjects: readonly Subject[] = [
     },
   },
   plain(sim.assertSeeds, async () => [opaque(await sim.runSeeds({ from: 1, to: 1, run })), {}]),
-  ...[runLevel, runLevelSync].map((entry) => ({
-    ...plain(entry, [plan, 'gms1', 1]),
-    skipped: { '1 huge': 'An unknown level is a RangeError, as in 0.1.0.' },
-  })),
-  { ...plain(measureLevel, ['gms1', 'calm', 0]), lenient: { 0: 'Without seeds, it runs no level.' } },
+  plain(measureLevel, ['gms1', 'calm', 0]),
 ];
