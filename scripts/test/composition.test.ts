@@ -6,17 +6,26 @@ import { placeDependencies } from '../workspace/packages.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 
+const isOurs = (name: string): boolean => name.startsWith('@grp/');
+
 /** All packages that a program with these packages of grp installs. */
 function installedWith(...names: readonly string[]): readonly string[] {
   const placed = placeDependencies(names.map((name) => join(root, 'packages', name)));
   return placed.map(({ manifest }) => manifest.name);
 }
 
-test('a program with a store and jobs installs at most 15 packages, none of chat, files, S3, groups or tracker', () => {
+test('a program with a store and jobs installs only these libraries, and nothing of chat, files, S3, groups or tracker', () => {
   const installed = installedWith('kv-server', 'jobs');
   expect(installed).toEqual(expect.arrayContaining(['@grp/host', '@grp/kv', '@grp/raft', 'croner']));
   expect(installed.filter((name) => /chat|dfs|s3|gms|tracker|fastify/.test(name))).toEqual([]);
-  expect(installed.length).toBeLessThanOrEqual(15);
+  expect(installed.filter(isOurs).length).toBeLessThanOrEqual(11);
+  expect(installed.filter((name) => !isOurs(name)).toSorted()).toEqual([
+    '@exodus/bytes',
+    '@noble/ciphers',
+    'croner',
+    're2js',
+    'yaml',
+  ]);
 });
 
 test('a program with files installs no chat, store, groups, tracker or web framework', () => {
@@ -26,7 +35,7 @@ test('a program with files installs no chat, store, groups, tracker or web frame
 });
 
 test('the host depends on no role, and on no protocol but raft', () => {
-  expect(installedWith('host').toSorted()).toEqual(
+  expect(installedWith('host').filter(isOurs).toSorted()).toEqual(
     ['core', 'host', 'raft', 'storage', 'transport-udp'].map((name) => `@grp/${name}`),
   );
 });

@@ -9,7 +9,7 @@ import { publicPackages, readManifest } from '../workspace/packages.ts';
 
 const root = join(import.meta.dirname, '../..');
 const withOpener = publicPackages(root)
-  .filter(({ manifest }) => 'node' in (manifest.exports?.['.'] as object))
+  .filter(({ manifest }) => 'node' in Object(manifest.exports?.['.']))
   .map(({ folder }) => basename(folder));
 
 test('each of the seven packages that runs in a browser has a main entry without its opener', () => {

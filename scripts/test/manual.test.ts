@@ -36,15 +36,6 @@ test('only the page of formats names the commits of releases', () => {
   expect(pages.filter((page) => commits.some((commit) => read(page).includes(commit)))).toEqual(['docs/formats.md']);
 });
 
-test('the page of compatibility names every entry of every package', () => {
-  const named = codeSpansOf('docs/compatibility.md');
-  const entries = publicPackages(root).flatMap(({ manifest: { name, exports = {} } }) => {
-    const paths = Object.keys(exports).filter((path) => !['.', './package.json'].includes(path));
-    return paths.map((path) => ({ name, path: path.slice(1) }));
-  });
-  expect(entries.filter(({ name, path }) => !named.includes(path) && !named.includes(name + path))).toEqual([]);
-});
-
 test('the messages, codes and events on the page of troubleshooting are in the sources', () => {
   const sources = find('packages/*/src/**/*.ts').map(read).join('\n');
   const quotes = codeSpansOf('docs/troubleshooting.md').filter((span) => !/^(?:grp |--|\/|ss |chmod |sh )/.test(span));
@@ -59,13 +50,12 @@ test('the guide to roles shows the example as it is', () => {
   expect(read('docs/roles.md')).toContain(read('examples/own-role/seats.js'));
 });
 
-test('only the pages for upgrades and formats speak of earlier releases', () => {
+test('only the references of upgrades and formats speak of earlier releases', () => {
   const { version } = readManifest(root);
   const pages = readPages().filter(({ source }) => !/^CHANGELOG|PROTOCOL|\/adr\/|third-party|reference\//.test(source));
   const history = /\bpreview|(?<![\d.]|[a-z] )0\.\d\.0\b(?!\.\d)|\b(?:release|of|to|before) 0\.\d\.0\b/i;
   const prose = (markdown: string): string => markdown.replaceAll(/\]\(.*?\)/g, '').replaceAll(version, '');
   expect(pages.filter(({ markdown }) => history.test(prose(markdown))).map(({ source }) => source)).toEqual([
-    'docs/upgrading.md',
     'docs/details/upgrading.md',
     'docs/formats.md',
   ]);

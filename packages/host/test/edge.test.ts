@@ -75,7 +75,6 @@ test.each<[Readonly<Record<string, unknown>>, string]>([
 });
 
 test.each([
-  'asDocument',
   'choice',
   'defineRole',
   'get',

@@ -635,6 +635,7 @@ function isForgotten(reply: MetaReply | undefined, epochBefore: number): boolean
 
 /** Options of a put. */
 export interface PutOptions extends Conditions, Omit<Details, 'attributes'> {
+  /** The name of the file. */
   readonly name: string;
   /** Identifies the put, so that it takes effect only once. A caller that retries a put must pass the same id. */
   readonly requestId: string;
