@@ -18,14 +18,8 @@ test('a program with a store and jobs installs only these libraries, and nothing
   const installed = installedWith('kv-server', 'jobs');
   expect(installed).toEqual(expect.arrayContaining(['@grp/host', '@grp/kv', '@grp/raft', 'croner']));
   expect(installed.filter((name) => /chat|dfs|s3|gms|tracker|fastify/.test(name))).toEqual([]);
-  expect(installed.filter(isOurs).length).toBeLessThanOrEqual(11);
-  expect(installed.filter((name) => !isOurs(name)).toSorted()).toEqual([
-    '@exodus/bytes',
-    '@noble/ciphers',
-    'croner',
-    're2js',
-    'yaml',
-  ]);
+  expect(installed.filter(isOurs).length).toBeLessThanOrEqual(12);
+  expect(installed.filter((name) => !isOurs(name)).toSorted()).toEqual(['@exodus/bytes', 'croner', 're2js', 'yaml']);
 });
 
 test('a program with files installs no chat, store, groups, tracker or web framework', () => {

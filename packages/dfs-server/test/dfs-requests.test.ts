@@ -75,6 +75,12 @@ test('a check begins on this node, and the state of the repair can be read', asy
   expect([status.statusCode, status.json()]).toMatchObject([200, { idle: true, servers: [] }]);
 });
 
+test('a check needs no body, but refuses an unknown field', async () => {
+  const post = (body?: object) =>
+    fileApi().app.inject({ method: 'POST', url: '/v1/dfs/repair', ...(body && { body }) });
+  expect([(await post()).statusCode, (await post({ evrywhere: true })).statusCode]).toEqual([200, 400]);
+});
+
 test('a check of all servers names those that it could not ask', async () => {
   const begun = await fileApi().app.inject({ method: 'POST', url: '/v1/dfs/repair', body: { everywhere: true } });
   expect(begun.json()).toMatchObject({

@@ -8,7 +8,7 @@ import { answerKvRequest } from '../../../packages/kv/src/http/documents.ts';
 import { connectKv, Kv, type KvConfig, type KvTransport } from '../../../packages/kv/src/index.ts';
 import { KvMachine } from '../../../packages/kv/src/kv-machine.ts';
 import { KvService } from '../../../packages/kv/src/service.ts';
-import type { Raft } from '../../../packages/raft/src/index.ts';
+import { RaftClient, type Raft } from '../../../packages/raft/src/index.ts';
 import { createManagedRaft } from '../../../packages/raft/src/server/node.ts';
 import { RaftNetwork } from '../../../packages/raft/src/network/network.ts';
 import { Budget } from '../../../packages/raft/src/managed/budget.ts';
@@ -127,18 +127,28 @@ export class SimulatedKv {
       { id, stateMachine: machine, config: raftConfig, clients: true, bootstrap: { voters: names, addresses } },
       { budget },
     );
+    const client = new RaftClient(
+      { streams: host.streams(port + 1), clock, random, leader: () => addresses[raft.status().leader ?? ''] },
+      { servers: Object.values(addresses), logger: silentLogger },
+    );
     const group = {
       nodeName: id,
       wireName: 'raft',
       serving: true,
       consistency: { check: { isAside: false } },
       raft,
-      server: { read: (query: () => void) => raft.read(query), current: raft, isEmpty: true },
+      server: {
+        read: (query: () => void) => raft.read(query),
+        current: raft,
+        isEmpty: true,
+        client: () => client,
+        wrapClientStreams() {},
+      },
       servers: () => names.map((node) => ({ node, peer: addresses[node], leader: raft.status().leader === node })),
       notReady: () => undefined,
       on: (listener: () => void) => raft.on(listener),
     };
-    const parts = { group, streams: host.streams(port + 1), clock, random };
+    const parts = { group, clock };
     const log = new KvLog(parts as unknown as ConstructorParameters<typeof KvLog>[0]);
     await raft.start();
 

@@ -43,15 +43,11 @@ function collect(value: unknown, path: string, fields: Record<string, string>): 
   } else if (value !== null || !(path in fields)) fields[path] = value === null ? 'null' : typeof value;
 }
 
-/** `takes` is a JSON Schema, whose `type` may be one name or a list. The list appears only while some route needs it. */
-const optionalField = 'routes[].takes.type[]';
-
 /** The fields of a release that are gone, or have another type. New ones are welcome. */
 export function changedFields(released: Fields, today: Fields): readonly string[] {
   return Object.entries(released).flatMap(([path, fields]) =>
     Object.entries(fields).flatMap(([name, type]) => {
       const found = today[path]?.[name];
-      if (found === undefined && name === optionalField) return [];
       if (found === type || (found !== undefined && [found, type].includes('null'))) return [];
       return [`${path}: ${name} is ${found ?? 'gone'}, it was ${type}`];
     }),

@@ -178,6 +178,7 @@ Removing a file also creates a version. To download several versions, run: grp d
       everywhere: toggle('also ask all other file servers'),
       check: optional(text('an id of your choice; repeat the request with it to get the results', 64, 'ID')),
     },
+    mayOmitBody: true,
     answer: (dfs: DfsRequests, input) => dfs.checkAll(input),
   }),
   setrep: post('/v1/dfs/setrep', {

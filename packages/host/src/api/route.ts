@@ -44,6 +44,8 @@ export interface Route<Role, Args extends Fields, Flags extends Fields, Result> 
   readonly status?: number;
   /** The size limit of the request body (default: the host's setting `bodyBytesMax`). */
   readonly bodyBytesMax?: number;
+  /** Whether a POST without a body is accepted, as if it had no parameters (default: false). */
+  readonly mayOmitBody?: boolean;
   /** Handles the request in the node, and returns the body of the response. It throws a `GrpError` to fail. */
   readonly answer: (role: Role, input: Input<Args, Flags>, request: RequestFacts) => Result | Promise<Result>;
   /** Formats the response for the command line. Omit it if the route has a hand-written command, or no command. */
@@ -97,6 +99,7 @@ const entryChecks: OptionChecks<Entry<never, Fields, Fields, never>> = {
   logs: is.listOf(is.string),
   status: is.whole({ min: 100, max: 599 }),
   bodyBytesMax: is.whole({ min: 1 }),
+  mayOmitBody: is.boolean,
   answer: required(is.function),
   text: is.function,
 };

@@ -198,7 +198,7 @@ export function servePerRequest<Role>(
 }
 
 /** The fields of a route that describe which input it takes. */
-type RouteInput = Partial<Pick<AnyRoute<never>, 'args' | 'flags'>>;
+type RouteInput = Partial<Pick<AnyRoute<never>, 'args' | 'flags' | 'mayOmitBody'>>;
 
 /**
  * Returns the router options for a route that takes its input from the query. Query values arrive as strings, so a hook
@@ -222,10 +222,10 @@ export function inQuery(route: RouteInput) {
 }
 
 /** Builds the JSON Schema for a route's input. Flags are optional, and arguments are required by default. */
-function inputSchema({ args = {}, flags = {} }: RouteInput): object {
+function inputSchema({ args = {}, flags = {}, mayOmitBody = false }: RouteInput): object {
   const fields = Object.entries<Fields[string]>({ ...args, ...flags });
   return {
-    type: 'object',
+    type: mayOmitBody ? ['object', 'null'] : 'object',
     additionalProperties: false,
     properties: Object.fromEntries(fields.map(([name, { schema }]) => [name, schema])),
     required: fields.filter(([name, { isOptional }]) => name in args && !isOptional).map(([name]) => name),
