@@ -2,7 +2,7 @@
 // format of the lines is defined in @grp/chat.
 import type { ArchiveOptions, ArchiveReader } from '@grp/chat';
 import { TextLines } from '@grp/core/internal/text';
-import { checkOptions, checkValue, is, required } from '@grp/core/internal';
+import { checkOptions, checkValue, is, notNull, required } from '@grp/core/internal';
 import {
   beginGroup,
   readChunks,
@@ -26,7 +26,7 @@ export async function* chatLines(
   given: ArchiveOptions & { readonly file: string },
 ): AsyncGenerator<object> {
   checkValue('chatLines', 'parts', parts, is.objectWith('next'));
-  const { file, ...options } = checkOptions('chatLines', given, { file: is.string, passwords: is.boolean });
+  const { file, ...options } = checkOptions('chatLines', given, { file: is.string, passwords: notNull(is.boolean) });
   const { archiveLines, ChatMachine, stateConfig } = await import('@grp/chat');
   const { LimitedState } = await import('@grp/host/internal/raft');
   const { SessionedStateMachine } = await import('@grp/raft/protocol');

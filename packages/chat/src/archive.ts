@@ -25,7 +25,7 @@ import { allRooms } from './retention.ts';
 import { ChatState, newestVersion, versions } from './state.ts';
 import type { ChatView } from './view.ts';
 import { defineErrors } from '@grp/core';
-import { checkOptions, checkValue, is } from '@grp/core/internal';
+import { checkOptions, checkValue, is, notNull } from '@grp/core/internal';
 
 /** The first line of an export names the format, followed by a slash and the version of the chat's state. */
 const schemaName = 'grp.chat.export';
@@ -54,7 +54,7 @@ const wallMsMax = 8.64e15;
  */
 export function archiveLines(view: ChatView, options: ArchiveOptions = {}): Generator<object> {
   checkValue('archiveLines', 'view', view, is.objectWith('accounts', 'rooms'));
-  const { passwords = true } = checkOptions('archiveLines', options, { passwords: is.boolean });
+  const { passwords = true } = checkOptions('archiveLines', options, { passwords: notNull(is.boolean) });
   return linesOf(view, passwords);
 }
 

@@ -74,6 +74,14 @@ test("the chat's GRP_SERVERS and the words of a locked command do not disturb kv
   expect(await expectFailure('kv:lock', ['a', ...wrongNode, '--', 'job', '--once'])).toMatchObject(accepted);
 });
 
+test('--old-handshake refuse stops a node that has no key', async () => {
+  const argv = ['--role', 'swim', '--bind', '127.0.0.1:0', '--old-handshake', 'refuse'];
+  expect(await expectFailure('node:start', argv)).toMatchObject({
+    code: 2,
+    text: expect.stringContaining('no cluster key'),
+  });
+});
+
 test('--old-handshake accepts only refuse', async () => {
   expect(await start('--old-handshake', 'refuse')).toMatchObject(accepted);
   const refused = { code: 2, text: expect.stringMatching(/--old-handshake=accept.*refuse/) };

@@ -23,7 +23,7 @@ export { anySignal, groupBy, sharedAbortController, shareSignal, withResolvers, 
 export { sleep } from './deadlines.ts';
 export { includesRight, parseTokens, tokenRights } from './edge/access.ts';
 export { namingCaller, RunningCalls, traced } from './edge/calls.ts';
-export { checkOptions, checkValue, is, nearestName, required, secret, tagOf } from './edge/checks.ts';
+export { checkOptions, checkValue, is, nearestName, notNull, required, secret, tagOf } from './edge/checks.ts';
 export type { OptionChecks, OptionRules } from './edge/checks.ts';
 export { bindContext, detached, nextTurn } from './edge/context.ts';
 export { callbackError, callNow, guarded, guardedLogger, isThenable, reporterOf, warn } from './edge/guard.ts';

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { causeText } from '../src/errors.ts';
 import { Events } from '../src/events.ts';
 import { systemErrorCode } from '../src/values.ts';
-import { checkOptions, checkValue, is, nearestName, required, secret } from '../src/edge/checks.ts';
+import { checkOptions, checkValue, is, nearestName, notNull, required, secret } from '../src/edge/checks.ts';
 import { callNow, guarded, guardedLogger, reporterOf } from '../src/edge/guard.ts';
 import { Ending, opening, waitChecks, within } from '../src/edge/handle.ts';
 
@@ -139,6 +139,12 @@ describe('a check of options', () => {
       ttl = 1;
     }
     expect(() => checkOptions<object>('open', new Options(), table)).toThrow('has no option ttl');
+  });
+
+  test('refuses null where it is unclear, but still takes undefined as not given', () => {
+    const condition = (exists: unknown) => checkOptions<object>('txn', { exists }, { exists: notNull(is.boolean) });
+    expect(() => condition(null)).toThrow('exists must be true or false, but it is null');
+    expect([condition(undefined), condition(false)]).toEqual([{}, { exists: false }]);
   });
 
   test('takes null and undefined as not given', () => {

@@ -2,6 +2,8 @@ import { resolve } from 'node:path';
 
 /** The commit of the last release. Today's nodes must work beside its nodes, and its manual must still work. */
 export const lastRelease: string = 'da40758f';
+/** The version of that commit. */
+export const lastVersion = '0.9.0';
 
 /**
  * The directory whose `README.md` and `docs` the tests of the manual follow. It is this checkout, except while

@@ -31,6 +31,8 @@ export interface Check {
   readonly convert?: (value: unknown) => unknown;
   /** Set by `required`. */
   readonly isRequired?: boolean;
+  /** Set by `notNull`. */
+  readonly refusesNull?: boolean;
   /** Set by `secret`. */
   readonly isSecret?: boolean;
 }
@@ -181,6 +183,11 @@ export function required(check: Check): Check {
   return { ...check, isRequired: true };
 }
 
+/** Marks an option for which `null` is unclear, such as a condition. It could mean "none" as well as "not given". */
+export function notNull(check: Check): Check {
+  return { ...check, refusesNull: true };
+}
+
 /** Marks an option such as a key, a token or TLS settings, whose value errors must not show. */
 export function secret(check: Check): Check {
   return { ...check, isSecret: true };
@@ -258,7 +265,7 @@ function checkTable(
   for (const name in table) {
     const check = table[name] as Check;
     const value = options[name];
-    if ((value !== undefined && value !== null) || check.isRequired === true) {
+    if ((value !== undefined && (value !== null || check.refusesNull === true)) || check.isRequired === true) {
       const converted = rules.isKept === true ? value : convertOrKeep(call, name, value, check);
       const normalized = checkPart(call, prefix + name, converted, check, isSecret);
       if (!Object.is(normalized, value)) options = { ...options, [name]: normalized };

@@ -6,7 +6,7 @@
 // gives the keys attached to it a time to live.
 //
 // The functions that build requests also validate what the application has passed.
-import { checkOptions, checkValue, is, type OptionChecks, create } from '@grp/core/internal';
+import { checkOptions, checkValue, is, notNull, type OptionChecks, create } from '@grp/core/internal';
 import { utf8, valueBytes, compareResults, compareTargets, prefixEnd, decodeText, eventTypes } from '../bytes.ts';
 import {
   Compare,
@@ -103,7 +103,7 @@ const objects = is.listOf(anObject);
 const transactionChecks: OptionChecks<KvTransaction> = { if: objects, do: objects, else: objects };
 const conditionChecks: OptionChecks<KvCondition> = {
   key: anything,
-  exists: is.boolean,
+  exists: notNull(is.boolean),
   value: anything,
   revision: anything,
   createdRevision: anything,

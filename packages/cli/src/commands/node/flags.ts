@@ -26,7 +26,7 @@ export const nodeFlags = {
   'log-format': choice('format of the log (default: pretty)', ['pretty', 'json']),
   ...inGroup('security', {
     'key-file': verbatim('file with the cluster key in base64 (mode 600); encrypts the traffic between nodes', 'FILE'),
-    'old-handshake': choice('has no effect, because a node with a key always requires TLS', ['refuse'], {
+    'old-handshake': choice('only checks that the node has a key, with which it always requires TLS', ['refuse'], {
       hidden: true,
     }),
   }),

@@ -54,6 +54,7 @@ export async function sharedOptions(
     label: flags.label,
     expect: flags.expect,
     keyFile: flags['key-file'],
+    oldHandshake: flags['old-handshake'],
     loss: flags.loss,
     delayMs: flags.delay,
     duplicate: flags.dup,

@@ -13,7 +13,7 @@ import {
   type WaitOptions,
   type Check,
 } from '@grp/core';
-import { checkOptions, checkValue, is, openChecks, required, waitChecks, type OptionChecks } from '@grp/core/internal';
+import { checkOptions, is, notNull, openChecks, required, waitChecks, type OptionChecks } from '@grp/core/internal';
 import { keysCheck } from '@grp/transport-udp/internal';
 import type { PutOptions } from '../../client/put-machine.ts';
 import { attributesMax, authorMax, listLimitMax, replicasMax, requestIdMax } from '../../codec.ts';
@@ -231,7 +231,7 @@ export const attributesCheck = textOf(0, attributesMax);
 /** The checks that `put` and `remove` share. */
 const changeChecks = {
   ...waitChecks,
-  ifVersion: is.whole(),
+  ifVersion: notNull(is.whole()),
   requestId: textOf(1, requestIdMax),
   // The maximum, `keepsAll`, stands for "keep every version".
   keep: is.whole({ min: 1, max: keepsAll }),
@@ -296,10 +296,6 @@ export function checkCallOptions<Options extends WaitOptions>(
   checks: OptionChecks<NoInfer<Options>>,
 ): Options {
   try {
-    // `null` normally means that an option is not given, but ignoring this condition could overwrite a file.
-    if ((given as { readonly ifVersion?: unknown } | undefined)?.ifVersion === null) {
-      checkValue(call, 'ifVersion', null, changeChecks.ifVersion);
-    }
     return checkOptions(call, given, checks);
   } catch (cause) {
     if (!(cause instanceof GrpError) || cause.code !== 'ARGUMENT_INVALID') throw cause;
