@@ -76,7 +76,6 @@ test.each<[Readonly<Record<string, unknown>>, string]>([
 });
 
 test.each([
-  'asDocument',
   'choice',
   'defineRole',
   'get',

@@ -29,7 +29,7 @@ export const nodeFlags = {
       'file with the cluster key, from "grp keygen"; encrypts the traffic and keeps strangers out; required beyond loopback',
       'FILE',
     ),
-    'old-handshake': choice('has no effect, because a node with a key always requires TLS', ['refuse'], {
+    'old-handshake': choice('only checks that the node has a key, with which it always requires TLS', ['refuse'], {
       hidden: true,
     }),
   }),
