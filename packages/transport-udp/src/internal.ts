@@ -1,5 +1,4 @@
 // For other packages of grp. These names can change in any release.
-export { isLoopback } from '@grp/core/internal';
 export { allowList, Endpoints, isWildcard } from './endpoints.ts';
 export {
   chooseHostAddress,
