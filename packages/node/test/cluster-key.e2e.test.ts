@@ -223,7 +223,7 @@ test('a client without a certificate does not get past the client CA by resuming
 
 test('a program on the same machine learns where the key file is, and its first try is not logged', async () => {
   const [keyFile, logger] = [await secretFile(key.toString('base64')), recordingLogger()];
-  const node = await openNode({ keyFile, logger });
+  const node = await openNode({ ...everywhere, keyFile, logger });
   const path = '/v1/node/key-file?challenge=tea';
   const proof = proveKeyFile(key, { keyFile, challenge: 'tea', address: '127.0.0.1', port: portOf(node, 'http') });
   await verdict(node, status);
