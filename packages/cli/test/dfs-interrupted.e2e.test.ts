@@ -17,7 +17,10 @@ afterEach(() => {
 
 /** The URL of a node that begins and never ends. */
 async function stalling(handle: (request: IncomingMessage, response: ServerResponse) => void): Promise<string> {
-  const server = createServer(handle);
+  // Before an upload, a client asks for `/v1` to find out whether the node needs a key.
+  const server = createServer((request, response) =>
+    request.url === '/v1' ? response.end('{}') : handle(request, response),
+  );
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;

@@ -21,7 +21,7 @@ const file = (name: string, content?: string | Buffer): string => {
 
 /** These work on files, or on the local cluster. */
 const needsNoNode =
-  /^(?:(?:cluster|lab|sim|metrics):.*|bench|demo|doctor|completion|restore|node:(?:start|set-aside)|gms:kill|chat:import|raft:(?:fork|recover|refill|restore|log))$/;
+  /^(?:(?:cluster|lab|sim|metrics):.*|bench|demo|doctor|completion|keygen|restore|node:(?:start|set-aside)|gms:kill|chat:import|raft:(?:fork|recover|refill|restore|log))$/;
 
 /** The words after a command, if a `1` for each argument is not enough. */
 const words: Readonly<Record<string, string>> = {

@@ -66,11 +66,11 @@ const last = 'grp node forget n3';
 
 /** These commands keep nothing in a Raft group. A topic stands for all its commands. */
 const withoutData = `
-  backup, bench, cluster, completion, console, demo, doctor, gms, lab, messenger, metrics, restore, sim, swim, top, tracker,
+  backup, bench, cluster, completion, console, demo, doctor, gms, keygen, lab, messenger, metrics, restore, sim, swim, top, tracker,
   chat export, chat history, chat import, chat members, chat rooms, chat search, chat unread, chat users, chat watch,
   dfs buckets, dfs cat, dfs export, dfs get, dfs get-versions, dfs keys, dfs ls, dfs stat, dfs store, dfs versions,
   job ls, job runs, kv endpoints, kv get, kv ls, kv members, kv watch,
-  node api, node check-stop, node events, node faults, node set-aside, node start, node status, node stop,
+  node api, node ca, node check-stop, node events, node faults, node set-aside, node start, node status, node stop,
   raft backup, raft fork, raft log, raft recover, raft refill, raft restore, raft status, raft verify`;
 
 /** These commands give a vote to the third server, so they need it. */

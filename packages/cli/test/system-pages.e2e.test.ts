@@ -87,8 +87,10 @@ describe.skipIf(!hasHosts)('on hosts (needs root, ip, nft and unshare; all pages
     for (const step of parseSteps(page)) {
       const isNode = step.line.startsWith('grp node start ');
       if (!isNode) await untilStarted(starting.splice(0));
+      const [, copied, target] = /^scp (.+) server(\d):$/.exec(step.line) ?? [];
       for (const host of step.hosts) {
-        if (!step.isBackground) await runUntilRight(machines, host, step);
+        if (copied !== undefined) for (const name of copied.split(' ')) machines.copy(name, host, Number(target));
+        else if (!step.isBackground) await runUntilRight(machines, host, step);
         else if (isNode) starting.push(start(machines, host, step.line, false));
         else start(machines, host, step.line, true);
       }

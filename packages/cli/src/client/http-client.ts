@@ -198,7 +198,7 @@ export class NodeClient {
 
   /** @internal Creates a client that shares the credentials of a command. */
   static using(access: Access, url: string, timeoutMs: number): NodeClient {
-    return new NodeClient({ url: String(url), timeoutMs, access });
+    return new NodeClient({ url, timeoutMs, access });
   }
 
   /**
@@ -206,7 +206,7 @@ export class NodeClient {
    * @param authorization the value of the `authorization` header, if the node requires one
    */
   static local(url: string, timeoutMs: number, authorization?: string): NodeClient {
-    return new NodeClient({ url: String(url), timeoutMs, authorization, access: new Access({}) });
+    return new NodeClient({ url, timeoutMs, authorization, access: new Access({}) });
   }
 
   /**
@@ -215,7 +215,7 @@ export class NodeClient {
    */
   at(url: string): NodeClient {
     checkValue('NodeClient.at', 'url', url, urlCheck);
-    return new NodeClient({ ...this.#connection, url: String(url), connectMs: failoverDefaults.connectMs });
+    return new NodeClient({ ...this.#connection, url, connectMs: failoverDefaults.connectMs });
   }
 
   get url(): string {

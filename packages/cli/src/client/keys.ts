@@ -80,8 +80,9 @@ function get(url: string): Promise<IncomingMessage | undefined> {
  */
 async function readPrivateFile(file: string): Promise<string | undefined> {
   const named = await stat(file);
-  if (!named.isFile() || named.size === 0 || named.size > bytesMax || tooOpenMode(named) !== undefined)
+  if (!named.isFile() || named.size === 0 || named.size > bytesMax || tooOpenMode(named) !== undefined) {
     return undefined;
+  }
   // The path may be replaced after the check, so don't block, and make sure that the same file was opened.
   const handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK);
   try {

@@ -41,8 +41,9 @@ export async function locateNode(
   access: Access,
 ): ReturnType<typeof resolveNode> {
   const named = await resolveNode(node, dir);
-  if (node !== undefined && (await isOnLoopback(node, named.url, access)))
+  if (node !== undefined && (await isOnLoopback(node, named.url, access))) {
     return { url: loopbackUrl, isInstead: false };
+  }
 
   const given = tryParseAddress(node ?? '');
   const port = (given?.port ?? 0) + portOffsets.http;

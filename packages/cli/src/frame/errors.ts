@@ -169,11 +169,6 @@ export const cliError = defineErrors({
     message: '$place has no chat server.',
     hint: `Start one with "${grp} cluster up --role chat", or name another node with --node.`,
   },
-  CHAT_NO_PAGE: {
-    kind: 'not-found',
-    message: 'The node at $url serves no web page for people.',
-    hint: 'Give the address of the page with --page, or start a node with --web.',
-  },
   MESSENGER_NO_TRACKER: {
     kind: 'not-found',
     message: '$place does not run the role tracker.',

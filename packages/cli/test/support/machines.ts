@@ -1,5 +1,5 @@
 import { spawn, type ChildProcess, type StdioOptions } from 'node:child_process';
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -70,6 +70,12 @@ export class Machines {
   /** A file of all servers below /etc/grp, which only its owner may read. */
   writeSecret(name: string, text: string): void {
     for (const host of this.numbers) writeFileSync(join(this.#etc(host), 'grp', name), text, { mode: 0o600 });
+  }
+
+  /** Copies a file from one server's home directory to another's, with its mode, as `scp` does. */
+  copy(name: string, from: number, to: number): void {
+    const fileOn = (host: number): string => join(this.folder, this.nameOf(host), 'lib', name);
+    copyFileSync(fileOn(from), fileOn(to));
   }
 
   /** Gives servers new addresses. Their names follow, as in a name service. */

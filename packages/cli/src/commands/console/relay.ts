@@ -71,8 +71,9 @@ export async function openRelay({ urls, access, pass, page, onMoved }: RelayOpti
     request.resume(); // discard the unread part of a refused body, which would block the connection
     if (body === undefined) return refuse(reply, isOwn ? 413 : 403, 'The relay accepts only requests of its own page.');
     if (page !== undefined && pagePaths.test(request.url ?? '/')) return page(request, reply);
-    if (pass !== undefined && !hasPass(request, pass))
+    if (pass !== undefined && !hasPass(request, pass)) {
       return refuse(reply, 401, 'Open the URL that "grp console" prints.');
+    }
 
     const response = await forwardToAny(request, body).catch(() => undefined);
     if (response === undefined) return refuse(reply, 502, `None of the nodes responds: ${urls.join(', ')}.`);

@@ -198,7 +198,7 @@ function joinStep(status: ScreenStatus, members: readonly ScreenMember[], { flag
     const needs = Object.entries(files).flatMap(([flag, what]) => (flags[flag] === undefined ? [] : what));
     const title = `Another host joins with${needs.length === 0 ? '' : ` ${needs.join(', ')}, and`}:`;
     // A node's HTTP API is reachable from other hosts only with `--http`, and clients may be sent to any node.
-    const http = flags['http'] === undefined ? [] : flagWords('http', httpLike(String(flags['http'])));
+    const http = typeof flags['http'] === 'string' ? flagWords('http', httpLike(flags['http'])) : [];
     return { title, words: [...words, ...name, bind, ...http, ...flagWords('data-dir', dataDir), joinFlag] };
   }
 
