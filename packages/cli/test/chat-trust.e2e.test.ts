@@ -94,6 +94,8 @@ test('a messenger needs its own key and a fingerprint, and never takes the key f
       'tea',
       '--data-dir',
       file('nicks'),
+      '--bind',
+      '127.0.0.1:0',
       ...flags,
     );
   const key = ['--key-file', file('channel.key')];

@@ -165,14 +165,7 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
     );
   }
 
-  const lookUp = async (): Promise<Address> => {
-    const found = await resolveTracker(trackerOption);
-    if (keyring === undefined && !isLoopbackAddress(found) && !isInsecure(insecure)) {
-      throw messengerError('MESSENGER_KEY_NEEDED', { context: { tracker: found } });
-    }
-    requireTls(found, { tls, insecure });
-    return found;
-  };
+  const lookUp = (): Promise<Address> => safeTracker(options);
   const tracker = await lookUp();
   const seed = dataDir === undefined ? ownSeed : await storedSeed(dataDir, rest.nick);
   const signer = seed && crypto.signer(seed);
@@ -234,8 +227,8 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
 function withTls(streams: Streams, client: TlsClientOptions, tracker: string): Pick<Streams, 'dial'> {
   const byAddress = tlsStreams({ streams, client });
   const host = tryParseAddress(tracker, trackerPort)?.host;
-  if (host === undefined || isIP(host) !== 0 || (client.servername ?? client.fingerprints) !== undefined)
-    return byAddress;
+  const choosesName = (client.servername ?? client.fingerprints) !== undefined;
+  if (host === undefined || isIP(host) !== 0 || choosesName) return byAddress;
 
   const byName = tlsStreams({ streams, client: { ...client, servername: host } });
   let working: Streams | undefined;
@@ -265,6 +258,19 @@ async function socketAddresses(tracker: Address, bindOption: string | undefined,
   if (bindOption === undefined && isLoopbackAddress(tracker)) return { bind, advertise: loopback };
   const chosen = await chooseHostAddress({ family: isIP(bound) === 6 ? 6 : 4, peers: async () => [host] });
   return { bind, advertise: chosen?.host };
+}
+
+/**
+ * Returns the tracker's current address, if the options protect the messenger there.
+ * @throws GrpError MESSENGER_KEY_NEEDED, SECRET_UNENCRYPTED
+ */
+async function safeTracker({ tracker: given, keys, tls, insecure }: OpenMessengerOptions): Promise<Address> {
+  const tracker = await resolveTracker(given);
+  if (keys === undefined && !isLoopbackAddress(tracker) && !isInsecure(insecure)) {
+    throw messengerError('MESSENGER_KEY_NEEDED', { context: { tracker } });
+  }
+  requireTls(tracker, { tls, insecure });
+  return tracker;
 }
 
 /** Converts the `tracker` option, which may have a host name or lack a port, to an IP address and a port. */

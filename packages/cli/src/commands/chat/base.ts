@@ -160,19 +160,12 @@ export abstract class ChatCommand extends GrpCommand {
     return { tls: hasTls ? tls : undefined, keyFile: wantsKey ? await this.#findKeyFile(flags) : undefined };
   }
 
-  /**
-   * Returns the key file that the user has named, or else that of a node on this host. That node can be the first in
-   * `--node`, a server in the cluster file, or the node at the default port.
-   */
+  /** Returns the key file that the user has named, or else that of the first node in `--node` or of the default node. */
   async #findKeyFile(flags: ChatFlagValues): Promise<string | undefined> {
-    let found = await this.keyFile(flags);
-    const file = flags['cluster-config'];
-    const listed = file === undefined ? [] : await readClusterFile(file);
-    const bases = [...listed.map(({ peer }) => parseAddress(peer).port - portOffsets.raft), defaultBasePort];
-    for (const base of new Set(bases)) {
-      found ??= await this.access(flags).keyFile(`http://127.0.0.1:${base + portOffsets.http}`);
-    }
-    return found;
+    const defaultUrl = `http://127.0.0.1:${defaultBasePort + portOffsets.http}`;
+    return (
+      (await this.keyFile(flags)) ?? (flags.node === undefined ? undefined : this.access(flags).keyFile(defaultUrl))
+    );
   }
 
   /**

@@ -42,9 +42,8 @@ export async function withTrustReason(
   how: Parameters<typeof withReason>[2] & { readonly tls: TrustedTls | undefined },
 ): Promise<unknown> {
   const fingerprints = how.tls?.fingerprints;
-  if (fingerprints === undefined || !(cause instanceof GrpError) || cause.kind !== 'unreachable') {
-    return withReason(cause, servers, how);
-  }
+  if (!(cause instanceof GrpError) || cause.kind !== 'unreachable') return cause;
+  if (fingerprints === undefined) return withFingerprintHint(await withReason(cause, servers, how));
 
   const { findAuthority } = await import('@grp/certificates/internal');
   const searches = servers.flatMap((server) =>
@@ -57,4 +56,12 @@ export async function withTrustReason(
     message: `The certificate of ${servers.join(', ')} does not match the fingerprint.`,
     hint: 'The cluster may have a new key. Ask the operator what "grp node ca --fingerprint" prints, and pass that as --fingerprint.',
   });
+}
+
+/** Replaces the usual advice to pass the cluster key, which the users of the chat and the messenger must not have. */
+function withFingerprintHint(error: unknown): unknown {
+  if (!(error instanceof GrpError) || error.hint?.includes('--key-file') !== true) return error;
+  const hint =
+    'Pass --fingerprint with the value from the operator, or the CA that signed its certificate with --tls-ca FILE.';
+  return reworded(error, { hint });
 }
