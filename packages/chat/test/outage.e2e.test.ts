@@ -48,8 +48,8 @@ async function serve(
   return { address, log, server };
 }
 
-function clientOf(servers: readonly string[]): ChatClient {
-  const client = new ChatClient({ servers });
+function clientOf(servers: readonly string[], options: { readonly insecure?: boolean } = {}): ChatClient {
+  const client = new ChatClient({ servers, ...options });
   endings.push(() => client.close());
   return client;
 }
@@ -103,7 +103,7 @@ describe('the name of a server', () => {
     const [port] = await freePorts(1);
     const first = await serve(machine, port);
     resolve(['127.0.0.1']);
-    const client = clientOf([`chat.test:${port}`]);
+    const client = clientOf([`chat.test:${port}`], { insecure: true });
     await arrive(client);
     await first.server.close(0);
     await serve(machine, port, '127.0.0.2');
@@ -114,7 +114,7 @@ describe('the name of a server', () => {
   test('may stand for several addresses, of which one responds', async () => {
     const { address } = await serve(new ChatMachine(), 0, '127.0.0.2');
     resolve(['127.0.0.3', '127.0.0.2']);
-    const client = clientOf([`chat.test:${address.split(':')[1]}`]);
+    const client = clientOf([`chat.test:${address.split(':')[1]}`], { insecure: true });
     await arrive(client);
     expect(await client.users()).toEqual(['ann']);
   });

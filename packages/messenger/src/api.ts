@@ -102,7 +102,7 @@ export type MessengerEvent<Message = string> =
    * - `MESSENGER_UNKNOWN_FATE`: some messages that this member sent may be lost. They are not sent again.
    * - `MESSENGER_GAP`: this member may have missed messages, because it was out of the group or the group was split.
    * - `MESSENGER_NO_HISTORY`: no member sent the history in time, so the earlier messages are missing.
-   * - `MESSENGER_OTHER_KEY`: a member does not use the same `keys`, and holds up the group until it leaves or is kicked.
+   * - `MESSENGER_OTHER_KEY`: a member lacks the same `keys`, and holds up the group until it leaves or is kicked.
    * - `MESSENGER_NO_KEY`: `join` was given a key, but the group is open to everybody.
    */
   | {

@@ -237,7 +237,7 @@ class MessengerNode implements Messenger<unknown> {
     const { clock = systemClock(), random = systemRandom(), defer, crypto, nick, onError } = options;
     const logger = guardedLogger(options.logger);
     this.#reportError = reporterOf({ onError, logger }, 'messenger.listener');
-    const { transport, signer = crypto.signer(randomBytes(random.fork('key'), 32)) } = options;
+    const { transport, keyring, signer = crypto.signer(randomBytes(random.fork('key'), 32)) } = options;
     const config = messengerConfig.resolve(options.config);
     this.nick = nick;
     this.#codec = options.codec;
@@ -254,15 +254,13 @@ class MessengerNode implements Messenger<unknown> {
     this.tracker = createTrackerClient({ ...identity, ...ports, enforcesModeration: true, config: trackerConfig });
     this.#relay = new Relay(this.tracker, clock, (peer) => this.#sharedGroup(peer));
     const link = { clock, logger, ...(defer && { defer }) };
-    const { keyring } = options;
     this.#hasKey = keyring !== undefined;
-    const onUnopened = (from: Address): void => this.#onOtherKey(from as string as NodeId);
     this.#links = {
       // `followsPorts` is off, so a member whose port changes has to repeat the handshake. That is how it learns its
       // new public address, which it then reports to the tracker.
       direct: new LinkDriver({
         ...link,
-        transport: keyring === undefined ? transport : sealTransport({ transport, keyring }),
+        transport: sealed(transport, keyring),
         config: { closeMs: linkCloseMs },
         burstWaitMs,
         followsPorts: false,
@@ -270,7 +268,7 @@ class MessengerNode implements Messenger<unknown> {
       }),
       relay: createLinks({
         ...link,
-        transport: keyring === undefined ? this.#relay : sealTransport({ transport: this.#relay, keyring, onUnopened }),
+        transport: sealed(this.#relay, keyring, (from) => this.#onOtherKey(from as string as NodeId)),
         config: { closeMs: linkCloseMs, ...relayLinkSettings },
         random: random.fork('relay'),
       }),
@@ -655,6 +653,15 @@ class MessengerNode implements Messenger<unknown> {
   #checkRunning(): void {
     if (this.#isStopped) throw messengerError('MESSENGER_STOPPED');
   }
+}
+
+/** Encrypts a transport if there is a keyring. `onUnopened` gets the sender of each datagram that no key opens. */
+function sealed(
+  transport: MessengerOptions['transport'],
+  keyring: Keyring | undefined,
+  onUnopened?: (from: Address) => void,
+): MessengerOptions['transport'] {
+  return keyring === undefined ? transport : sealTransport({ transport, keyring, ...(onUnopened && { onUnopened }) });
 }
 
 const textCheck = { ...is.string, wanted: 'a string, unless the messenger has a codec' };

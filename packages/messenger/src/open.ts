@@ -67,9 +67,9 @@ export interface OpenMessengerOptions extends PassedThroughOptions, OpenOptions 
   /** TLS for the connection to the tracker. A tracker beyond loopback needs it. */
   readonly tls?: TlsClientOptions | undefined;
   /**
-   * The keys that the channels' members share, as base64 or bytes. Somebody without them can neither read nor write, not
-   * even the tracker. The first key encrypts, and all of them decrypt. A tracker beyond loopback needs them. Don't use
-   * the cluster key, which would give every member all rights in the cluster.
+   * The keys that the channels' members share, as base64 or bytes. Somebody without them can neither read nor write,
+   * not even the tracker. The first key encrypts, and all of them decrypt. A tracker beyond loopback needs them. Don't
+   * use the cluster key, which would give every member all rights in the cluster.
    */
   readonly keys?: readonly (string | Uint8Array)[] | undefined;
   /** Allows a tracker beyond loopback without `keys` or `tls`. Default: the variable `GRP_INSECURE`. */
@@ -140,22 +140,11 @@ export async function openMessenger(
 }
 
 async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
-  const {
-    tracker: trackerOption,
-    bind,
-    advertise,
-    seed: ownSeed,
-    dataDir,
-    tls,
-    keys: givenKeys,
-    insecure,
-    ...rest
-  } = options;
+  const { tracker: trackerOption, bind, advertise, seed: ownSeed, dataDir, tls, keys, insecure, ...rest } = options;
   const { clock = systemClock(), random = systemRandom() } = rest;
   const logger = guardedLogger(rest.logger);
 
-  const keys = givenKeys?.map(keyBytes);
-  const keyring = keys && new Keyring({ aead: nodeAead(), random: random.fork('nonces'), keys });
+  const keyring = keys && new Keyring({ aead: nodeAead(), random: random.fork('nonces'), keys: keys.map(keyBytes) });
   if (ownSeed !== undefined) {
     checkValue(
       'openMessenger',
@@ -165,7 +154,7 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
     );
   }
 
-  const lookUp = (): Promise<Address> => safeTracker(options);
+  const lookUp = (): Promise<Address> => safeTracker(trackerOption, { keys, tls, insecure });
   const tracker = await lookUp();
   const seed = dataDir === undefined ? ownSeed : await storedSeed(dataDir, rest.nick);
   const signer = seed && crypto.signer(seed);
@@ -264,7 +253,10 @@ async function socketAddresses(tracker: Address, bindOption: string | undefined,
  * Returns the tracker's current address, if the options protect the messenger there.
  * @throws GrpError MESSENGER_KEY_NEEDED, SECRET_UNENCRYPTED
  */
-async function safeTracker({ tracker: given, keys, tls, insecure }: OpenMessengerOptions): Promise<Address> {
+async function safeTracker(
+  given: string,
+  { keys, tls, insecure }: Pick<OpenMessengerOptions, 'keys' | 'tls' | 'insecure'>,
+): Promise<Address> {
   const tracker = await resolveTracker(given);
   if (keys === undefined && !isLoopbackAddress(tracker) && !isInsecure(insecure)) {
     throw messengerError('MESSENGER_KEY_NEEDED', { context: { tracker } });

@@ -65,18 +65,12 @@ test('loopback may stay plain, even a client that waits for the greeting', async
 
 test.each([
   ['a key', { keys: [oldKey] }, [true, false]],
-  ['a key and insecure', { keys: [oldKey], isInsecure: true }, [true, true]],
-  ['a key, a certificate and insecure', { keys: [oldKey], tls: { cert, key }, isInsecure: true }, [true, false]],
+  ['a key and insecure', { keys: [oldKey], insecure: true }, [true, true]],
+  ['a key, a certificate and insecure', { keys: [oldKey], tls: { cert, key }, insecure: true }, [true, false]],
   ['only a certificate', { tls: { cert, key } }, [false, false]],
   ['a client CA', { keys: [oldKey], tls: { cert, key, clientCa: cert } }, [false, false]],
 ])('who may stay plain with %s', async (_, options, expected) => {
   const network = { self: '127.0.0.1:1', bound: '127.0.0.1:1' } as Parameters<typeof portSecurity>[0];
-  const { server } = await portSecurity(network, {
-    keys: [],
-    tls: undefined,
-    tlsNames: [],
-    isInsecure: false,
-    ...options,
-  });
+  const { server } = await portSecurity(network, options);
   expect(['127.0.0.1', '192.0.2.1'].map((host) => server?.acceptsPlain(host))).toEqual(expected);
 });

@@ -179,8 +179,8 @@ function chatAccessOptions(context: InternalRoleContext): Parameters<typeof crea
 }
 
 /**
- * Returns how to connect to other chat servers. A node without a certificate of its own uses its cluster key. If its own
- * certificate is self-signed and `tlsTrust` is not set, the other nodes are expected to use the same certificate.
+ * Returns how to connect to other chat servers. A node without a certificate of its own uses its cluster key. If its
+ * own certificate is self-signed and `tlsTrust` is not set, the other nodes are expected to use the same certificate.
  */
 function chatSecurity({ clients, options }: InternalRoleContext): ChatSecurity {
   const files = clients.tls();

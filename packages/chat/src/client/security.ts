@@ -72,8 +72,8 @@ export class Trust {
   }
 
   /**
-   * Call this before the first request to a server. It also checks the program's own addresses, so that the result doesn't depend on
-   * which of them the client happens to ask first.
+   * Call this before the first request to a server. It also checks the program's own addresses, so that the
+   * result doesn't depend on which of them the client happens to ask first.
    * @throws GrpError SECRET_UNENCRYPTED
    */
   require(server: string): void {

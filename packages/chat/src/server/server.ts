@@ -191,21 +191,13 @@ export interface ChatServer {
 export function createChatServer(given: ChatServerOptions): ChatServer {
   const options = checkOptions('createChatServer', given, optionChecks);
   const { bind, machine, log, clock, hasher = createPasswordHasher() } = options;
-  const { listener, forwardingLog, webPage, fingerprints, invitedOnly = false } = options;
+  const { listener, forwardingLog, invitedOnly = false } = options;
   const logger = guardedLogger(options.logger);
   const config = serverConfig.resolve(options.config);
   const streams = new Set<StreamCall>();
   const upkeep = new Upkeep({ log, view: () => machine.view, clock, logger, sessionMs: config.sessionMs });
   const logins = loginLimits(config, clock);
-  const parts = {
-    machine,
-    clock,
-    hasher,
-    config: { ...config, invitedOnly },
-    streams,
-    logins,
-    about: { webPage, fingerprints },
-  };
+  const parts = { machine, clock, hasher, config: { ...config, invitedOnly }, streams, logins, about: options };
 
   // One service for network clients, which follow redirects to the leader, and one for callers in this process.
   const { operations, unary, converse } = createService(log, upkeep, parts);
@@ -636,8 +628,8 @@ function registration(operations: ChatOperations, config: HandlerConfig, now: ()
   const registrations = new AttemptWindows(registrationWindowMs, now);
   return async ({ request, caller, peer }) => {
     const { requestId, name, password, invitation } = request;
-    if (config.invitedOnly && invitation === '' && caller.isKeyHolder !== true)
-      throw chatError('CHAT_INVITATION_NEEDED');
+    const needsInvitation = config.invitedOnly && caller.isKeyHolder !== true;
+    if (needsInvitation && invitation === '') throw chatError('CHAT_INVITATION_NEEDED');
 
     // A chat that is open to everybody ignores an invitation that has already ended. If the invitation ends while the
     // password is being hashed, however, `register` fails even in an open chat. The web page relies on this, because it

@@ -27,18 +27,16 @@ import {
   Ending,
   guardedLogger,
   is,
-  isInsecure,
   openChecks,
   opening,
   reporterOf,
   requireEncryption,
-  requireProtection,
   secret,
   type OptionChecks,
 } from '@grp/core/internal';
 import { nodeDisk } from '@grp/storage/node';
 import { openNetwork, resolveAddress, type NetworkOptions } from '@grp/transport-udp';
-import { dialStreams, checkOpenOptions, keyringOf, keysCheck } from '@grp/transport-udp/internal';
+import { dialStreams, checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
 import { clientChecks, createTrackerClient, type RequestOptions, type TrackerClient } from '../client/client.ts';
 import { eventNames, type TrackerEvent } from '../client/groups.ts';
 import type { TrackerClientOptions } from '../client/machine.ts';
@@ -91,7 +89,7 @@ export interface OpenTrackerOptions
 
 /** A running tracker, as returned by `openTracker`. It holds its port and directory until it is closed. */
 export interface OpenedTracker extends Omit<Tracker, 'start'>, AsyncDisposable {
-  /** The fingerprints of the authorities of `keys`, for the option `tls.fingerprints` of clients. They are not secret. */
+  /** The fingerprints of the authorities of `keys`, for the clients' `tls.fingerprints`. They are not secret. */
   readonly fingerprints: readonly string[];
   /** Stops the tracker and releases its port and directory, so that the process can exit. Safe to call repeatedly. */
   close(): Promise<void>;
@@ -121,27 +119,7 @@ export async function openTracker(options: OpenTrackerOptions): Promise<OpenedTr
 
 /** Opens the network and the directory, and starts a tracker on them. Releases both again if that fails. */
 async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
-  const {
-    dataDir,
-    keys: givenKeys,
-    tlsNames,
-    tls,
-    insecure,
-    motd,
-    adminToken,
-    config,
-    onError,
-    ...networkOptions
-  } = options;
-  const keys = keyringOf(givenKeys)?.keys() ?? [];
-  if (keys.length === 0 && tlsNames !== undefined) {
-    checkValue(
-      'openTracker',
-      'keys',
-      givenKeys,
-      is.such('given if tlsNames is', () => false),
-    );
-  }
+  const { dataDir, keys, tlsNames, tls, insecure, motd, adminToken, config, onError, ...networkOptions } = options;
   const { clock } = networkOptions;
   const logger = guardedLogger(networkOptions.logger);
   const { connectionsMax, connectionsPerHostMax } = trackerConfig.resolve(config);
@@ -166,16 +144,7 @@ async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
   try {
     // The tracker uses only TCP streams, so close the UDP socket that `openNetwork` has also opened.
     await network.transport.close();
-    const security = { keys, tls, tlsNames: tlsNames ?? [], isInsecure: isInsecure(insecure) };
-    const { server, fingerprints } = await portSecurity(network, security);
-    const hint = 'Pass the option keys or tls. On a network that you trust, pass insecure: true.';
-    requireProtection({
-      address: network.bound,
-      isProtected: server !== undefined,
-      insecure,
-      what: 'the tracker',
-      hint,
-    });
+    const { server, fingerprints } = await portSecurity(network, { keys, tls, tlsNames, insecure });
     if (disk !== undefined) releases.push(await disk.lock());
     const streams =
       server === undefined ? network.streams : tlsStreams({ streams: network.streams, server, clock, logger });

@@ -1,8 +1,8 @@
 // Tells plain connections from TLS on a tracker's port that accepts both.
 //
 // A TLS client speaks first. In the tracker's protocol, however, the tracker speaks first, so a plain client may send
-// nothing at all. Our clients therefore begin with an empty line, which the tracker ignores. Any other client is treated
-// as plain after a short silence.
+// nothing at all. Our clients therefore begin with an empty line, which the tracker ignores. Any other client is
+// treated as plain after a short silence.
 import type { ByteStream, Clock, StreamHandlers, Streams } from '@grp/core';
 
 /** The first byte of a TLS handshake record. No line of the tracker's protocol begins with it. */

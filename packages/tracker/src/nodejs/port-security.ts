@@ -1,24 +1,35 @@
-// Decides which certificate the port of `openTracker` presents, and who may connect without TLS. These are the rules of a
-// node's ports for clients, for a tracker that runs without a node.
+// Decides which certificate the port of `openTracker` presents, and who may connect without TLS. These are the rules of
+// a node's ports for clients, for a tracker that runs without a node.
 import { hostname, networkInterfaces } from 'node:os';
 import { authorityOf, serverNameOf } from '@grp/certificates/internal';
-import { isLoopback, parseAddress } from '@grp/core/internal';
+import { checkValue, is, isInsecure, isLoopback, parseAddress, requireProtection } from '@grp/core/internal';
 import type { Network } from '@grp/transport-udp';
-import { isWildcard } from '@grp/transport-udp/internal';
+import { isWildcard, keyringOf } from '@grp/transport-udp/internal';
 import { serverContext, type ServerSide, type TlsServerOptions } from './tls-streams.ts';
 
 interface PortOptions {
-  readonly tls: TlsServerOptions | undefined;
-  readonly keys: readonly Uint8Array[];
-  readonly tlsNames: readonly string[];
-  readonly isInsecure: boolean;
+  readonly tls?: TlsServerOptions | undefined;
+  readonly keys?: readonly (string | Uint8Array)[] | undefined;
+  readonly tlsNames?: readonly string[] | undefined;
+  readonly insecure?: boolean | undefined;
 }
 
-/** `server` is undefined for a tracker with neither a key nor a certificate. */
+const hint = 'Pass the option keys or tls. On a network that you trust, pass insecure: true.';
+
+/**
+ * `server` is undefined for a tracker with neither a key nor a certificate.
+ * @throws GrpError PORT_UNPROTECTED, KEY_SIZE
+ */
 export async function portSecurity(
   network: Pick<Network, 'self' | 'bound'>,
-  { tls, keys, tlsNames, isInsecure }: PortOptions,
+  { tls, keys: givenKeys, tlsNames = [], insecure }: PortOptions,
 ): Promise<{ readonly server: ServerSide | undefined; readonly fingerprints: readonly string[] }> {
+  const keys = keyringOf(givenKeys)?.keys() ?? [];
+  const needsKeys = is.such('left out unless keys is given', () => tlsNames.length === 0 || keys.length > 0);
+  checkValue('openTracker', 'tlsNames', tlsNames, needsKeys);
+  const isProtected = keys.length > 0 || tls !== undefined;
+  requireProtection({ address: network.bound, isProtected, insecure, what: 'the tracker', hint });
+
   const authorities = await Promise.all(keys.map((key) => authorityOf(key)));
   const fingerprints = authorities.map(({ fingerprint }) => fingerprint);
   const derived = new Map(
@@ -30,12 +41,12 @@ export async function portSecurity(
   const [usual] = tls === undefined ? derived.values() : [serverContext(tls)];
   if (usual === undefined) return { server: undefined, fingerprints };
 
+  const isOpenToAll = isInsecure(insecure) && tls === undefined;
   const server: ServerSide = {
     contextFor: (servername = '') => derived.get(servername) ?? usual,
     mutual: tls?.clientCa === undefined ? undefined : tls,
     // A plain connection has no client certificate, so it would bypass `clientCa`.
-    acceptsPlain: (host) =>
-      keys.length > 0 && tls?.clientCa === undefined && (isLoopback(host) || (isInsecure && tls === undefined)),
+    acceptsPlain: (host) => keys.length > 0 && tls?.clientCa === undefined && (isLoopback(host) || isOpenToAll),
   };
   return { server, fingerprints };
 }

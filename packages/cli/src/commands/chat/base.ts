@@ -66,7 +66,8 @@ type Use = 'session' | 'login' | 'register';
 export abstract class ChatCommand extends GrpCommand {
   /**
    * Runs `work` with a client that uses the saved login, and with the name of that account. Afterwards, it refreshes
-   * the login's servers and fingerprints, and closes the client. If nobody is logged in, `work` still runs, with an empty name.
+   * the login's servers and fingerprints, and closes the client. If nobody is logged in, `work` still runs, with an
+   * empty name.
    */
   async withChat<Value>(
     flags: ChatFlagValues,
@@ -99,7 +100,7 @@ export abstract class ChatCommand extends GrpCommand {
   /**
    * Runs `work` with a client for the chat servers, and then closes the client. Commands that need no login, such as
    * `register` and `login`, call this directly.
-   * @param use `login` and `register` create a session or an account, perhaps in a different chat from the saved login's
+   * @param use `login` and `register` create a session or an account, perhaps in another chat than the saved login's
    */
   async withServers<Value>(
     flags: ChatFlagValues,
@@ -160,7 +161,7 @@ export abstract class ChatCommand extends GrpCommand {
     return { tls: hasTls ? tls : undefined, keyFile: wantsKey ? await this.#findKeyFile(flags) : undefined };
   }
 
-  /** Returns the key file that the user has named, or else that of the first node in `--node` or of the default node. */
+  /** Returns the key file that the user has named, or else that of the first `--node` or of the default node. */
   async #findKeyFile(flags: ChatFlagValues): Promise<string | undefined> {
     const defaultUrl = `http://127.0.0.1:${defaultBasePort + portOffsets.http}`;
     return (
@@ -252,7 +253,7 @@ export async function loginHint(dir: string, { code, hint = '' }: Pick<GrpError,
   return code === 'CHAT_NOT_LOGGED_IN' ? first : `${first} --node HOST\n  ${hint}`.trim();
 }
 
-/** Asks the chat for its current servers and fingerprints. A list is missing if its request fails, or if it is empty. */
+/** Asks the chat for its current servers and fingerprints. A list is missing if it is empty or its request fails. */
 export async function reportOf(client: ChatClient): Promise<Learnt> {
   const wait = { timeoutMs: followUpTimeoutMs };
   const lists = await Promise.all(

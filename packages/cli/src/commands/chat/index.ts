@@ -255,8 +255,8 @@ export const chatCommands = {
         async (client) => {
           await client.register(args.name, password, { invitation });
           if (invitation === undefined) return;
-          // Joining the room needs a session, so log in briefly. The account has already been created, so a failure here
-          // prints a note instead of failing the command.
+          // Joining the room needs a session, so log in briefly. The account has already been created, so a failure
+          // here prints a note instead of failing the command.
           try {
             await client.login(args.name, password);
             // The invitation determines the room, so the name is left empty.

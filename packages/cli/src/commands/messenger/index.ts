@@ -136,13 +136,7 @@ If a line is too long, the messenger fails. It checks the input before it sends 
     const [{ openMessenger }, io] = await Promise.all([import('@grp/messenger'), import('./run.ts')]);
     const { signal, cutShort: interruptedError } = this.armSignals();
     const tracker = await findTracker(this, flags);
-    const keyFile = this.isTyped('key-file') ? flags['key-file'] : undefined;
-    if (keyFile === undefined && this.clusterKeyFile() !== undefined) {
-      // Print this even with `--json`, because the user may believe that the messages are encrypted.
-      process.stderr.write(
-        'grp: The key file from the environment or the config file does not encrypt your messages. The messenger takes only --key-file.\n',
-      );
-    }
+    const keyFile = channelKeyFile(this, flags);
     const { key: groupKey, ...settings } = await io.messengerInput({ ...flags, tracker, 'key-file': keyFile });
     const timeoutMs = flags.timeout ?? 10_000;
 
@@ -214,6 +208,18 @@ If a line is too long, the messenger fails. It checks the input before it sends 
     }
   },
 });
+
+/** Returns `--key-file` only if it is on the command line, because any other value may name the cluster key. */
+function channelKeyFile(grp: GrpCommand, flags: GlobalFlags): string | undefined {
+  if (grp.isTyped('key-file')) return flags['key-file'];
+  if (grp.untypedValue('key-file') !== undefined) {
+    // Print this even with `--json`, because the user may believe that the messages are encrypted.
+    process.stderr.write(
+      'grp: The key file from the environment or the config file does not encrypt your messages. The messenger takes only --key-file.\n',
+    );
+  }
+  return undefined;
+}
 
 const trackerDefault = '127.0.0.1:7949';
 
