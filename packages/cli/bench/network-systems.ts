@@ -51,7 +51,7 @@ export function nameOf(host: number): string {
   return `n${host}`;
 }
 
-/** Nodes with a cluster key. */
+/** Nodes with a cluster key. Their clients connect without TLS, like those of the systems that they are compared with. */
 export async function startGrp(folder: string, roles: string, logLevel: 'info' | 'debug' = 'info', config?: object) {
   const token = randomBytes(24).toString('hex');
   const secret = (name: string, text: string): string => {
@@ -68,7 +68,16 @@ export async function startGrp(folder: string, roles: string, logLevel: 'info' |
     '--join',
     hosts.map((host) => `${addressOf(host)}:7946`).join(','),
   ];
-  const start = [process.execPath, ...process.execArgv, commandLine, 'node', 'start', ...secrets, ...cluster];
+  const start = [
+    process.execPath,
+    ...process.execArgv,
+    commandLine,
+    'node',
+    'start',
+    '--insecure',
+    ...secrets,
+    ...cluster,
+  ];
   const said: Said[] = [];
   const pids = hosts.map((host) => {
     const own = ['--name', nameOf(host), '--data-dir', join(folder, nameOf(host))];
@@ -93,10 +102,11 @@ export async function startGrp(folder: string, roles: string, logLevel: 'info' |
     async put(host: number): Promise<boolean> {
       return (await askHttp(`http://${addressOf(host)}:7953/v1/kv/put`, { ...putRequest, headers })) !== undefined;
     },
-    /** The problems that `grp top` and the console show. */
+    /** The problems that `grp top` and the console show, apart from the flag `--insecure`. */
     async findings(): Promise<readonly string[]> {
       const overview = await get<{ findings: readonly { level: string; what: string }[] }>(1, '/v1/cluster/overview');
-      return overview?.findings.filter(({ level }) => level !== 'well').map(({ what }) => what) ?? ['no overview'];
+      const problems = overview?.findings.filter(({ level, what }) => level !== 'well' && !what.endsWith(' insecure'));
+      return problems?.map(({ what }) => what) ?? ['no overview'];
     },
     async isWhole() {
       const lists = await Promise.all(hosts.map((host) => get<MemberList>(host, '/v1/swim/members')));

@@ -157,7 +157,7 @@ async function kv(): Promise<void> {
   const grp = await startGrp(folder, 'kv', 'info', { host: { raft: { trailingEntries: 0 } } });
   await grp.leader();
   await measureStore({
-    kv: connectKv({ servers: addresses(7953).slice(2), token: grp.token, logger }),
+    kv: connectKv({ servers: addresses(7953).slice(2), token: grp.token, insecure: true, logger }),
     leader: 3,
     follower: 1,
     term: async () => termsOf(grp.said),
@@ -204,7 +204,7 @@ async function files(): Promise<void> {
 
 async function chat(): Promise<void> {
   await startNodes('chat');
-  const shared = new ChatClient({ servers: addresses(7951), logger });
+  const shared = new ChatClient({ servers: addresses(7951), insecure: true, logger });
   const password = text(20);
   await shared.register('ann', password);
   await shared.login('ann', password);

@@ -73,7 +73,7 @@ async function startNodes(roles: string) {
 async function kv(): Promise<Subject> {
   const { grp, subject } = await startNodes('swim,kv');
   const servers = hosts.map((host) => `${addressOf(host)}:7953`);
-  return { ...subject, call: storeCalls(() => connectKv({ servers, token: grp.token, logger })) };
+  return { ...subject, call: storeCalls(() => connectKv({ servers, token: grp.token, insecure: true, logger })) };
 }
 
 async function etcd(): Promise<Subject> {

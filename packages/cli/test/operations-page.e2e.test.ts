@@ -1,7 +1,7 @@
 // The commands of docs/operations.md and docs/security.md, on hosts of their own. `npm run soak -- hosts` does the same with everything that may happen
 // to hosts.
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { spawnSync } from 'node:child_process';
@@ -20,6 +20,7 @@ test.each(startForms)('the operations page starts a node the same way everywhere
   const flags = ['--role[ =]gms', '--join[ =]', '--expect[ =]3', '--timeout[ =]0'];
   for (const flag of flags) expect(line).toMatch(new RegExp(flag));
   expect(`${line} ${Object.keys(env).join(' ')}`).toMatch(/--data-dir|GRP_DATA_DIR/);
+  expect(`${line} ${Object.keys(env).join(' ')}`).toMatch(/--key-file|GRP_KEY_FILE/);
 });
 
 test('the image has an init process', () => {
@@ -44,7 +45,7 @@ test.skipIf(spawnSync('systemd-analyze', ['--version']).error !== undefined)(
 );
 
 test.skipIf(!hasHosts)(
-  "the image's health check follows a node that has a token",
+  "the image's health check follows a node that has a key and a token",
   async () => {
     const servers = new Servers(new Machines('grp-health', 1));
     onTestFinished(async () => {
@@ -52,16 +53,22 @@ test.skipIf(!hasHosts)(
       rmSync(servers.machines.folder, { recursive: true, force: true });
     });
     await servers.machines.layOut();
-    servers.machines.writeSecret('token', randomBytes(16).toString('hex'));
+    for (const name of ['token', 'wrong']) servers.machines.writeSecret(name, randomBytes(16).toString('hex'));
+    servers.machines.writeSecret('cluster.key', randomBytes(32).toString('base64'));
     const isHealthy = (): Promise<boolean> =>
       servers.command(1, healthCheck()).then(
         () => true,
         () => false,
       );
     expect(await isHealthy()).toBe(false);
-    servers.start(1, { line: 'grp node start --role gms --token-file /etc/grp/token', env: {} });
+    servers.start(1, {
+      line: 'grp node start --role gms --key-file /etc/grp/cluster.key --token-file /etc/grp/token',
+      env: {},
+    });
     await until(isHealthy, 'the container is healthy');
-    await expect(servers.command(1, 'grp node status')).rejects.toThrow(/token/);
+    await expect(servers.command(1, 'grp node status --token-file /etc/grp/wrong')).rejects.toThrow(
+      /refuses the token/,
+    );
   },
   90_000,
 );
@@ -97,27 +104,28 @@ describe.skipIf(!hasHosts)('three hosts (needs root, ip, nft and unshare)', () =
 });
 
 test.skipIf(!hasHosts || spawnSync('openssl', ['version']).error !== undefined)(
-  'the set-up of the security page serves its own network, and no other',
+  'the set-up of the security page serves the clients that have its secrets, and only in the allowed network',
   async () => {
     const servers = new Servers(new Machines('grp-safe', 4));
     const { machines } = servers;
-    const made = mkdtempSync(join(tmpdir(), 'grp-secrets-'));
     onTestFinished(async () => {
       await servers.close();
-      for (const folder of [made, machines.folder]) rmSync(folder, { recursive: true, force: true });
+      rmSync(machines.folder, { recursive: true, force: true });
     });
     await machines.layOut();
     await machines.move(new Map([[4, '10.98.0.99']]));
-    expect(spawnSync('sh', ['-ec', requireBlock('secrets')], { cwd: made }).status).toBe(0);
-    for (const name of readdirSync(made)) machines.writeSecret(name, readFileSync(join(made, name), 'utf8'));
-    for (const host of [1, 2, 3]) servers.start(host, { line: commandsOf('secure-start')[0] ?? '', env: {} });
+    const made = await servers.command(1, `set -e; cd /etc/grp; {\n${requireBlock('secrets')}} > /dev/null 2>&1; ls`);
+    for (const name of made.trim().split('\n')) machines.writeSecret(name, machines.readSecret(1, name));
+    const env = { GRP_ALLOW: '10.98.0.0/28', GRP_ALLOW_CLIENTS: '10.98.0.0/28' };
+    for (const host of [1, 2, 3]) servers.start(host, { line: commandsOf('secure-start')[0] ?? '', env });
     const logs = (): readonly string[] => [1, 2, 3].map((host) => readFileSync(servers.logOf(host), 'utf8'));
     await until(() => logs().every((log) => log.includes('node.ready')), 'all are ready', 90_000);
-    const [put = '', account = ''] = commandsOf('secure-use');
-    expect(await servers.command(1, `${put} && ${account}`)).toMatch(/revision \d+\n.*password of ann/);
-    expect(logs().join('')).not.toMatch(/node\.(?:unprotected|open-clients|http-plain)|client\.refused/);
+    const [put = '', second = ''] = commandsOf('secure-use');
+    expect(await servers.command(1, `${put} && ${second}`)).toMatch(/revision \d+\n.*(?:blue|password of ann)/);
+    expect(logs().join('')).not.toMatch(/node\.open-clients|client\.refused/);
     await expect(servers.command(4, `${put} --timeout 1s`)).rejects.toThrow(/server2/);
     expect(logs()[1]).toMatch(/client\.refused.*10\.98\.0\.99.*network/);
+    await expect(servers.command(1, 'grp kv get colour --node server2')).rejects.toThrow(/--key-file|--tls-ca/);
   },
   180_000,
 );

@@ -24,7 +24,12 @@ const endpoint = 'grp:9000';
 function parseSetUp(client: string, key: { readonly id: string; readonly secret: string }): string {
   const [, lines] = new RegExp(`### ${client}\\n\\n[^\\n]*\\n\\n\`\`\`\\n([^]*?)\`\`\``).exec(page) ?? [];
   if (lines === undefined) throw new Error(`docs/s3.md has no lines for ${client}`);
-  return lines.replaceAll('127.0.0.1:7949', endpoint).replace('GRP…', key.id).replace('= …', `= ${key.secret}`);
+  return lines
+    .replaceAll('127.0.0.1:7949', endpoint)
+    .replace('http://', 'https://')
+    .replace('use_https = False', 'ca_certs_file = /var/lib/ca.pem')
+    .replace('GRP…', key.id)
+    .replace('= …', `= ${key.secret}`);
 }
 
 function readVersion(program: string, flag = '--version'): string | undefined {
@@ -45,19 +50,24 @@ function awsRounds(): Record<string, readonly string[]> {
         's3api put-object --bucket $b --key 1 --body source/1',
         's3 sync s3://$b $b',
       ];
-      const round = commands.map((args) => `"${program}" --endpoint-url http://${endpoint} ${args} > /dev/null`);
+      const round = commands.map(
+        (args) => `"${program}" --ca-bundle ca.pem --endpoint-url https://${endpoint} ${args} > /dev/null`,
+      );
       return major === undefined ? [] : [[`aws${major}`, round] as const];
     });
   return Object.fromEntries(rounds);
 }
 
-const restic = `RESTIC_PASSWORD=x restic -q --no-cache -r s3:http://${endpoint}/$b`;
+/** Makes the clients trust the cluster's authority. rclone refuses `AWS_CA_BUNDLE`, so `aws` gets a flag instead. */
+const trust = 'unset AWS_CA_BUNDLE; export NODE_EXTRA_CA_CERTS=/var/lib/ca.pem SSL_CERT_FILE=/var/lib/ca.pem';
+
+const restic = `RESTIC_PASSWORD=x restic -q --no-cache -r s3:https://${endpoint}/$b`;
 
 /** For each client that is installed: commands that store the directory `source` in the bucket `$b`, and read it into the directory `$b`. */
 function roundsOfClients(): Record<string, readonly string[]> {
   const hasRclone = readVersion('rclone') !== undefined;
   return {
-    sdk: [`"${process.execPath}" ${process.execArgv.join(' ')} "${sdkClient}" http://${endpoint} $b source $b`],
+    sdk: [`"${process.execPath}" ${process.execArgv.join(' ')} "${sdkClient}" https://${endpoint} $b source $b`],
     ...awsRounds(),
     ...(readVersion('s3cmd') && {
       // It does not repeat a request after a reset, so docs/s3.md says to run it again.
@@ -113,7 +123,7 @@ describe.runIf(hasHosts && isLong)('one name for three hosts (needs root; npm ru
   const hosts = machines.numbers;
   const home = dirname(machines.dataFolder(1));
   const { line, env } = startCommand('unit', 'dfs');
-  const command = { line: `${line} --s3 0.0.0.0:9000`, env };
+  const command = { line: `${line} --s3 0.0.0.0:9000 --tls-name grp`, env };
   const allReady = async (): Promise<boolean> =>
     (await Promise.all(hosts.map((one) => servers.isReady(one)))).every(Boolean);
 
@@ -124,6 +134,7 @@ describe.runIf(hasHosts && isLong)('one name for three hosts (needs root; npm ru
     for (const host of hosts) servers.start(host, command);
     await until(allReady, 'all are ready', 200_000);
     const key = JSON.parse(await servers.command(1, 'grp dfs key ann --json')) as { id: string; secret: string };
+    await servers.command(1, 'grp node ca > ca.pem');
     mkdirSync(join(home, 'source'));
     for (let file = 0; file < 10; file++) writeFileSync(join(home, 'source', `${file}`), randomBytes(file * 30_000));
     writeFileSync(join(home, 'source', 'large'), randomBytes(16_000_000)); // s3cmd and aws send it in parts
@@ -132,7 +143,7 @@ describe.runIf(hasHosts && isLong)('one name for three hosts (needs root; npm ru
     writeFileSync(join(home, '.s3cfg'), parseSetUp('s3cmd', key));
     writeFileSync(
       join(home, 'env'),
-      `unset AWS_CA_BUNDLE; export AWS_ACCESS_KEY_ID=${key.id} AWS_SECRET_ACCESS_KEY=${key.secret} AWS_DEFAULT_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true\n${mounted}`,
+      `${trust}; export AWS_ACCESS_KEY_ID=${key.id} AWS_SECRET_ACCESS_KEY=${key.secret} AWS_DEFAULT_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true\n${mounted}`,
     );
   }, 240_000);
 

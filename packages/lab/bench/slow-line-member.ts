@@ -6,11 +6,11 @@ import { respondWith } from '@grp/testkit/bench/measuring';
 const [own = '', ...all] = process.argv.slice(2);
 const counts = { multicasts: 0, ordered: 0 };
 
-const group = await openGroup({ name: `n${all.indexOf(own)}`, bind: `${own}:7000` });
+const group = await openGroup({ name: `n${all.indexOf(own)}`, bind: `${own}:7000`, insecure: true });
 group.on('message', () => counts.multicasts++);
 await group.join(own === all[0] ? [] : [`${all[0]}:7000`]);
 
-const ordering = await openOrdering({ bind: `${own}:7001`, order: 'total', sequencer: true });
+const ordering = await openOrdering({ bind: `${own}:7001`, order: 'total', sequencer: true, insecure: true });
 ordering.on('message', () => counts.ordered++);
 void ordering.setView({ number: 1, members: all.map((host) => `${host}:7001`) });
 

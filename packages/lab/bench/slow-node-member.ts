@@ -3,7 +3,7 @@ import { openGroup } from '@grp/gms';
 
 const [own = '', first = ''] = process.argv.slice(2);
 
-const group = await openGroup({ name: `n${own.split('.').at(-1)}`, bind: `${own}:7000` });
+const group = await openGroup({ name: `n${own.split('.').at(-1)}`, bind: `${own}:7000`, insecure: true });
 group.on('message', ({ payload }) => {
   process.send?.({ number: Buffer.from(payload).readUInt32BE(), view: group.view?.id ?? 0 });
 });

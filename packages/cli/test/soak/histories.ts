@@ -13,7 +13,8 @@
 //   npm run soak -- histories [--minutes 10] [--seconds 25] [--faults NAME,…] [--on leader,follower] [--grp CHECKOUT] [--port 27000]
 //
 // --minutes is for the random crashes, freezes and partitions, and --seconds for each half failure. --faults chooses among half
-// failures and `crashes`. With --grp, the nodes run the sources of another checkout.
+// failures and `crashes`. With --grp, the nodes run the sources of another checkout, whose nodes must derive their
+// certificates from the cluster key.
 import { rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

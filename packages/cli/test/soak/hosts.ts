@@ -48,6 +48,7 @@ const restMs = 5_000;
 /** In which all servers get what one has confirmed. */
 const settleMs = 2_000;
 const raftGroups = { raft: 'raft', kv: 'kv', chat: 'chat', dfs: 'dfs-meta' } as const;
+const token = randomBytes(16).toString('hex');
 const problems: string[] = [];
 const figures: Record<string, unknown> = {};
 
@@ -59,18 +60,47 @@ interface Scene {
   readonly history: History;
 }
 
+/** How the nodes are started, and how their clients get access. */
+interface SetUp {
+  readonly command: PageCommand;
+  readonly credentials: Pick<ClientOrder, 'token' | 'keyFile'>;
+  /** The environment of the clients. */
+  readonly env: PageCommand['env'];
+}
+
+/** The page's unit, with a token for the clients that use plain HTTP on loopback. */
+function secureSetUp(roles: readonly string[]): SetUp {
+  const { line, env } = startCommand('unit', roles.join());
+  const command = { line: `${line} --token-file /etc/grp/token`, env };
+  return { command, credentials: { token, keyFile: '/etc/grp/cluster.key' }, env: {} };
+}
+
+/** The upgrade of a cluster that has only a key. Its API stays on loopback, and its clients have no credentials yet. */
+function upgradeSetUp(roles: readonly string[]): SetUp {
+  const { line } = startCommand('unit', roles.join());
+  const env = { GRP_INSECURE: '1' };
+  return { command: { line: line.replace(' --http 0.0.0.0', ''), env }, credentials: {}, env };
+}
+
 /** Lets clients of these roles write while something happens, and then judges what they saw. */
 async function whileWriting(
   servers: Servers,
   roles: readonly string[],
+  { command, credentials, env }: SetUp,
   run: (scene: Scene) => Promise<void>,
 ): Promise<void> {
   const history = new History();
   const program = fileURLToPath(new URL('histories/client.ts', import.meta.url));
   const clients = hosts.map((host) => {
-    const order: ClientOrder = { name: `h${host}`, urls: ['http://127.0.0.1:7953'], roles, pauseMs: 200 };
+    const order: ClientOrder = {
+      name: `h${host}`,
+      urls: ['http://127.0.0.1:7953'],
+      roles,
+      pauseMs: 200,
+      ...credentials,
+    };
     const line = `"${process.execPath}" ${process.execArgv.join(' ')} "${program}" '${JSON.stringify(order)}'`;
-    const child = servers.run(host, line, { stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = servers.run(host, line, { stdio: ['ignore', 'pipe', 'pipe'], env });
     let lastWords = '';
     child.stderr?.on('data', (text) => (lastWords = `${lastWords}${text}`.slice(-1_500)));
     child.once('close', (_, signal) => {
@@ -81,7 +111,7 @@ async function whileWriting(
     return child;
   });
   await sleep(restMs);
-  await run({ servers, command: startCommand('unit', roles.join()), clients, history });
+  await run({ servers, command, clients, history });
   for (const client of clients) client.kill('SIGKILL');
   problems.push(...history.problems().slice(0, 20));
   say(JSON.stringify(history.figures()));
@@ -239,7 +269,9 @@ const parts: Readonly<Record<'page' | 'forms' | 'upgrade', Part>> = {
     for (const host of hosts) {
       for (const rules of [requireBlock('firewall'), firewallOfTable()]) await servers.command(host, `nft '${rules}'`);
     }
-    for (const host of [3, 1, 2]) servers.start(host, startCommand('unit', allRoles.join()));
+    const setUp = secureSetUp(allRoles);
+    servers.machines.writeSecret('token', `${token}\n`);
+    for (const host of [3, 1, 2]) servers.start(host, setUp.command);
     figures['firstGroupMs'] = await allReady(servers);
     // What the page tells its readers to try, and to back up.
     for (const line of [...commandsOf('use'), ...commandsOf('backup')]) {
@@ -247,7 +279,7 @@ const parts: Readonly<Record<'page' | 'forms' | 'upgrade', Part>> = {
       const role = (/--group (\w+)/.exec(line) ?? /grp (\w+)/.exec(line))?.[1] ?? '';
       if (['swim', 'backup', 'restore'].includes(role) || allRoles.includes(role)) await servers.command(1, line);
     }
-    await whileWriting(servers, allRoles, async (scene) => {
+    await whileWriting(servers, allRoles, setUp, async (scene) => {
       const wanted = Object.entries(steps).filter(([name]) => new RegExp(values.step).test(name));
       for (let round = 1; round <= Number(values.rounds); round++) {
         for (const [name, step] of wanted) {
@@ -259,7 +291,6 @@ const parts: Readonly<Record<'page' | 'forms' | 'upgrade', Part>> = {
   },
 
   async forms(servers) {
-    servers.machines.writeSecret('token', `${randomBytes(32).toString('hex')}\n`);
     for (const form of startForms) {
       for (const host of [2, 3, 1]) servers.start(host, startCommand(form, 'gms'));
       figures[`firstGroupMs, ${form}`] = await allReady(servers);
@@ -274,7 +305,7 @@ const parts: Readonly<Record<'page' | 'forms' | 'upgrade', Part>> = {
     servers.machines.writeSecret('cluster.json', releasedClusterFile);
     for (const host of hosts) servers.start(host, releasedCommand(host, released), checkout);
     await allReady(servers);
-    await whileWriting(servers, released, (scene) =>
+    await whileWriting(servers, released, upgradeSetUp(released), (scene) =>
       measured(scene, `upgrade from commit ${commit}`, () => oneAfterTheOther(scene)),
     );
   },

@@ -55,7 +55,8 @@ async function onHosts(setUp: Network['setUp'], run: (servers: Servers) => Promi
 
 function start(servers: Servers, host: number, flags: string, checkout?: string): void {
   const line = `grp node start --name server${host} --data-dir /var/lib/grp --timeout 0 ${flags}`;
-  servers.start(host, { line, env: {} }, checkout);
+  // Most rows have no key on purpose, and the clients must also reach an older release.
+  servers.start(host, { line, env: { GRP_INSECURE: '1' } }, checkout);
 }
 
 async function fetchStatus(servers: Servers, host: number): Promise<HostStatus | undefined> {
@@ -164,7 +165,7 @@ async function tryClosed(servers: Servers, { role, protocol, port }: (typeof clo
   const reported = async (): Promise<string> => {
     const warnings = readFileSync(servers.logOf(2), 'utf8')
       .split('\n')
-      .filter((line) => /\bwarn\b/i.test(line) && !line.includes('unprotected'));
+      .filter((line) => /\bwarn\b/i.test(line));
     return [await complaints(servers, 2), ...warnings].join('\n');
   };
   await until(async () => (await servers.isReady(2)) || cause.test(await reported()), '', 15_000).catch(() => {});

@@ -1,5 +1,14 @@
 import { spawn, type ChildProcess, type StdioOptions } from 'node:child_process';
-import { chmodSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -70,6 +79,11 @@ export class Machines {
   /** A file of all servers below /etc/grp, which only its owner may read. */
   writeSecret(name: string, text: string): void {
     for (const host of this.numbers) writeFileSync(join(this.#etc(host), 'grp', name), text, { mode: 0o600 });
+  }
+
+  /** Reads a file below a server's /etc/grp. */
+  readSecret(host: number, name: string): string {
+    return readFileSync(join(this.#etc(host), 'grp', name), 'utf8');
   }
 
   /** Copies a file from one server's home directory to another's, with its mode, as `scp` does. */

@@ -1,11 +1,13 @@
 import { once } from 'node:events';
 import { closeSync, existsSync, openSync } from 'node:fs';
-import { request } from 'node:http';
+import { request as requestPlain } from 'node:http';
+import { request as requestSecure } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { ChildProcess } from 'node:child_process';
+import { keyHolderTls, type KeyHolderTls } from '@grp/certificates';
 import { stopProcess } from '@grp/testkit/soak-processes';
 import { until } from '@grp/testkit/until';
 import type { Machines, RunOptions } from './machines.ts';
@@ -24,6 +26,8 @@ export class Servers {
   readonly machines: Machines;
   readonly #nodes = new Map<number, ChildProcess>();
   readonly #others: ChildProcess[] = [];
+  /** For each node that asks its clients for the cluster key, how to connect with it. */
+  readonly #keyHolders = new Map<number, Promise<KeyHolderTls>>();
 
   constructor(machines: Machines) {
     this.machines = machines;
@@ -58,6 +62,12 @@ export class Servers {
     const options = { env: command.env, stdio: ['ignore', log, log] as const, checkout };
     this.#nodes.set(host, this.machines.run(host, command.line, { ...options, stdio: ['ignore', log, log] }));
     closeSync(log);
+
+    // Another checkout may be a release that offers no TLS.
+    const hasKey =
+      checkout === undefined && `${command.line} ${command.env['GRP_KEY_FILE']}`.includes('/etc/grp/cluster.key');
+    if (!hasKey) return void this.#keyHolders.delete(host);
+    this.#keyHolders.set(host, keyHolderTls(Buffer.from(this.machines.readSecret(host, 'cluster.key'), 'base64')));
   }
 
   async stop(host: number, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
@@ -77,32 +87,23 @@ export class Servers {
     return (await this.ask(host, 'GET', '/readyz').catch(() => undefined))?.code === 200;
   }
 
-  /** Asks the HTTP API of a node. */
-  ask(host: number, method: string, path: string, body?: object | string): Promise<HttpResponse> {
+  /** Asks the HTTP API of a node, with the cluster key if the node has it. */
+  async ask(host: number, method: string, path: string, body?: object | string): Promise<HttpResponse> {
+    const tls = await this.#keyHolders.get(host);
+    const request = tls === undefined ? requestPlain : requestSecure;
     return new Promise((resolve, reject) => {
       const isText = typeof body === 'string';
       const headers = { host: '127.0.0.1', 'content-type': isText ? 'application/octet-stream' : 'application/json' };
-      const asked = request({ socketPath: this.#doorOf(host), method, path, headers, timeout: 3_000 }, (response) => {
-        text(response).then((reply) => resolve({ code: response.statusCode ?? 0, body: reply }), reject);
-      });
+      const asked = request(
+        { ...tls, socketPath: this.#doorOf(host), method, path, headers, timeout: 3_000 },
+        (response) => {
+          text(response).then((reply) => resolve({ code: response.statusCode ?? 0, body: reply }), reject);
+        },
+      );
       asked.on('timeout', () => asked.destroy(new Error('no answer')));
       asked.on('error', reject);
       asked.end(body === undefined || isText ? body : JSON.stringify(body));
     });
-  }
-
-  /** The lines of an endless response, from now on. */
-  follow(host: number, path: string, heed: (line: string) => void): void {
-    const asked = request({ socketPath: this.#doorOf(host), path, headers: { host: '127.0.0.1' } }, (response) => {
-      let rest = '';
-      response.setEncoding('utf8').on('data', (chunk: string) => {
-        const lines = (rest + chunk).split('\n');
-        rest = lines.pop() ?? '';
-        if (response.statusCode === 200) for (const line of lines) heed(line);
-      });
-      response.on('error', () => {});
-    });
-    asked.on('error', () => {}).end();
   }
 
   async close(): Promise<void> {

@@ -59,7 +59,8 @@ let fault = 'none';
 
 function run(name: string, host: number, argv: readonly string[]): ChildProcess {
   const log = join(dir, `${name}.log`);
-  const env = { ...process.env, ETCDCTL_API: '3', NODE_COMPILE_CACHE: join(dir, 'cache') };
+  // All connections are plain, like those to the etcd of --etcd and to the older release of --from.
+  const env = { ...process.env, GRP_INSECURE: '1', ETCDCTL_API: '3', NODE_COMPILE_CACHE: join(dir, 'cache') };
   const child = startProcess(['ip', ...hosts.inside(host), ...argv], { log, stdout: 'pipe', env });
   running.set(name, child);
   return child;

@@ -11,13 +11,15 @@ export interface ClientOrder {
   readonly name: string;
   readonly urls: readonly string[];
   readonly token?: string;
+  /** The file with the cluster key, for the clients that follow a leader to other hosts. */
+  readonly keyFile?: string;
   /** Of the nodes. All others get no requests. */
   readonly roles: readonly string[];
   /** The longest pause between two requests of a client. */
   readonly pauseMs: number;
 }
 
-const { name, token, urls, roles, pauseMs } = JSON.parse(process.argv[2] ?? '{}') as ClientOrder;
+const { name, token, keyFile, urls, roles, pauseMs } = JSON.parse(process.argv[2] ?? '{}') as ClientOrder;
 const authorization: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` };
 /** Short, so that a frozen node has new requests when it continues. */
 const readMs = 1_000;
@@ -98,7 +100,7 @@ async function use(kind: string, register: Register, client: string): Promise<ne
 }
 
 async function lock(): Promise<never> {
-  const kv = connectKv({ servers: urls.map((url) => url.replace('http://', '')), token });
+  const kv = connectKv({ servers: urls.map((url) => new URL(url).host), keyFile });
   for (let number = 0; ; number++) {
     try {
       const held = await kv.lock('job', { ttlMs: lockTtlMs });
@@ -117,7 +119,7 @@ async function lock(): Promise<never> {
 
 /** Watches all keys from the first revision on. After an error, it continues where it was. */
 async function watchKeys(): Promise<never> {
-  const kv = connectKv({ servers: urls.map((url) => url.replace('http://', '')), token });
+  const kv = connectKv({ servers: urls.map((url) => new URL(url).host), keyFile });
   for (let next = 1; ;) {
     try {
       for await (const { revision, changes } of kv.watch({ prefix: 'key' }, { fromRevision: next })) {
@@ -172,7 +174,7 @@ async function follow(url: string): Promise<never> {
 /** Sends to a room, and follows it. */
 async function chat(): Promise<never> {
   const servers = urls.map((url) => new URL(url)).map(({ hostname, port }) => `${hostname}:${Number(port) - 2}`);
-  const client = new ChatClient({ servers });
+  const client = new ChatClient({ servers, keyFile });
   const account = ['histories', 'password of the long test'] as const;
   while (client.token === undefined) {
     await client.register(...account).catch(() => {}); // another process may have done it

@@ -1,11 +1,13 @@
 // The processes of the soak: three nodes, their clients, and the operator.
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { closeSync, constants, mkdirSync, mkdtempSync, openSync, writeFileSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { keyHolderTls } from '@grp/certificates';
 import { isRunning, nodeCommand, nodeStart, startProcess, stopProcess } from '@grp/testkit/soak-processes';
 import { Hosts } from '@grp/testkit/namespaces';
 import { buildSickDisk, whyNoSickDisk } from '@grp/testkit/sick-disk';
@@ -37,6 +39,7 @@ export class Cluster {
   readonly history = new History();
   /** Of the nodes that start from now on. Undefined: the default. */
   preset: 'wan' | undefined;
+  readonly #keyFile = join(this.dir, 'cluster.key');
   readonly #entry: string;
   readonly #port: number;
   #shim: string | undefined;
@@ -50,6 +53,11 @@ export class Cluster {
   async layOut(): Promise<void> {
     process.env['NODE_COMPILE_CACHE'] = join(this.dir, 'cache'); // nodes start often
     writeFileSync(join(this.dir, 'token'), `${token}\n`, { mode: 0o600 });
+    const key = randomBytes(32);
+    writeFileSync(this.#keyFile, key.toString('base64'), { mode: 0o600 });
+    // The processes of the clients and the operator use `fetch` with the token.
+    process.env['NODE_EXTRA_CA_CERTS'] = join(this.dir, 'ca.pem');
+    writeFileSync(join(this.dir, 'ca.pem'), (await keyHolderTls(key)).ca);
     await this.hosts?.layOut();
 
     // A node logs to a pipe, as under systemd or in a container. The collector leaves out empty lines.
@@ -73,7 +81,7 @@ export class Cluster {
   }
 
   urlOf(node: number): string {
-    return `http://${this.placeOf(node).address}:${this.placeOf(node).port + 7}`;
+    return `https://${this.placeOf(node).address}:${this.placeOf(node).port + 7}`;
   }
 
   logOf(node: number): string {
@@ -118,6 +126,7 @@ export class Cluster {
         ? { role: 'dfs', 'dfs-replicas': '1' }
         : { role: roles.join(), join: seeds.join(), expect: '3', delivery: 'safe' }),
       'data-dir': join(this.dir, `n${node}`, 'data'),
+      'key-file': this.#keyFile,
       'token-file': join(this.dir, 'token'),
     };
 
@@ -138,7 +147,14 @@ export class Cluster {
 
   startClients(): void {
     for (const name of ['c1', 'c2']) {
-      const order: ClientOrder = { name, token, urls: nodes.map((node) => this.urlOf(node)), roles, pauseMs: 1_000 };
+      const order: ClientOrder = {
+        name,
+        token,
+        keyFile: this.#keyFile,
+        urls: nodes.map((node) => this.urlOf(node)),
+        roles,
+        pauseMs: 1_000,
+      };
       const child = this.#start(name, clientHost, [client, JSON.stringify(order)]);
       const lines = createInterface({ input: child.stdout as NodeJS.ReadableStream });
       lines.on('line', (line) => this.history.hear(JSON.parse(line) as ClientReport));
@@ -160,14 +176,14 @@ export class Cluster {
 
   /** @param onBegin is called when the task `progress` begins to count */
   async operate(task: OperatorTask, asked: readonly number[] = nodes, onBegin?: () => void): Promise<OperatorReport> {
-    const order = { ...task, token, urls: asked.map((node) => this.urlOf(node)) };
+    const order = { ...task, token, keyFile: this.#keyFile, urls: asked.map((node) => this.urlOf(node)) };
     return JSON.parse(await this.#runForLastLine([operator, JSON.stringify(order)], onBegin));
   }
 
   /** Runs a command that `top` has advised, as its user would: with the node that has shown it. */
   async follow(command: string, node: number): Promise<void> {
     const words = command.split(' ').slice(1);
-    const where = { '--node': this.urlOf(node), '--token-file': join(this.dir, 'token') };
+    const where = { '--node': this.urlOf(node), '--key-file': this.#keyFile };
     const missing = Object.entries(where).filter(([flag]) => !words.includes(flag));
     const run = (): Promise<string> => this.#runForLastLine([this.#entry, ...words, ...missing.flat()]);
     // A transfer fails with exit code 6 if an election comes between.

@@ -28,8 +28,12 @@ export interface OperatorReport {
   readonly problems: readonly string[];
 }
 
-const order = JSON.parse(process.argv[2] ?? '{}') as OperatorTask & { urls: readonly string[]; token: string };
-const { urls, token } = order;
+const order = JSON.parse(process.argv[2] ?? '{}') as OperatorTask & {
+  urls: readonly string[];
+  token: string;
+  keyFile: string;
+};
+const { urls, token, keyFile } = order;
 const wellMs = 10_000;
 /** Long, so that a busy machine is no fault. */
 const waitMs = 15_000;
@@ -97,7 +101,7 @@ const chats = new Map<string, ChatClient>();
 
 async function chatAt(url: string): Promise<ChatClient> {
   const { hostname, port } = new URL(url);
-  const client = chats.get(url) ?? new ChatClient({ servers: [`${hostname}:${Number(port) - 2}`] });
+  const client = chats.get(url) ?? new ChatClient({ servers: [`${hostname}:${Number(port) - 2}`], keyFile });
   chats.set(url, client);
   if (client.token !== undefined) return client;
 

@@ -11,7 +11,7 @@ const say = (line: string): void => void process.stdout.write(`${line}\n`);
 
 async function chat(servers: readonly string[]): Promise<void> {
   for (const [index, server] of servers.entries()) {
-    const client = new ChatClient({ servers: [server], config: { timeoutMs } });
+    const client = new ChatClient({ servers: [server], insecure: true, config: { timeoutMs } });
     if (index === 0) await client.register('ann', 'a long password');
     await client.login('ann', 'a long password');
     await client.send('general', 'x'.repeat(2_000));
@@ -21,7 +21,7 @@ async function chat(servers: readonly string[]): Promise<void> {
 }
 
 async function messenger(tracker: string, nick: string): Promise<void> {
-  const { messenger: own } = await openMessenger({ tracker, nick });
+  const { messenger: own } = await openMessenger({ tracker, nick, insecure: true });
   own.on('message', ({ from }) => from !== nick && say('done'));
   own.on('view', ({ members }) => members.length === 2 && say('joined'));
   await own.start({ timeoutMs });

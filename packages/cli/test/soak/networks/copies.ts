@@ -100,7 +100,8 @@ function start(side: Side): ChildProcess[] {
   const common = { role: 'kv,dfs,gms', join: names.map((name) => addressOf(side, name)).join() };
   return names.map((name) => {
     const args = nodeStart({ ...common, name, bind: addressOf(side, name), 'data-dir': folderOf(name) });
-    return startProcess([...release.command, ...args, ...flags], { log: `${folderOf(name)}.log` });
+    const env = { ...process.env, GRP_INSECURE: '1' }; // so that the same plain requests serve for an older release
+    return startProcess([...release.command, ...args, ...flags], { log: `${folderOf(name)}.log`, env });
   });
 }
 

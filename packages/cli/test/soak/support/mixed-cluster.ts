@@ -159,7 +159,9 @@ export class Cluster {
   }
 
   #run(name: Name, command: readonly string[]): ChildProcess {
-    return startProcess(command, { log: join(this.#folder, `${name}.log`), cwd: this.#folder });
+    // The change notes tell a cluster with a key to upgrade with this variable, so that its clients can stay as they are.
+    const env = { ...process.env, ...(this.#key !== undefined && { GRP_INSECURE: '1' }) };
+    return startProcess(command, { log: join(this.#folder, `${name}.log`), cwd: this.#folder, env });
   }
 
   /** Repeats `attempt` until it succeeds, unless the host's process ends first. */
