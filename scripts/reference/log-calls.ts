@@ -23,7 +23,6 @@ const loggers = new Map<string, readonly [position: number, level?: string]>([
 const computed: Readonly<Record<string, readonly string[]>> = {
   'joiner.ts `${logPrefix}.join-failed`': ['node.join-failed', 'swim.join-failed'],
   'reporter.ts `job.${state}`': ['job.failing'],
-  'open-host.ts `node.${name}-plain`': ['node.http-plain', 'node.s3-plain'],
   'client.ts `tracker-client.${event.type}`': ['tracker-client.lost'],
   // These calls pass on an event that is found where it originates.
   'client-store.ts `${prefix}.${event}`': [],

@@ -265,10 +265,6 @@ export const logNotes: Readonly<Record<string, Note>> = {
     'A route hit an unexpected error.',
     'If the route belongs to a role of your own, fix it. Otherwise, report it as a bug, with the log line.',
   ],
-  'node.http-plain': [
-    '**The token crosses the network unencrypted.**',
-    'Set up [TLS](../security.md#tls-and-mtls), unless you trust the network.',
-  ],
   'node.http-unannounced': ['The consoles of other nodes may not show this node.', tags],
   'node.join-failed': [
     'Read `message`. If the node stays alone, check `--join`, the cluster key and the [ports](../operations.md#ports).',
@@ -311,10 +307,6 @@ export const logNotes: Readonly<Record<string, Note>> = {
     'The node keeps running, but part of the reload did not take effect.',
     'Fix the problem and reload again. **If you were withdrawing a key, a token or a certificate, it may still work.**',
   ],
-  'node.s3-plain': [
-    '**The content of files crosses the network unencrypted.**',
-    'Set up [TLS](../security.md#tls-and-mtls), unless you trust the network.',
-  ],
   'node.seeds-silent': [
     'Nothing if the seeds are still starting. Otherwise, [check `--join` and the network](../troubleshooting.md#none-of-the-seeds-responded).',
   ],
@@ -325,10 +317,6 @@ export const logNotes: Readonly<Record<string, Note>> = {
   'node.stop-slow': [
     'The shutdown continues without waiting for it.',
     'Nothing if it happens once. If it repeats, check whether the disk or the named part hangs.',
-  ],
-  'node.unprotected': [
-    '**Anyone on the network can read this traffic.**',
-    'Follow the hint to set up a [cluster key](../security.md#set-up-a-cluster-key) or [TLS](../security.md#tls-and-mtls), unless you trust the network.',
   ],
   'node.waits': [
     'It retries for a limited time.',
@@ -535,10 +523,6 @@ export const logNotes: Readonly<Record<string, Note>> = {
   ],
   'tracker.journal-torn': ['This is normal after a crash or a power cut.', 'Nothing.'],
   'tracker.listener': callback,
-  'tracker.plain': [
-    'Traffic between the tracker and its clients can be read on the network.',
-    'Set up [TLS](../security.md#tls-and-mtls) with `--tls-cert` and `--tls-key`.',
-  ],
   'tracker-client.bug': ['The tracker client has stopped after an unexpected error.', crash],
   'tracker-client.listener': callback,
   'tracker-client.lost': [

@@ -16,7 +16,10 @@ export const groups: Readonly<Record<string, { readonly heading: string; readonl
   node: {
     heading: 'Node and health checks',
     text: `[Metrics](metrics.md) have their own page. An event is \`{at,noun,type,…}\`, and \`kinds\` selects by \`noun\` or \`type\`. A slow
-client gets the event \`dropped\` with the number of lost events. \`stopping\` is the last event.`,
+client gets the event \`dropped\` with the number of lost events. \`stopping\` is the last event.
+
+A node with a cluster key also has \`GET /v1/node/key-file\`, with which the \`grp\` command finds the key. It answers only on
+loopback, and needs no credential.`,
   },
   cluster: { heading: 'Cluster', text: 'The console uses these routes. Any node responds for the whole cluster.' },
   swim: { heading: 'Membership' },

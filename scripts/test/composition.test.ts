@@ -18,8 +18,16 @@ test('a program with a store and jobs installs only these libraries, and nothing
   const installed = installedWith('kv-server', 'jobs');
   expect(installed).toEqual(expect.arrayContaining(['@grp/host', '@grp/kv', '@grp/raft', 'croner']));
   expect(installed.filter((name) => /chat|dfs|s3|gms|tracker|fastify/.test(name))).toEqual([]);
-  expect(installed.filter(isOurs).length).toBeLessThanOrEqual(12);
-  expect(installed.filter((name) => !isOurs(name)).toSorted()).toEqual(['@exodus/bytes', 'croner', 're2js', 'yaml']);
+  expect(installed.filter(isOurs).length).toBeLessThanOrEqual(13);
+  expect(installed.filter((name) => !isOurs(name)).toSorted()).toEqual([
+    '@exodus/bytes',
+    '@peculiar/asn1-schema',
+    '@peculiar/asn1-x509',
+    '@peculiar/utils',
+    'croner',
+    're2js',
+    'yaml',
+  ]);
 });
 
 test('a program with files installs no chat, store, groups, tracker or web framework', () => {
@@ -30,7 +38,7 @@ test('a program with files installs no chat, store, groups, tracker or web frame
 
 test('the host depends on no role, and on no protocol but raft', () => {
   expect(installedWith('host').filter(isOurs).toSorted()).toEqual(
-    ['core', 'host', 'raft', 'storage', 'transport-udp'].map((name) => `@grp/${name}`),
+    ['certificates', 'core', 'host', 'raft', 'storage', 'transport-udp'].map((name) => `@grp/${name}`),
   );
 });
 

@@ -3,20 +3,25 @@ import { expect, vi } from 'vitest';
 import { cert, key } from '@grp/testkit/certificate';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { recordingLogger } from '@grp/testkit/recording-logger';
+import { keyHolderTls } from '../../../packages/certificates/src/index.ts';
 import { clientConfig, createChatServer, type ChatClient } from '../../../packages/chat/src/index.ts';
 import { jsonCodec } from '../../../packages/core/src/index.ts';
 import { changeJob, listRuns, openJobs, type Jobs, type JobsOptions } from '../../../packages/jobs/src/index.ts';
 import { openKv } from '../../../packages/kv-server/src/index.ts';
 import type { Kv } from '../../../packages/kv/src/index.ts';
 import { messengerConfig, openMessenger, type OpenedMessenger } from '../../../packages/messenger/src/index.ts';
+import { createNode } from '../../../packages/node/src/index.ts';
 import { trackerClientConfig, type TrackerClient } from '../../../packages/tracker/src/index.ts';
 import { chatClientSubject, chatOptions } from '../sweep/servers.ts';
 import { trackerAddress } from '../sweep/services.ts';
 import { bind, next, nothing, subject, type Scene, type Subject } from '../sweep/subject.ts';
 import {
+  anyHost,
   called,
   clock,
   dataDir,
+  keys,
+  lifts,
   random,
   settings,
   shown,
@@ -29,7 +34,7 @@ import {
   type Use,
 } from './effect.ts';
 import { reportingOf, sealedBy } from './members.ts';
-import { ofTrackerClient } from './services.ts';
+import { keyFileIn, ofTrackerClient } from './services.ts';
 
 const messengerSubject = subject<OpenedMessenger, void>({
   entry: openMessenger,
@@ -63,6 +68,10 @@ const ofMessenger: Effects<OpenedMessenger> = {
   bind: ownAddress,
   advertise: ownAddress,
   keys: sealedBy(({ address }) => address),
+  async insecure(use) {
+    const tracker = (await trackerAddress(use.scene)).replace('127.0.0.1', anyHost);
+    await lifts('MESSENGER_KEY_NEEDED', { tracker })(use);
+  },
   codec: called(() => jsonCodec),
   config: settings(messengerConfig),
   trackerConfig: settings(trackerClientConfig),
@@ -141,12 +150,30 @@ async function registers({ open, scene }: Use<ChatClient>, ofServer: Options, op
   expect(given.machine.view.account('eve')).toBeDefined();
 }
 
+/** On a node that requires invitations, only a holder of its key can register without one. */
+async function registersAsKeyHolder({ open, scene }: Use<ChatClient>, options: Options): Promise<void> {
+  const roleOptions = { chat: { invitedOnly: true } };
+  const node = await createNode({ bind, dataDir: scene.folder(), roles: ['chat'], keys, roleOptions });
+  scene.own({ close: () => node.stop({ leave: false }) });
+  await node.start();
+  const client = await open({ servers: [`127.0.0.1:${node.status().ports.chat}`], ...options });
+  await client.register('eve', 'a long password', { timeoutMs: 20_000 });
+}
+
 const ofChatClient: Effects<ChatClient> = {
   clock,
   random,
   config: settings(clientConfig),
   servers: (use) => registers(use, {}, {}),
   tls: (use) => registers(use, { tls: { cert, key } }, { tls: { ca: cert } }),
+  keyFile: (use) => registersAsKeyHolder(use, { keyFile: keyFileIn(use.scene) }),
+  keyHolders: (use) =>
+    registersAsKeyHolder(use, { keyHolders: () => Promise.all(keys.map((one) => keyHolderTls(one))) }),
+  async insecure(use) {
+    const { port } = await use.scene.own(createChatServer(chatOptions())).start();
+    const register = (client: ChatClient) => client.register('eve', 'a long password');
+    await lifts('SECRET_UNENCRYPTED', { servers: [`${anyHost}:${port}`] }, register)(use);
+  },
   async local({ open, scene }) {
     const given = chatOptions();
     const { local } = scene.own(createChatServer(given)); // it does not listen

@@ -56,6 +56,24 @@ export const signal: Effect<unknown> = async ({ open }) => {
   await expect(open({ signal: AbortSignal.abort(reason) })).rejects.toBe(reason);
 };
 
+/** Linux connects a client of this host to its own machine, but grp doesn't count it as loopback. */
+export const anyHost = '0.0.0.0';
+
+/** The call is refused with this code, unless it has `insecure`. @param act makes the call, if opening is not enough */
+export function lifts<Handle>(code: string, options: Options, act?: (handle: Handle) => unknown): Effect<Handle> {
+  return async ({ open }) => {
+    const call = async (insecure: boolean): Promise<void> => {
+      const handle = await open({ ...options, insecure });
+      await act?.(handle);
+    };
+    await expect(call(false)).rejects.toMatchObject({ code });
+    await call(true);
+  };
+}
+
+/** The option `insecure` of an opener that listens. */
+export const insecure: Effect<unknown> = lifts('PORT_UNPROTECTED', { bind: `${anyHost}:0`, advertise: '127.0.0.1' });
+
 export const dataDir: Effect<unknown> = async ({ scene, work }) => {
   const folder = scene.folder();
   await work({ dataDir: folder });

@@ -8,6 +8,7 @@ import { text } from 'node:stream/consumers';
 import { expect, vi } from 'vitest';
 import { testCertificate as cert, testKey as key } from '@grp/testkit/certificate';
 import { freeAddress } from '@grp/testkit/free-ports';
+import { keyHolderTls } from '../../../packages/certificates/src/index.ts';
 import { chat } from '../../../packages/chat-server/src/index.ts';
 import { webConsole } from '../../../packages/console-server/src/index.ts';
 import { Keyring, systemRandom } from '../../../packages/core/src/index.ts';
@@ -27,6 +28,7 @@ import { nodeAead } from '../../../packages/transport-udp/src/index.ts';
 import { webPage } from '../../../packages/web-server/src/index.ts';
 import { bind, bytes, subject, type Scene } from '../sweep/subject.ts';
 import {
+  anyHost,
   arrives,
   dataDir,
   keys,
@@ -138,6 +140,17 @@ export const hostEffects: Effects<Host> = {
   keyFile: encrypts((scene) => fileWith(scene, base64)),
   keyring: encrypts(() => new Keyring({ aead: nodeAead(), random: systemRandom(), keys })),
   oldHandshake,
+  async insecure({ open }) {
+    const exposed = { bind: `${anyHost}:0`, advertise: '127.0.0.1' };
+    await expect(createHost({ ...exposed, roles: [swim()] })).rejects.toMatchObject({ code: 'PORT_UNPROTECTED' });
+    expect((await open({ ...exposed, insecure: true })).status().insecure).toBe(true);
+  },
+  async tlsNames({ open }) {
+    const url = urlOf(await open({ keys, tlsNames: ['tea.test'], roles: [httpApi()] })).replace('http:', 'https:');
+    const { ca } = await keyHolderTls(keys[0] as Uint8Array);
+    expect(await fetchText(`${url}/livez`, { ca, servername: 'tea.test' })).toMatch(/^200/);
+    await expect(fetchText(`${url}/livez`, { ca, servername: 'milk.test' })).rejects.toThrow('altnames');
+  },
   loss: fault(0.25),
   delayMs: fault(2),
   duplicate: fault(0.25),
@@ -227,7 +240,13 @@ const ofWebPage =
 /** The options of a role go to its function. The option `host` has those of its host, which also serves the HTTP API. */
 export const roleEffects: readonly (readonly [typeof swim, Effects<Host>])[] = Array.from<[unknown, Effects<Host>]>([
   [tracker, {}],
-  [chat, { invitedOnly: shownIn('node/test/access.e2e.test.ts', { invitedOnly: true }) }],
+  [
+    chat,
+    {
+      invitedOnly: shownIn('node/test/access.e2e.test.ts', { invitedOnly: true }),
+      openRegistration: shownIn('chat-server/test/protection.e2e.test.ts', { openRegistration: true }),
+    },
+  ],
   [raftMap, {}],
   [httpApi, {}],
   [

@@ -32,6 +32,7 @@ import {
   arrives,
   called,
   clock,
+  insecure,
   keys,
   poke,
   reporting,
@@ -134,6 +135,7 @@ const ofOpenedNetwork: Effects<OpenedNetwork> = {
 const ofLinks: Effects<OpenedLinks> = {
   ...ofNetwork(({ self }) => self),
   ...reportingOf(linksSubject),
+  insecure,
   config: settings(linkConfig),
   keys: sealedBy(({ self }) => self),
   oldHandshake,
@@ -143,6 +145,7 @@ const ofLinks: Effects<OpenedLinks> = {
 const ofSwim: Effects<Opened<typeof openSwim>> = {
   ...ofNetwork(ownAddress),
   ...reportingOf(swimSubject),
+  insecure,
   name: shown('eve', ({ self }) => self.name),
   tags: shown({ zone: 'a' }, ({ self }) => self.tags),
   preset: arrives(swimConfig, { preset: 'wan', config: {} }, swimPresets.wan),
@@ -177,6 +180,7 @@ function agreed(value: string): Effect<Group> {
 const ofGroup: Effects<Group> = {
   ...ofNetwork(ownAddress),
   ...reportingOf(groupSubject),
+  insecure,
   name: shown('eve', ({ self }) => self.name),
   id: shown('eve#1', ({ self }) => self.id),
   group: agreed('tea'),
@@ -224,6 +228,7 @@ const ofGroup: Effects<Group> = {
 const ofOrdering: Effects<Opened<typeof openOrdering>> = {
   ...ofNetwork(ownAddress),
   ...reportingOf(orderingSubject),
+  insecure,
   codec,
   id: shown('eve#1', ({ self }) => self.id),
   order: shown('causal', ({ order }) => order),

@@ -3,11 +3,14 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { connect as connectTls } from 'node:tls';
 import { expect, onTestFinished, vi } from 'vitest';
 import { testCertificate as cert, testKey as key } from '@grp/testkit/certificate';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { recordingLogger } from '@grp/testkit/recording-logger';
+import { keyHolderTls } from '../../../packages/certificates/src/index.ts';
 import { jsonCodec, systemClock, systemRandom } from '../../../packages/core/src/index.ts';
+import { parseAddress } from '../../../packages/core/src/address.ts';
 import { openDfs } from '../../../packages/dfs-server/src/index.ts';
 import { PutMachine } from '../../../packages/dfs/src/client/put-machine.ts';
 import { clientConfig } from '../../../packages/dfs/src/index.ts';
@@ -27,11 +30,14 @@ import { dfsClientSubject, etcdClientSubject, kvClientSubject } from '../sweep/h
 import * as valid from '../sweep/services.ts';
 import { bind, bytes, nothing, type Opened, type Scene, type Subject } from '../sweep/subject.ts';
 import {
+  anyHost,
   arrives,
   called,
   clock,
   dataDir,
+  insecure,
   keys,
+  lifts,
   random,
   reporting,
   settings,
@@ -78,6 +84,17 @@ const ofTracker: Effects<Tracker> = {
   dataDir,
   config: settings(trackerConfig),
   tls: async ({ open, scene }) => openClient(scene, await open({ tls: { cert, key } }), { tls: { ca: cert } }),
+  insecure,
+  async keys({ open, scene }) {
+    const tracker = await open({ keys });
+    await openClient(scene, tracker, { tls: { fingerprints: tracker.fingerprints } });
+  },
+  async tlsNames({ open }) {
+    const { address } = await open({ keys, tlsNames: ['tea.test'] });
+    const { ca } = await keyHolderTls(keys[0] as Uint8Array);
+    const socket = connectTls({ ...parseAddress(address), ca, servername: 'tea.test' });
+    await once(socket, 'secureConnect').finally(() => socket.destroy());
+  },
   motd: async ({ open, scene }) =>
     expect((await openClient(scene, await open({ motd: 'hi' }))).session?.motd).toBe('hi'),
   adminToken: async ({ open, scene }) =>
@@ -130,6 +147,10 @@ export const ofTrackerClient: Effects<TrackerClient> = {
   },
   tls: async ({ open, scene }) =>
     open({ tracker: (await served(scene, { tls: { cert, key } })).address, tls: { ca: cert } }),
+  async insecure(use) {
+    const tracker = (await served(use.scene)).address.replace('127.0.0.1', anyHost);
+    await lifts('SECRET_UNENCRYPTED', { tracker })(use);
+  },
   trackerKey: ({ open }) => expect(open({ trackerKey: seed })).rejects.toThrow('another tracker'),
   timeoutMs: async ({ open, scene }) => givesUp(open({ tracker: await silentServer(scene), timeoutMs: 50 })),
   async reserve({ open, scene }) {
@@ -194,6 +215,7 @@ const ofRaft: Effects<RaftServer> = {
     ),
   group: servesClient('tea'),
   keys: servesClient(keys),
+  insecure: lifts('PORT_UNPROTECTED', { bind: `${anyHost}:0` }),
   oldHandshake,
   autopilot: shownIn('raft/test/operations.e2e.test.ts', { autopilot: true }),
   onFault: shownIn('raft/test/options.e2e.test.ts', { onFault: nothing }),
@@ -266,6 +288,9 @@ export function fileWith(scene: Scene, content: string): string {
   return file;
 }
 
+export const keyFileIn = (scene: Scene): string =>
+  fileWith(scene, Buffer.from(keys[0] as Uint8Array).toString('base64'));
+
 /** @param list the option with the servers */
 function ofKvClient(list: string, port: (node: Opened<typeof createNode>) => unknown, login: Options): Effects<Kv> {
   const server = async (scene: Scene, options = {}): Promise<Options> => ({
@@ -302,7 +327,16 @@ function ofKvClient(list: string, port: (node: Opened<typeof createNode>) => unk
       const files = { tlsCert: fileWith(scene, cert), tlsKey: fileWith(scene, key) };
       await (await open({ ...(await server(scene, files)), tls: { ca: cert } })).put('a', 'b');
     },
+    async insecure(use) {
+      const node = await runningNode(use.scene, { tokenFile: fileWith(use.scene, token) });
+      const options = { [list]: [`${anyHost}:${String(port(node))}`], ...login };
+      await lifts<Kv>('SECRET_UNENCRYPTED', options, (store) => store.put('a', 'b'))(use);
+    },
     ...(list === 'servers' && {
+      async keyFile({ open, scene }) {
+        const keyFile = keyFileIn(scene);
+        await (await open({ ...(await server(scene, { keyFile })), keyFile })).put('a', 'b');
+      },
       transport: withServer(called(httpTransport)),
       async tokenFile({ open, scene }) {
         const tokenFile = fileWith(scene, token);

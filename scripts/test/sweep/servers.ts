@@ -3,6 +3,7 @@ import { equal } from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { cert, key } from '@grp/testkit/certificate';
+import { keyHolderTls } from '../../../packages/certificates/src/index.ts';
 import * as chat from '../../../packages/chat/src/index.ts';
 import { LocalLog } from '../../../packages/chat/test/local-log.ts';
 import { schema } from '../../../packages/chat/src/gen/schema.ts';
@@ -25,6 +26,7 @@ import {
   fresh,
   nothing,
   opaque,
+  plain,
   subject,
   wait,
   without,
@@ -107,8 +109,15 @@ const grpcSubjects: readonly Subject[] = [
       await once(socket, 'connect').finally(() => socket.destroy());
     },
     beforeStart: ['start'],
-    methods: { start: [bind], setTls: [tls], calls: [], close: [0] },
+    methods: {
+      start: [bind],
+      setTls: [tls],
+      calls: [],
+      close: [0],
+      isKeyHolder: 'It runs for each request, with the object that the server has passed to `http1`.',
+    },
   }),
+  plain(keyHolderTls, [new Uint8Array(32).fill(1)]),
   { entry: Health, args: () => [['example.Echo']], methods: { set: [true] } },
   { entry: reflection, args: () => [[opaque(schema)]], methods: 'It returns a Map.' },
 ];
@@ -193,6 +202,7 @@ export const chatClientSubject = subject<chat.ChatClient, string>({
       wait,
     ]),
     watch: ['general', {}],
+    fingerprints: [wait],
     close: [],
   },
 });

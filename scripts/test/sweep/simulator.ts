@@ -35,6 +35,7 @@ export const simulatorSubjects: readonly Subject[] = [
         keyring.install(key(3));
         return [key(3)];
       },
+      onChange: [() => {}],
       seal: 'Transports call it for each datagram.',
       open: 'The same.',
     },
