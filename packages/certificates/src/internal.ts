@@ -4,3 +4,4 @@ export { fingerprintOf, serverNameOf } from './fingerprint.ts';
 export { authorityOf, keyHolderTlsOf, loadDerivation } from './load.ts';
 export { parseKey, parseKeys, proveKeyFile } from './key-file.ts';
 export { findAuthority, fingerprintCheck, issuingAuthority } from './trust.ts';
+export { readKeyHolders, readKeys } from './read-keys.ts';

@@ -1,10 +1,10 @@
 // How commands and clients get access to a node: with the cluster key, with the key file of a node on this host, or
 // with a token.
 //
-// All servers listen on loopback. A client reaches them under the name 0.0.0.0 too, which it treats as another host.
+// A client reaches a server on loopback under the name 0.0.0.0 too, which it treats as another host.
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { keyHolderTls } from '@grp/certificates';
@@ -34,6 +34,9 @@ function secretFile(content: string = randomBytes(32).toString('base64')): strin
 
 const keyIn = (file: string): Buffer => Buffer.from(readFileSync(file, 'utf8'), 'base64');
 const elsewhere = (url: string): string => url.replace('127.0.0.1', '0.0.0.0');
+const ownAddress = Object.values(networkInterfaces())
+  .flat()
+  .find((link) => link?.family === 'IPv4' && !link.internal)?.address;
 const token = 'a-token-with-all-rights';
 const tokenFile = secretFile(token);
 
@@ -78,9 +81,12 @@ describe('a node with a key', () => {
       roles: ['swim', 'dfs'],
       roleOptions: { dfs: { replicas: 1 } },
     });
-    const client = NodeClient.local(url, 20_000);
     const headers = { 'content-type': 'application/octet-stream' };
-    await client.upload('/v1/dfs/files/a', Readable.from([Buffer.from('content')]), { headers });
+    const upload = (): Promise<object> =>
+      NodeClient.local(url, 20_000).upload('/v1/dfs/files/a', Readable.from([Buffer.from('content')]), { headers });
+    // The node is ready before its file server has joined the store.
+    await expect.poll(upload, { timeout: 30_000 }).toHaveProperty('version');
+    const client = NodeClient.local(url, 20_000);
     expect(String(Buffer.concat(await (await client.download('/v1/dfs/files/a')).toArray()))).toBe('content');
   });
 
@@ -109,9 +115,15 @@ describe('a node with a key', () => {
 
   test("gives a command with a token only the token's rights", async () => {
     const reader = secretFile('a-token-that-only-reads name=reader right=read');
-    const { url } = await startNode({ keyFile: secretFile(), tokenFile: reader });
+    const keyFile = secretFile();
+    const { url } = await startNode({ keyFile, tokenFile: reader });
     expect((await grp('kv', 'ls', '--node', url, '--token-file', reader)).code).toBe(0);
     expect((await grp('kv', 'put', 'a', '1', '--node', url, '--token-file', reader)).code).not.toBe(0);
+    vi.stubEnv('GRP_KEY_FILE', keyFile);
+    expect((await grp('kv', 'put', 'a', '1', '--node', url, '--token-file', reader)).code).not.toBe(0);
+    expect((await grp('kv', 'put', 'a', '1', '--node', url, '--token-file', reader, '--key-file', keyFile)).code).toBe(
+      0,
+    );
     expect((await grp('kv', 'ls', '--node', url, '--token-file', tokenFile)).stderr).toContain('refuses the token in');
   });
 
@@ -138,6 +150,24 @@ describe('a node with a key', () => {
     expect((await holder.get('a'))?.value).toBe('1');
     await using stranger = connectEtcd({ endpoints, tls: { ca: tls.ca } });
     await expect(stranger.get('a')).rejects.toMatchObject({ code: 'KV_DENIED' });
+  });
+
+  test.each([
+    ['keeps its etcd member list from strangers', undefined, 400],
+    ['shows its etcd member list to anybody if it has tokens', tokenFile, 200],
+  ])('%s', async (_, tokens, status) => {
+    const { node } = await startNode({ keyFile: secretFile(), tokenFile: tokens });
+    const request = { method: 'POST', body: '{}', headers: { 'content-type': 'application/json' } };
+    const url = `http://127.0.0.1:${node.status().ports.kv}/v3/cluster/member/list`;
+    expect((await fetch(url, request)).status).toBe(status);
+  });
+
+  test.runIf(ownAddress)("needs no flag at this host's own address either", async () => {
+    const { node } = await startNode({ keyFile: secretFile(), http: `${ownAddress}:0` });
+    for (const url of [node.status().http, node.status().http.replace('https:', 'http:')]) {
+      expect((await grp('kv', 'put', 'a', '1', '--node', url)).code).toBe(0);
+      expect((await grp('node', 'faults', '--clear', '--node', url)).code).toBe(0);
+    }
   });
 
   test('is found again by clients whose key file gets its key later', async () => {
@@ -218,6 +248,27 @@ describe('a node without TLS', () => {
     await expect(local.at(url).get('/ok')).rejects.toMatchObject({ code: 'SECRET_UNENCRYPTED' });
     await expect(NodeClient.local(url, 5_000, `Bearer ${token}`).get('/ok')).rejects.toThrow(/token was not sent/);
     expect(node.seen).toEqual([]);
+  });
+
+  test('gets no body from another host, unless with insecure', async () => {
+    const node = await plainNode();
+    const install = ['swim', 'keys', 'install', '--key-file', secretFile(), '--node'];
+    const upload = NodeClient.local(elsewhere(node.url), 5_000).upload('/ok', Readable.from(['a']), { headers: {} });
+    await expect(upload).rejects.toMatchObject({ code: 'SECRET_UNENCRYPTED' });
+    for (const words of [install, ['chat', 'create-account', 'ann', '--node']]) {
+      expect((await grp(...words, elsewhere(node.url))).code).not.toBe(0);
+    }
+    expect((await grp(...install, elsewhere(node.url))).stderr).toMatch(/request was not sent/);
+    expect(node.seen.filter(({ method }) => method !== 'GET')).toEqual([]);
+    await grp(...install, elsewhere(node.url), '--insecure');
+    expect(node.seen.at(-1)?.body).toHaveProperty('key');
+  });
+
+  test('gets no key in a body if it refuses strangers, even on loopback', async () => {
+    const node = await plainNode();
+    node.respond('GET /v1', { status: 401, body: { error: { code: 'NODE_KEY_NEEDED', message: 'No.' } } });
+    await grp('swim', 'keys', 'install', '--key-file', secretFile(), '--node', node.url);
+    expect(new Set(node.seen.map(({ method }) => method))).toEqual(new Set(['GET']));
   });
 
   test('gets the token on loopback, and from another host with insecure, even if a key is named', async () => {

@@ -66,7 +66,7 @@ describe('the first screen', () => {
     const status = statusOf('10.0.0.5:7946', { http: 'https://10.0.0.5:8000' });
     expect(commandsOf(status, { http: '10.0.0.5:8000', 'key-file': 'key' })).toEqual([
       'grp node start --key-file key --bind 0.0.0.0 --http ITS_ADDRESS:8000 --join 10.0.0.5:7946',
-      'grp swim members --node https://10.0.0.5:8000 --key-file key',
+      'grp swim members --node https://10.0.0.5:8000',
     ]);
   });
 

@@ -1,8 +1,10 @@
 // Watches of real servers that crash, directly and behind the nginx of the manual.
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { keyHolderTls } from '@grp/certificates';
 import { connectKv, type Kv } from '@grp/kv';
 import { cert, key } from '@grp/testkit/certificate';
 import { killAll } from '@grp/testkit/etcd';
@@ -16,16 +18,22 @@ const [program, ...args] = releaseIn('today', root).command;
 const nginx = ['nginx', '/usr/sbin/nginx'].find((program) => spawnSync(program, ['-v']).status === 0);
 const timeoutMs = 90_000;
 const soon = { timeout: timeoutMs, interval: 200 };
+const clusterKey = randomBytes(32);
+const token = 'the-token-of-the-clients';
 
 async function startServers() {
   const folder = await temporaryFolder();
+  const [keyFile, tokenFile] = [join(folder, 'cluster.key'), join(folder, 'tokens')];
+  await writeFile(keyFile, clusterKey.toString('base64'), { mode: 0o600 });
+  await writeFile(tokenFile, token, { mode: 0o600 });
+  const secrets = ['--key-file', keyFile, '--token-file', tokenFile, '--tls-name', 'grp'];
   const bases = await freePorts(3, 10);
   const binds = bases.map((base) => `127.0.0.1:${base}`);
   const addresses = bases.map((base) => `127.0.0.1:${base + 7}`);
   const start = (at: number): ChildProcess => {
     const own = ['--name', `n${at}`, '--bind', binds[at] as string, '--data-dir', join(folder, `${at}`)];
     const group = ['--role', 'kv', '--join', binds.join(), '--expect', '3'];
-    return spawn(program, [...args, 'node', 'start', ...own, ...group], { stdio: 'ignore' });
+    return spawn(program, [...args, 'node', 'start', ...own, ...group, ...secrets], { stdio: 'ignore' });
   };
   const processes = bases.map((_, at) => start(at));
   onTestFinished(() => killAll(processes));
@@ -40,7 +48,9 @@ async function startServers() {
     streams: () =>
       Promise.all(
         addresses.map(async (address) => {
-          const metrics = await (await fetch(`http://${address}/metrics`)).text();
+          const metrics = await (
+            await fetch(`http://${address}/metrics`, { headers: { authorization: `Bearer ${token}` } })
+          ).text();
           return Number(/^grp_node_limit_used\{.*"streams".*\} (\d+)$/m.exec(metrics)?.[1]);
         }),
       ),
@@ -58,13 +68,14 @@ async function behindNginx(addresses: readonly string[], buffering: 'on' | 'off'
     .replaceAll('/etc/grp', folder);
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
   const config = `daemon off; master_process off; pid pid; events {} http { access_log off; ${paths.join('')} ${site} }`;
-  for (const [name, content] of Object.entries({ 'cert.pem': cert, 'key.pem': key, config })) {
+  const { ca } = await keyHolderTls(clusterKey);
+  for (const [name, content] of Object.entries({ 'ca.pem': ca, 'cert.pem': cert, 'key.pem': key, config })) {
     await writeFile(join(folder, name), content);
   }
 
   const proxy = spawn(nginx as string, ['-p', folder, '-e', 'log', '-c', 'config'], { stdio: 'inherit' });
   onTestFinished(() => killAll([proxy]));
-  return connectKv({ servers: [`https://${address}`], tls: { ca: cert }, timeoutMs });
+  return connectKv({ servers: [`https://${address}`], tls: { ca: cert }, token, timeoutMs });
 }
 
 /** Writes ten keys all the time, and watches them. */
@@ -116,7 +127,7 @@ test.skipIf(nginx === undefined)(
     await using proxied = await behindNginx(servers.addresses, 'on');
     const load = await underWrites(proxied);
     const leader = Number((await proxied.members()).find((member) => member.leader)?.name.slice(1) ?? 0);
-    await using direct = connectKv({ servers: servers.addresses.slice(leader, leader + 1), timeoutMs });
+    await using direct = connectKv({ servers: servers.addresses.slice(leader, leader + 1), token, timeoutMs });
     await direct.get('start');
     // These get a stream each, which nginx gives to different servers.
     for (const count of [900, 100, 10]) {

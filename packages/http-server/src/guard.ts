@@ -13,6 +13,7 @@
 //
 // The exceptions are explained at `cannotBeRebinding`, `isLink` and `isLivenessProbe`. A route declares what it
 // requires in its Fastify `config`.
+import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Logger, TokenRefusal, TokenRight } from '@grp/core';
 import { isLoopback, tryParseAddress } from '@grp/core/internal';
@@ -106,7 +107,7 @@ export function maySeeStatus(request: FastifyRequest, { tokens, isKeyHolder, isO
  */
 function isFirstTry(request: FastifyRequest, { hasKey = false }: Gate): boolean {
   const isPlain = !(request.socket instanceof TLSSocket);
-  return hasKey && isPlain && sentToken(request) === undefined && isFromThisMachine(request);
+  return hasKey && isPlain && sentToken(request) === undefined && isOwnSocket(request.socket);
 }
 
 /** Returns the right that a request needs. An unknown route needs the weakest, so that any valid token gets a 404. */
@@ -159,7 +160,12 @@ function changeOf(request: FastifyRequest, gate: Gate, fields: readonly string[]
 
 /** Whether a request comes straight from a program on this machine, as far as the node can tell. */
 export function isFromThisMachine({ socket, headers }: FastifyRequest): boolean {
-  return isLoopback(socket.remoteAddress ?? '') && isLocalName(headers.host);
+  return isOwnSocket(socket) && isLocalName(headers.host);
+}
+
+/** A connection from this machine to one of its own addresses has that address at both ends. */
+function isOwnSocket({ remoteAddress = '', localAddress }: Socket): boolean {
+  return isLoopback(remoteAddress) || remoteAddress === localAddress;
 }
 
 function isProbe({ routeOptions }: FastifyRequest): boolean {

@@ -2,7 +2,7 @@
 // through the `KvService`. This file supplies what it needs from the Raft group: status, members and backups.
 import { formatAddress } from '@grp/core';
 import { tryParseAddress } from '@grp/core/internal';
-import type { RoleContext } from '@grp/host';
+import type { InternalRoleContext } from '@grp/host/internal';
 import { raftBackup, type HostedGroup, type ServerAddresses } from '@grp/host/internal/raft';
 import { EtcdServer, type EtcdCluster, type KvService } from '@grp/kv/internal';
 import { BackupEncoder } from '@grp/storage';
@@ -39,9 +39,10 @@ const snapshotTimeoutMs = 600_000;
  * Creates the server for etcd clients. It exposes the same store as the HTTP API, so it listens on the same host and
  * requires the same credentials.
  */
-export function etcdServer(context: RoleContext, { group, service }: EtcdServerParts): EtcdServer {
+export function etcdServer(context: InternalRoleContext, { group, service }: EtcdServerParts): EtcdServer {
   const { options, clock, logger } = context;
   const listener = context.clients.listener('kv');
+  const isOnlyForKeyHolders = listener.tokens.isNeeded && options.tokens.length === 0;
   return new EtcdServer({
     bind: formatAddress(options.http.host, options.portOf('kv')),
     service,
@@ -49,7 +50,7 @@ export function etcdServer(context: RoleContext, { group, service }: EtcdServerP
     clock,
     logger,
     // The URLs in etcd's list of members use this scheme. On loopback, clients need no TLS for a derived certificate.
-    listener: { ...listener, isSecure: listener.schemeAt(options.http.host) === 'https' },
+    listener: { ...listener, isSecure: listener.schemeAt(options.http.host) === 'https', isOnlyForKeyHolders },
   });
 }
 

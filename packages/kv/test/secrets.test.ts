@@ -46,12 +46,12 @@ test('keyFile must be a private file with keys, and the only login', async () =>
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const keyFile = join(dir, 'key');
   const servers = ['localhost:1'];
-  expect(() => connectKv({ servers, keyFile })).toThrow(/cannot be read/);
+  await using kv = connectKv({ servers, keyFile });
+  await expect(kv.get('a')).rejects.toThrow(/cannot be read/);
   writeFileSync(keyFile, '# a comment\nnot a key\n', { mode: 0o600 });
   expect(() => connectKv({ servers, keyFile, token: 'secret' })).toThrow(/leave out token/);
   expect(() => connectKv({ servers, keyFile, tls: false })).toThrow(/leave out token/);
-  await using kv = connectKv({ servers, keyFile });
-  await expect(kv.get('a')).rejects.toThrow(/line 2 of the file is not a key/);
+  await expect(kv.get('a')).rejects.toThrow(/line 2 is not a key/);
   chmodSync(keyFile, 0o644);
-  expect(() => connectKv({ servers, keyFile })).toThrow(/mode 600/);
+  await expect(kv.get('a')).rejects.toThrow(/mode 600/);
 });

@@ -51,7 +51,7 @@ async function ownCertificate(): Promise<Partial<NodeOptions>> {
 const open = (options: Partial<NodeOptions> = {}): Promise<Node> => openNode({ keys: [key], ...options });
 const portOf = (node: Node, name: string): number => (node.status().ports as Record<string, number>)[name] as number;
 
-interface Asking extends Pick<RequestOptions, 'host' | 'port' | 'method'> {
+interface Asking extends Pick<RequestOptions, 'host' | 'port' | 'method' | 'localAddress'> {
   readonly headers?: Readonly<Record<string, string>>;
   readonly tls?: ConnectionOptions;
   readonly token?: string;
@@ -124,7 +124,10 @@ test.runIf(outside)('other hosts need TLS for everything but the probes', async 
   const host = outside;
   expect(await verdict(node, '/livez', { host })).toBe('ok');
   const asLocal = { host, headers: { host: 'localhost' } };
-  expect(await verdict(node, '/v1/node/key-file?challenge=a', asLocal)).toBe('NODE_ROUTE_UNKNOWN');
+  const keyFileRoute = '/v1/node/key-file?challenge=a';
+  expect(await verdict(node, keyFileRoute, asLocal)).toBe('ok');
+  // Only a connection from the node's own machine has the same address at both ends.
+  expect(await verdict(node, keyFileRoute, { localAddress: outside })).toBe('NODE_ROUTE_UNKNOWN');
   expect(await read(node, '/readyz?verbose', { host, token })).not.toHaveProperty('notReady');
   expect(await verdict(node, status, { host, token })).toBe('NODE_TLS_NEEDED');
   expect(await verdict(node, status, { host, token, tls: trusting })).toBe('ok');

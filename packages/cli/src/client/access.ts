@@ -9,7 +9,7 @@
 //    credentials does this only on loopback or with `--insecure`, because an attacker can make every handshake fail.
 // Moving on is safe, because a request is not sent before its handshake has succeeded.
 //
-// A command without credentials starts with the plain connection. If a node on loopback refuses that, the command looks
+// A command without credentials starts with the plain connection. If a node on this host refuses that, the command looks
 // for the node's key file (keys.ts), and starts again.
 import type { KeyHolderTls } from '@grp/certificates';
 import { GrpError, type HostPort } from '@grp/core';
@@ -116,13 +116,17 @@ export class Access {
   async keyFile(url: string): Promise<string | undefined> {
     await this.keyHolders();
     if (this.#hasUsableKey) return this.#flags['key-file'];
-    if (!isLoopback(parsePlace(url).host)) return undefined;
     return (await import('./keys.ts')).findKeyFile(url).catch(() => undefined);
   }
 
-  /** Refuses to send a token to `url` over a plain connection, unless that is allowed. @throws GrpError */
-  requireEncryption(url: string, hint?: string): void {
-    requireEncryption({ address: new URL(url).host, secret: 'token', insecure: this.#flags.insecure ?? false, hint });
+  /** Whether the next request to `url` would be the first, and would go without any credentials. */
+  startsWithoutCredentials(url: string): boolean {
+    return !this.#ways.has(url) && !this.hasTls && this.#flags['token-file'] === undefined;
+  }
+
+  /** Refuses to send a secret to `url` over a plain connection, unless that is allowed. @throws GrpError */
+  requireEncryption(url: string, secret: 'token' | 'request', hint?: string): void {
+    requireEncryption({ address: new URL(url).host, secret, insecure: this.#flags.insecure, hint });
   }
 
   /** Returns the way in which the last request has reached the node at `url`. */
@@ -133,7 +137,7 @@ export class Access {
   /** Whether `send` may have to call its `attempt` more than once for this node. */
   mayNeedSeveralAttempts(url: string): boolean {
     if (this.#ways.has(url)) return false;
-    return this.hasTls || this.#foundKeyFiles.size > 0 || this.#mayFindKeyFile(url);
+    return this.hasTls || this.#foundKeyFiles.size > 0 || this.#mayFindKeyFile;
   }
 
   /**
@@ -154,7 +158,7 @@ export class Access {
       return await this.#tryWays(url, attempt);
     } catch (cause) {
       if (!isTurnedAway(cause)) throw cause;
-      const found = this.#mayFindKeyFile(url) ? await (await import('./keys.ts')).findKeyFile(url) : undefined;
+      const found = this.#mayFindKeyFile ? await (await import('./keys.ts')).findKeyFile(url) : undefined;
       if (found === undefined) throw this.#explain(url, cause as Error);
       this.#foundKeyFiles.add(found);
       return this.#tryWays(url, attempt);
@@ -162,8 +166,8 @@ export class Access {
   }
 
   /** Whether to ask the node for its key file. A user who names a key or a token means the rights that it gives. */
-  #mayFindKeyFile(url: string): boolean {
-    return !this.#hasUsableKey && this.#flags['token-file'] === undefined && isLoopback(parsePlace(url).host);
+  get #mayFindKeyFile(): boolean {
+    return !this.#hasUsableKey && this.#flags['token-file'] === undefined;
   }
 
   async #tryWays<Result>(url: string, attempt: Attempt<Result>): Promise<Result> {
@@ -201,7 +205,7 @@ export class Access {
     if (problem === noTls && url.startsWith('http:')) {
       const hint =
         'A node offers TLS if it is up to date and has a cluster key. On a network that you trust, pass --insecure.';
-      if (tokenFile !== undefined) this.requireEncryption(url, hint);
+      if (tokenFile !== undefined) this.requireEncryption(url, 'token', hint);
       return tlsFailure(url, { reason: noTls.reason, hint }, cause);
     }
     if (this.#keyFileError !== undefined && tokenFile === undefined) return this.#keyFileError;

@@ -17,7 +17,7 @@ import {
   checkValue,
   is,
   isInsecure,
-  requireEncryption,
+  isLoopback,
   required,
   secret,
   type OptionChecks,
@@ -25,7 +25,7 @@ import {
 import { httpModule, readWhole, type Fields, type Given, type Route } from '@grp/host/api';
 import { cliError, errorFromResponse } from '../frame/errors.ts';
 import { Access, type AccessFlags, type Way } from './access.ts';
-import { explainFailure, unreachable } from './failure.ts';
+import { explainFailure, parsePlace, unreachable } from './failure.ts';
 import { tlsProblemOf } from './tls.ts';
 
 /** The response type of a route of the HTTP API, such as `nodeApi.status`. */
@@ -182,8 +182,8 @@ export class NodeClient {
   /**
    * Creates a client, and reads its files. Even for an `http:` URL, the client uses TLS if it has a key or a CA and the
    * node offers TLS. Beyond loopback, a client with any of these files uses only TLS. A client without a key or token
-   * uses the key file of a node on loopback, if that node needs it and this user can read it.
-   * @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, CLI_TLS_FILE, CLI_TLS_PAIR, NODE_KEY_INVALID
+   * uses the key file of a node on this host, if that node needs it and this user can read it.
+   * @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, CLI_TLS_FILE, CLI_TLS_PAIR, CLI_KEY_FILE
    */
   static async open(options: NodeClientOptions): Promise<NodeClient>;
   /** Creates a client from command-line flags. The keys of `flags` are flag names, such as `token-file`. */
@@ -335,14 +335,22 @@ export class NodeClient {
   async #send(given: CallOptions): Promise<IncomingMessage> {
     const call = checkOptions('NodeClient', given, callChecks);
     const { url, access } = this.#connection;
-    const { source, signal } = call;
-    if (source === undefined) return access.send(url, (way) => this.#sendWithToken(call, way));
+    const { body, source, signal } = call;
+    const findWay = async (): Promise<void> =>
+      void (await this.#send({ method: 'GET', path: '/v1', signal })).destroy();
+    if (source === undefined) {
+      // Don't show a key or password to a node that is going to ask for TLS. Beyond loopback, that goes for any body.
+      const hasSecret = isRecord(body) && ('key' in body || 'password' in body);
+      const isPrivate = hasSecret || (body !== undefined && !isLoopback(parsePlace(url).host));
+      if (isPrivate && access.startsWithoutCredentials(url)) await findWay();
+      return access.send(url, (way) => this.#sendWithToken(call, way));
+    }
 
     // The stream of an upload cannot be read twice, so find the right way with another request. An error of the stream
     // in the meantime must not crash the process, and `sendFrom` reports it.
     source.on('error', () => {});
     try {
-      if (access.mayNeedSeveralAttempts(url)) (await this.#send({ method: 'GET', path: '/v1', signal })).destroy();
+      if (access.mayNeedSeveralAttempts(url)) await findWay();
       let upload: Promise<IncomingMessage> | undefined;
       return await access.send(url, (way) => (upload ??= this.#sendWithToken(call, way)));
     } catch (cause) {
@@ -358,9 +366,11 @@ export class NodeClient {
   async #sendWithToken(call: CallOptions, way: Way): Promise<IncomingMessage> {
     const token = way.tokenFile?.token;
     const authorization = token === undefined ? this.#connection.authorization : `Bearer ${token}`;
-    // `Access` protects its own token, but not one that was given to `NodeClient.local`.
-    if (way.tls === undefined && /^Bearer /i.test(this.#connection.authorization ?? '')) {
-      requireEncryption({ address: new URL(way.url).host, secret: 'token', insecure: undefined });
+    if (way.tls === undefined) {
+      const { access } = this.#connection;
+      if (authorization?.startsWith('Bearer ') === true) access.requireEncryption(way.url, 'token');
+      // A body may have a key, a password or a backup in it. No node accepts one from a stranger on another host anyway.
+      if ((call.body ?? call.source) !== undefined) access.requireEncryption(way.url, 'request');
     }
     const response = await this.#sendOnce(call, way, authorization);
     if (response.statusCode !== 401) return response;

@@ -12,23 +12,23 @@ import { isAbsolute } from 'node:path';
 import type { KeyHolderTls } from '@grp/certificates';
 import { sanitizeText } from '@grp/core';
 import { isLoopback, parseRecord, problemOf } from '@grp/core/internal';
-import { httpModule, nodeError, readWhole, tooOpenMode } from '@grp/host/api';
+import { httpModule, readWhole, tooOpenMode } from '@grp/host/api';
 import { cliError } from '../frame/errors.ts';
-import { readSecretAgain } from '../frame/input.ts';
+import { parsePlace } from './failure.ts';
+import { ownAddressesOf } from './this-host.ts';
 
-/**
- * Returns the keys in a key file.
- * @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, NODE_KEY_INVALID
- */
-export async function readClusterKeys(file: string): Promise<readonly Uint8Array[]> {
-  const { parseKeys } = await import('@grp/certificates/internal');
-  return parseKeys(await readSecretAgain(file), (line) => nodeError('NODE_KEY_INVALID', { context: { file, line } }));
+function unusableFile(file: string): (problem: string) => Error {
+  return (problem) => cliError('CLI_KEY_FILE', { context: { file, problem } });
 }
 
-/** Returns the TLS options for each key in a key file. @throws GrpError as `readClusterKeys` */
+/** Returns the keys in a key file. @throws GrpError CLI_KEY_FILE */
+export async function readClusterKeys(file: string): Promise<readonly Uint8Array[]> {
+  return (await import('@grp/certificates/internal')).readKeys(file, unusableFile(file));
+}
+
+/** Returns the TLS options for each key in a key file. @throws GrpError CLI_KEY_FILE */
 export async function readKeyHolders(file: string): Promise<readonly KeyHolderTls[]> {
-  const { keyHolderTls } = await import('@grp/certificates');
-  return Promise.all((await readClusterKeys(file)).map((key) => keyHolderTls(key)));
+  return (await import('@grp/certificates/internal')).readKeyHolders(file, unusableFile(file));
 }
 
 const responseTimeoutMs = 5_000;
@@ -36,17 +36,19 @@ const responseTimeoutMs = 5_000;
 const bytesMax = 65_536;
 
 /**
- * Asks the node on a loopback address for its key file. Returns undefined if the node names none.
+ * Asks a node for its key file. Returns undefined if the node is on another host, or names none.
  * @throws GrpError CLI_LOCAL_KEY if this user cannot read the file, or the node does not prove that it has the key
  */
 export async function findKeyFile(url: string): Promise<string | undefined> {
+  if ((await ownAddressesOf(parsePlace(url).host)).length === 0) return undefined;
   const challenge = crypto.randomUUID();
   const response = await get(`http://${new URL(url).host}/v1/node/key-file?challenge=${challenge}`);
   if (response === undefined) return undefined;
-  const { remoteAddress: address = '', remotePort: port = 0 } = response.socket;
+  const { remoteAddress: address = '', remotePort: port = 0, localAddress } = response.socket;
+  const isOnThisHost = isLoopback(address) || address === localAddress;
   const body = await readWhole(response, bytesMax).catch(() => undefined);
   const { keyFile, proofs } = parseRecord(body?.toString() ?? '') ?? {};
-  if (!isLoopback(address) || typeof keyFile !== 'string' || !isAbsolute(keyFile)) return undefined;
+  if (!isOnThisHost || typeof keyFile !== 'string' || !isAbsolute(keyFile)) return undefined;
 
   const unusable = (problem: string): Error =>
     cliError('CLI_LOCAL_KEY', { context: { url, file: sanitizeText(keyFile), problem } });
@@ -66,7 +68,8 @@ export async function findKeyFile(url: string): Promise<string | undefined> {
 /** Sends a GET request. Returns undefined if it fails. */
 function get(url: string): Promise<IncomingMessage | undefined> {
   return new Promise((resolve) => {
-    const options = { agent: false, signal: AbortSignal.timeout(responseTimeoutMs) };
+    // The node wants a loopback name in `Host`, which a web page could not send to it by DNS rebinding.
+    const options = { agent: false, headers: { host: 'localhost' }, signal: AbortSignal.timeout(responseTimeoutMs) };
     httpModule(url)
       .request(url, options, resolve)
       .on('error', () => resolve(undefined))

@@ -7,7 +7,6 @@
 //
 // Guessing has two risks. A write must not go to a different node whose port happens to be nearby, and the token must
 // not go to a program that is not a grp node. `hasBasePort` and `isNode` guard against these.
-import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress, type GrpError } from '@grp/core';
 import { systemErrorCode, tryParseAddress, bindHint, isLoopback } from '@grp/core/internal';
@@ -18,6 +17,7 @@ import { defaultBasePort, portOffsets } from '../frame/values.ts';
 import { clusterPortsHint, isAccessFailure, isClosed, listenerAt, parsePlace, probeMs, reworded } from './failure.ts';
 import { nodeStatus, type NodeStatusDocument } from './node-status.ts';
 import { NodeClient } from './http-client.ts';
+import { ownAddressesOf } from './this-host.ts';
 
 /** How long the search for a port waits for a host. It is short, so that a dead host delays a command only briefly. */
 const hostTimeoutMs = 1_000;
@@ -76,10 +76,7 @@ async function isOnLoopback(node: string, url: string, access: Access): Promise<
   if (port !== defaultBasePort || ['127.0.0.1', 'localhost'].includes(place.host)) return false;
 
   try {
-    const { lookup } = process.getBuiltinModule('node:dns/promises');
-    const found = await Promise.race([lookup(place.host, { all: true }), sleep(hostTimeoutMs, [], { ref: false })]);
-    const own = Object.values(networkInterfaces()).flatMap((link = []) => link.map(({ address }) => address));
-    const hosts = found.map(({ address }) => address).filter((host) => isLoopback(host) || own.includes(host));
+    const hosts = await ownAddressesOf(place.host);
     if (hosts.length === 0 || !(await isClosed({ ...place, port: port + portOffsets.http }))) return false;
 
     // A host can run several nodes, each at its own address, so check that the node on loopback is the one named.

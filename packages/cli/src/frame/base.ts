@@ -368,9 +368,17 @@ export abstract class GrpCommand extends Command {
     return flags['key-file'];
   }
 
+  /** Like `clusterKeyFile`, but only if the file is named on the command line. */
+  #typedKeyFile(flags: GlobalFlags): string | undefined {
+    const keyFile = this.clusterKeyFile(flags);
+    return keyFile === flags['key-file'] && this.isTyped('key-file') ? keyFile : undefined;
+  }
+
   /** Returns the command's credentials, which all of its clients share. */
   access(flags: GlobalFlags): Access {
-    this.#access ??= new Access({ ...flags, 'key-file': this.clusterKeyFile(flags) });
+    // A user who types `--token-file` wants the token's rights, and not those of a key in a variable or config file.
+    const keyFile = this.isTyped('token-file') ? this.#typedKeyFile(flags) : this.clusterKeyFile(flags);
+    this.#access ??= new Access({ ...flags, 'key-file': keyFile, insecure: flags.insecure ?? false });
     return this.#access;
   }
 
@@ -388,10 +396,8 @@ export abstract class GrpCommand extends Command {
     const access = this.access(flags);
     await access.readFiles();
     // A key file that the user has typed must be usable, even if the node turns out not to need it.
-    const keyFile = this.clusterKeyFile(flags);
-    if (keyFile !== undefined && keyFile === flags['key-file'] && this.isTyped('key-file')) {
-      await (await import('../client/keys.ts')).readClusterKeys(keyFile);
-    }
+    const keyFile = this.#typedKeyFile(flags);
+    if (keyFile !== undefined) await (await import('../client/keys.ts')).readClusterKeys(keyFile);
     return NodeClient.using(access, url, timeoutMs);
   }
 

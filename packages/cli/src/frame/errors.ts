@@ -106,6 +106,11 @@ export const cliError = defineErrors({
     message: 'The secret in $file can be read by other users of this machine (mode $mode).',
     hint: 'Run: chmod 600 $file',
   },
+  CLI_KEY_FILE: {
+    kind: 'usage',
+    message: 'The key file $file cannot be used: $problem.',
+    hint: `Give --key-file a copy of the file that "${grp} keygen" has created for the cluster.`,
+  },
   CLI_KEY_FILE_EXISTS: {
     kind: 'conflict',
     message: '$file already exists, and was not changed.',

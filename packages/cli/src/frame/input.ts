@@ -146,18 +146,13 @@ export async function loadSecret(file: string | undefined): Promise<string | und
  */
 export async function openTokenFile(file: string | undefined): Promise<TokenFile | undefined> {
   if (file === undefined) return undefined;
-  return new TokenFile(file, await readSecretAgain(file));
-}
-
-/** Like `readSecret`, for a file that a command may read several times. */
-export async function readSecretAgain(file: string): Promise<string> {
-  if (await isPlainFile(file)) return readSecret(file);
+  if (await isPlainFile(file)) return new TokenFile(file, await readSecret(file));
   const text = pipeContents.get(file) ?? readSecret(file);
   pipeContents.set(file, text);
-  return text;
+  return new TokenFile(file, await text);
 }
 
-/** Caches secrets that come from pipes, by path. A pipe such as `--token-file <(pass grp)` can be read only once. */
+/** Caches token files that are pipes, by path. A pipe such as `--token-file <(pass grp)` can be read only once. */
 const pipeContents = new Map<string, Promise<string>>();
 
 /** Whether the path is a regular file and not, for example, a pipe. @throws GrpError CLI_FILE_UNREADABLE */

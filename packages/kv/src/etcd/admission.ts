@@ -18,7 +18,12 @@ export interface Asking {
 }
 
 /** Checks tokens and records refused calls. This is the node's listener, or the result of `gateOf`. */
-export type Gate = Pick<ClientListener<never>, 'tokens' | 'refused'>;
+export type Gate = Pick<ClientListener<never>, 'tokens' | 'refused'> & {
+  /** True if the node needs credentials, but has no tokens with which a client could log in. */
+  readonly isOnlyForKeyHolders?: boolean;
+};
+
+const memberList = '/etcdserverpb.Cluster/MemberList';
 
 /**
  * The right that each method requires. A method that is not listed requires `all`. Null means that the method needs no
@@ -28,7 +33,7 @@ const rights = new Map<string, TokenRight | null>([
   ['/etcdserverpb.Auth/Authenticate', null],
   ['/etcdserverpb.Auth/AuthStatus', null],
   // Patroni lists the members before it logs in.
-  ['/etcdserverpb.Cluster/MemberList', null],
+  [memberList, null],
   ['/grpc.health.v1.Health/Check', null],
   ['/grpc.health.v1.Health/List', null],
   ['/grpc.health.v1.Health/Watch', null],
@@ -51,15 +56,21 @@ const statuses: Readonly<Record<TokenRefusal, GrpcStatus>> = {
 };
 
 /** Whether a method needs no token. */
-export function isOpen(path: string): boolean {
-  return rights.get(path) === null;
+export function isOpen(gate: Gate, path: string): boolean {
+  return rightOf(gate, path) === null;
+}
+
+function rightOf({ isOnlyForKeyHolders = false }: Gate, path: string): TokenRight | null | undefined {
+  // Without tokens, no client is about to log in.
+  return path === memberList && isOnlyForKeyHolders ? 'metrics' : rights.get(path);
 }
 
 /** Returns undefined if the call is allowed. Otherwise, records the refusal and returns the error for the client. */
-export function refusalOf({ tokens, refused }: Gate, call: Asking): StatusError | undefined {
+export function refusalOf(gate: Gate, call: Asking): StatusError | undefined {
+  const { tokens, refused } = gate;
   if (!tokens.isNeeded || call.isKeyHolder) return undefined;
   const { path, metadata } = call;
-  const right = rights.get(path);
+  const right = rightOf(gate, path);
   // Clients send the token that `Authenticate` returned, in either of these two headers.
   const sent = metadata.get('token') ?? metadata.get('authorization')?.replace(/^Bearer +/i, '');
   const refusal = right === null ? undefined : tokens.refusalOf(sent, right ?? 'all');

@@ -81,7 +81,7 @@ export interface EtcdServerOptions {
    */
   readonly token?: (() => string | undefined) | undefined;
   /** A node's listener, which replaces `tls` and `token`. The server then opens no socket of its own. */
-  readonly listener?: ClientListener<Socket> | undefined;
+  readonly listener?: (ClientListener<Socket> & Gate) | undefined;
   /** Receives the errors thrown by `token`. By default, they become process warnings. */
   readonly onError?: ((error: GrpError) => void) | undefined;
 }
@@ -175,7 +175,7 @@ export class EtcdServer {
     const http1 = gateway({
       calls: this.#unary,
       admit: (call, response) => {
-        if (needsNoToken(call.path)) return;
+        if (needsNoToken(this.#gate, call.path)) return;
         this.#admit(call);
         if (!tokens.isNeeded) return;
         this.#jsonCalls.set(response, call);
@@ -275,7 +275,7 @@ export class EtcdServer {
         typeof response === 'function' ? (mustFit) => this.#encode(response(mustFit)) : this.#encode(response);
       const respond: UnaryResponse = (request, clientGone) => handler(request, clientGone).then(encode);
       this.#methods.set(path, (call) => {
-        if (!needsNoToken(path)) this.#admit(call);
+        if (!needsNoToken(this.#gate, path)) this.#admit(call);
         return serveUnary(call, respond);
       });
     }

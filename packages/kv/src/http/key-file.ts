@@ -3,10 +3,8 @@
 //
 // During a rotation, the file has several keys, and a node may have only some of them. So when a node's certificate is
 // not trusted, the file is read again and each key is tried.
-import { readFileSync, statSync } from 'node:fs';
 import type { KeyHolderTls } from '@grp/certificates';
-import { problemOf, systemErrorCode } from '@grp/core/internal';
-import { decodeText } from '@grp/core/internal/text';
+import { systemErrorCode } from '@grp/core/internal';
 import { kvError } from '../errors.ts';
 
 /** The codes with which a handshake fails if the server's certificate is from another authority. */
@@ -14,16 +12,15 @@ const untrusted = /SELF_SIGNED|^UNABLE_TO_(?:VERIFY|GET)/;
 
 export class KeyFile {
   readonly #file: string;
-  #text: string;
-  /** The TLS options for each key in `#text`, once they have been derived. */
-  #holders: Promise<readonly KeyHolderTls[]> | undefined;
+  /** The TLS options for each key in the file, as of the last time that it could be read. */
+  #holders: readonly KeyHolderTls[] | undefined;
+  /** The read that is in progress. Concurrent requests share it, so that they can share connections too. */
+  #reading: Promise<readonly KeyHolderTls[]> | undefined;
   /** The TLS options that each server has accepted last. */
   readonly #accepted = new Map<string, KeyHolderTls>();
 
-  /** @throws GrpError KV_OPTION_INVALID */
   constructor(file: string) {
     this.#file = file;
-    this.#text = read(file);
   }
 
   /** Calls `send` with the TLS options of a key that `server` has. A request is not sent if its handshake fails. */
@@ -43,44 +40,25 @@ export class KeyFile {
 
   async *#candidates(accepted: KeyHolderTls | undefined): AsyncGenerator<KeyHolderTls> {
     if (accepted !== undefined) yield accepted;
-    await this.#reread();
-    this.#holders ??= derive(this.#text);
-    yield* (await this.#holders).filter((holder) => holder !== accepted);
+    this.#reading ??= this.#read().finally(() => (this.#reading = undefined));
+    yield* (await this.#reading).filter((holder) => holder !== accepted);
   }
 
-  async #reread(): Promise<void> {
-    try {
-      // A pipe delivers its content once, and a second read would block.
-      const text = statSync(this.#file).isFile() ? read(this.#file) : this.#text;
-      if (text === this.#text) return;
-      const holders = await derive(text);
-      this.#text = text;
-      this.#holders = Promise.resolve(holders);
-    } catch {
-      // Keep the old keys. The file may be in the middle of being replaced.
-    }
-  }
-}
-
-function read(file: string): string {
-  try {
-    const isPrivate = process.platform === 'win32' || (statSync(file).mode & 0o077) === 0;
-    if (isPrivate) return decodeText(readFileSync(file), 'keyFile');
-  } catch (cause) {
+  /** @throws GrpError KV_OPTION_INVALID if the file has never been usable */
+  async #read(): Promise<readonly KeyHolderTls[]> {
+    // Imported lazily, so that clients without a key do not load it.
+    const { readKeyHolders } = await import('@grp/certificates/internal');
     // The path is not shown, because it may be a key that was given by mistake.
-    throw invalid(`the file cannot be read: ${problemOf(cause)}`);
+    const unusable = (problem: string): Error =>
+      kvError('KV_OPTION_INVALID', { context: { option: 'keyFile', problem } });
+    try {
+      const holders = await readKeyHolders(this.#file, unusable);
+      // Node.js pools connections by their certificate, so keep the options of a key that is still there.
+      this.#holders = holders.map((one) => this.#holders?.find((old) => old.servername === one.servername) ?? one);
+    } catch (cause) {
+      // The file may be in the middle of being replaced, so go on with the old keys.
+      if (this.#holders === undefined) throw cause;
+    }
+    return this.#holders;
   }
-  throw invalid('other users of this machine have access to the file. Give it the mode 600');
-}
-
-/** Imports @grp/certificates lazily, so that clients without a key do not load it. */
-async function derive(text: string): Promise<readonly KeyHolderTls[]> {
-  const { keyHolderTls } = await import('@grp/certificates');
-  const { parseKeys } = await import('@grp/certificates/internal');
-  const keys = parseKeys(text, (line) => invalid(`line ${line} of the file is not a key, such as "grp keygen" makes`));
-  return Promise.all(keys.map((key) => keyHolderTls(key)));
-}
-
-function invalid(problem: string): Error {
-  return kvError('KV_OPTION_INVALID', { context: { option: 'keyFile', problem } });
 }

@@ -114,7 +114,7 @@ const headerValue = /^[\t\x20-\x7e\x80-\xff]*$/;
 /**
  * Creates the default transport of `connectKv`, which uses keep-alive connections.
  * Its requests fail instead of sending a token to another host without TLS.
- * @throws GrpError KV_OPTION_INVALID if a file cannot be read, or if the options name more than one way to log in
+ * @throws GrpError KV_OPTION_INVALID if `tokenFile` cannot be read, or if the options name more than one way to log in
  */
 export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
   const { errorOf = refusalOf, insecure, ...login } = checkOptions('httpTransport', given, transportChecks);

@@ -49,7 +49,7 @@ export async function openRelay({ urls, access, pass, page, onMoved }: RelayOpti
     if (way.isKeyHolder === true) throw new Error('the key is only for requests with the pass');
     // `Access` allows a plain connection to another host if the command has no token, but the page may send its own.
     const { authorization } = request.headers;
-    if (authorization !== undefined && way.tls === undefined) access.requireEncryption(way.url);
+    if (authorization !== undefined && way.tls === undefined) access.requireEncryption(way.url, 'token');
     return authorization;
   }
 

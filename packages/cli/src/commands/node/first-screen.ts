@@ -278,8 +278,8 @@ function tryStep({ roles, http, ready }: ScreenStatus, { flags, defaultUrl }: St
 function credentialWords(url: URL, flags: Start['flags']): readonly string[] {
   const isMutualTls = flags['tls-client-ca'] !== undefined;
   const isOnLoopback = isLoopback(parseAddress(url.host, 80).host);
-  // A command finds the key file of a node on loopback by itself.
-  if (flags['key-file'] !== undefined) return isOnLoopback ? [] : flagWords('key-file', flags['key-file']);
+  // A command finds the key file of a node on its host by itself.
+  if (flags['key-file'] !== undefined) return [];
   return [
     ...flagWords('token-file', flags['token-file']),
     ...(url.protocol === 'https:' ? ['--tls-ca CA_FILE'] : []),

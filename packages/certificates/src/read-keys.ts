@@ -1,0 +1,36 @@
+// Reads the key file of a client: the option `keyFile`, or `--key-file` of a command.
+import { readFile, stat } from 'node:fs/promises';
+import { problemOf } from '@grp/core/internal';
+import { decodeText } from '@grp/core/internal/text';
+import { parseKeys } from './key-file.ts';
+import { keyHolderTls, type KeyHolderTls } from './load.ts';
+
+/** Creates the caller's error from a clause such as `line 2 is not a key`. The clause has no content of the file. */
+type Unusable = (problem: string) => Error;
+
+const bytesMax = 65_536;
+
+/** Caches key files that are pipes, by path. A pipe such as `--key-file <(pass grp)` can be read only once. */
+const pipeContents = new Map<string, Promise<Buffer>>();
+
+/** Returns the keys in a file that only its owner may access. Call it again to follow a rotation. */
+export async function readKeys(file: string, unusable: Unusable): Promise<readonly Uint8Array[]> {
+  const unreadable = (cause: unknown): never => {
+    throw unusable(`it cannot be read (${problemOf(cause)})`);
+  };
+  const facts = await stat(file).catch(unreadable);
+  if (process.platform !== 'win32' && (facts.mode & 0o077) !== 0) {
+    throw unusable('other users have access to it, so give it the mode 600');
+  }
+  if (facts.size > bytesMax) throw unusable('it is too large for a key file');
+
+  const content = (facts.isFIFO() && pipeContents.get(file)) || readFile(file);
+  if (facts.isFIFO()) pipeContents.set(file, content);
+  const text = await content.then((bytes) => decodeText(bytes, 'the file')).catch(unreadable);
+  return parseKeys(text, (line) => unusable(`line ${line} is not a key`));
+}
+
+/** Returns the TLS options for each key in a file. */
+export async function readKeyHolders(file: string, unusable: Unusable): Promise<readonly KeyHolderTls[]> {
+  return Promise.all((await readKeys(file, unusable)).map((key) => keyHolderTls(key)));
+}
