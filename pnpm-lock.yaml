@@ -729,6 +729,9 @@ importers:
 
   packages/messenger:
     dependencies:
+      '@grp/certificates':
+        specifier: workspace:^
+        version: link:../certificates
       '@grp/core':
         specifier: workspace:^
         version: link:../core

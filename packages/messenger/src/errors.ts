@@ -33,6 +33,16 @@ export const messengerError = defineErrors({
     message: 'Anybody who reaches the tracker at $tracker could read and write in your channels.',
     hint: 'Create a key with "grp keygen channel.key", give it to all members, and pass --key-file on the command line (in a program, the option keys). Do not use the cluster key. On a network that you trust, pass --insecure (insecure: true).',
   },
+  MESSENGER_CLUSTER_KEY: {
+    kind: 'usage',
+    message: "The messenger's key is the key of the tracker's cluster, which would give every member all rights there.",
+    hint: 'Create another key for the channel with "grp keygen channel.key".',
+  },
+  MESSENGER_OTHER_KEY: {
+    kind: 'denied',
+    message: 'The members of $group use another encryption key, or none.',
+    hint: 'Ask them for their key, or choose another name for your channel.',
+  },
   MESSENGER_CODEC_BINARY: {
     kind: 'usage',
     message: 'The codec does not return text in UTF-8.',

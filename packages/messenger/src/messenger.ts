@@ -74,6 +74,7 @@ import {
   randomBytes,
 } from '@grp/tracker/internal';
 import { isLoopbackAddress } from './addresses.ts';
+import { joinWithAny, passwordsOf } from './admission.ts';
 import type {
   ChatMessage,
   GroupMetricsReport,
@@ -100,9 +101,12 @@ export interface MessengerOptions extends Pick<OpenOptions, 'onError'> {
   readonly transport: Transport | RefusingTransport;
   /**
    * The members' shared keys. They encrypt and authenticate everything that members send each other, both over
-   * `transport` and through the tracker, so that somebody without a key can neither read nor write.
+   * `transport` and through the tracker, so that somebody without a key can neither read nor write. A group that this
+   * member creates admits only people with the key.
    */
   readonly keyring?: Keyring | undefined;
+  /** Leaves the groups that this member creates open, even if it has a `keyring` (default false). */
+  readonly insecure?: boolean | undefined;
   /** Opens connections to the tracker. Not closed with the messenger. */
   readonly streams: Pick<Streams, 'dial'>;
   /** `host:port` of the tracker. */
@@ -151,6 +155,7 @@ const checks: OptionChecks<TypedMessengerOptions> = {
   ...commonChecks,
   transport: required(is.objectWith('send', 'onReceive', 'close')),
   keyring: secret(is.objectWith('seal', 'open')),
+  insecure: is.boolean,
   streams: required(is.objectWith('dial')),
   address: is.string,
   crypto: required(is.objectWith('signer', 'verify', 'digest')),
@@ -170,6 +175,9 @@ const linkCloseMs = 50;
  * kbit/s. Without it, the link fills a slow network with copies, and nothing new arrives for longer than `silentMs`.
  */
 const burstWaitMs = 400;
+/** `#meetOldest` waits this many times `silentMs`, after the first of which a different key can be noticed. */
+const meetingFactor = 2;
+const meetingPollMs = 20;
 /** The maximum number of groups in one metrics report to the tracker. */
 const reportGroupsMax = 16;
 /** How many groups keep their final metrics after this member has left them. */
@@ -214,7 +222,7 @@ class MessengerNode implements Messenger<unknown> {
   readonly #shared: Shared;
   readonly #links: { readonly direct: LinkDriver; readonly relay: Links };
   readonly #relay: Relay;
-  readonly #hasKey: boolean;
+  readonly #secrecy: Pick<MessengerOptions, 'keyring' | 'insecure'>;
   /** The joined groups, by folded (normalized) name. */
   readonly #groups = new Map<string, GroupState>();
   /** The folded nicks whose messages are hidden. */
@@ -254,7 +262,7 @@ class MessengerNode implements Messenger<unknown> {
     this.tracker = createTrackerClient({ ...identity, ...ports, enforcesModeration: true, config: trackerConfig });
     this.#relay = new Relay(this.tracker, clock, (peer) => this.#sharedGroup(peer));
     const link = { clock, logger, ...(defer && { defer }) };
-    this.#hasKey = keyring !== undefined;
+    this.#secrecy = { keyring, insecure: options.insecure };
     this.#links = {
       // `followsPorts` is off, so a member whose port changes has to repeat the handshake. That is how it learns its
       // new public address, which it then reports to the tracker.
@@ -344,14 +352,18 @@ class MessengerNode implements Messenger<unknown> {
     } = checkOptions<JoinOptions>('messenger.join', joinOptions, joinChecks, { meant: { password: 'key' } });
     if (this.#groups.has(foldName(group))) throw messengerError('MESSENGER_JOINED', { context: { group } });
 
+    const { keyring, insecure } = this.#secrecy;
     // For the tracker, `isis` (total order without a sequencer) is the order `total` with a flag.
     const groupOptions = {
       create,
       limit: membersMax,
-      ...(key !== undefined && { key }),
+      ...(key === undefined && insecure === true && { access: 'open' as const }),
       ...(order === 'isis' ? { order: 'total' as const, isis: true } : order !== undefined && { order }),
     };
-    await this.tracker.join(group, { ...groupOptions, ...options });
+    const join = (password?: string): Promise<unknown> =>
+      this.tracker.join(group, { ...groupOptions, ...(password !== undefined && { key: password }), ...options });
+    if (key !== undefined) await join(key);
+    else await joinWithAny(keyring === undefined ? [] : passwordsOf(keyring, group, this.#shared.crypto), join);
     this.#checkRunning();
     const joined = this.tracker.group(group);
     // This member may have been removed again immediately after the join.
@@ -363,7 +375,28 @@ class MessengerNode implements Messenger<unknown> {
       const text = 'this channel has no key, so anybody can join and read it';
       this.#events.emit({ type: 'trouble', group: state.group, code: 'MESSENGER_NO_KEY', text });
     }
+    // Unless the tracker has checked the derived password, only the members can show whether they have the same key.
+    const isChecked = key === undefined && joined.info.access === 'key';
+    if (keyring !== undefined && !isChecked) await this.#meetOldest(state);
     return groups.stateOf(state);
+  }
+
+  /**
+   * Waits until this member has a path to the group's oldest member, or has given that member a fair chance.
+   * @throws GrpError MESSENGER_OTHER_KEY if it has left again, because that member does not have the same key
+   */
+  async #meetOldest(state: GroupState): Promise<void> {
+    const { clock, config } = this.#shared;
+    const oldest = state.peers.get(this.tracker.group(state.group)?.view.members[0]?.id ?? state.self);
+    if (oldest === undefined) return;
+    const isSettled = (): boolean => state.isClosed || oldest.path !== 'none' || !state.peers.has(oldest.id);
+    const until = clock.now() + meetingFactor * config.silentMs;
+    while (!isSettled() && clock.now() < until) {
+      await new Promise<void>((resolve) => clock.wakeAt(clock.now() + meetingPollMs, resolve));
+    }
+    if (state.isClosed && oldest.hasOtherKey) {
+      throw messengerError('MESSENGER_OTHER_KEY', { context: { group: state.group } });
+    }
   }
 
   leave(name: string, reason?: string, options?: RequestOptions): Promise<void> {
@@ -478,7 +511,9 @@ class MessengerNode implements Messenger<unknown> {
         return this.#onRemoved(event);
       case 'relay':
         // A plain packet begins with the link's version, and a sealed one with a random nonce.
-        if (!this.#hasKey && event.payload[0] !== protocolVersion) return this.#onOtherKey(event.from);
+        if (this.#secrecy.keyring === undefined && event.payload[0] !== protocolVersion) {
+          return this.#onOtherKey(event.from);
+        }
         return this.#relay.receive(event.from, event.payload);
       case 'lost':
         for (const group of this.#groups.values()) groups.trackerChanged(group, { isThere: false });

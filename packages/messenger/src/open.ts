@@ -39,12 +39,13 @@ import { chooseHostAddress, isWildcard, openDatagrams } from '@grp/transport-udp
 import { isLoopbackAddress } from './addresses.ts';
 import type { Messenger, MessengerEvent, StopOptions } from './api.ts';
 import { commonChecks } from './checks.ts';
+import { refuseClusterKey } from './cluster-key.ts';
 import { messengerError } from './errors.ts';
 import { createMessenger, type MessengerOptions, type TypedMessengerOptions } from './messenger.ts';
 
 type PassedThroughOptions = Omit<
   MessengerOptions,
-  'transport' | 'keyring' | 'streams' | 'tracker' | 'address' | 'crypto' | 'signer' | 'defer' | 'logger'
+  'transport' | 'keyring' | 'insecure' | 'streams' | 'tracker' | 'address' | 'crypto' | 'signer' | 'defer' | 'logger'
 >;
 
 /** Options of `openMessenger`. */
@@ -72,7 +73,10 @@ export interface OpenMessengerOptions extends PassedThroughOptions, OpenOptions 
    * use the cluster key, which would give every member all rights in the cluster.
    */
   readonly keys?: readonly (string | Uint8Array)[] | undefined;
-  /** Allows a tracker beyond loopback without `keys` or `tls`. Default: the variable `GRP_INSECURE`. */
+  /**
+   * Allows a tracker beyond loopback without `keys` or `tls`. New groups are then open even if there are `keys`.
+   * Default: the variable `GRP_INSECURE`.
+   */
   readonly insecure?: boolean | undefined;
 }
 
@@ -123,8 +127,8 @@ const crypto = nodeCrypto();
 
 /**
  * Opens a messenger on the network of this host. Call `messenger.start()` to connect it to the tracker.
- * @throws GrpError MESSENGER_TRACKER_UNKNOWN, MESSENGER_KEY_NEEDED, SECRET_UNENCRYPTED, CONFIG_INVALID,
- * TRACKER_NICK_INVALID, NETWORK_*, KEY_*
+ * @throws GrpError MESSENGER_TRACKER_UNKNOWN, MESSENGER_KEY_NEEDED, MESSENGER_CLUSTER_KEY, SECRET_UNENCRYPTED,
+ * CONFIG_INVALID, TRACKER_NICK_INVALID, NETWORK_*, KEY_*
  * @example
  * const { messenger, close } = await openMessenger({ tracker: 'localhost:7949', nick: 'ann' });
  */
@@ -170,6 +174,7 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
     // The tracker's IP address may change, so `followName` resolves its name again with each connection attempt.
     const plainStreams = followName(network.streams, lookUp);
     const streams = tls === undefined ? announcePlain(plainStreams) : withTls(plainStreams, tls, trackerOption);
+    if (keyring !== undefined && tls !== undefined) await refuseClusterKey(keyring.keys(), tls);
     const messenger = createMessenger({
       ...rest,
       logger,
@@ -181,6 +186,7 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
       random,
       transport: network.transport,
       keyring,
+      insecure: isInsecure(insecure),
       signer,
       defer: nextTurn,
     });

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { authorityOf } from '@grp/certificates/internal';
 import { openTracker } from '@grp/tracker';
 import { expect, onTestFinished, test } from 'vitest';
 import { openMessenger, type OpenMessengerOptions } from '../src/index.ts';
@@ -58,6 +59,11 @@ test('a tracker beyond loopback needs a key and TLS, or insecure', async () => {
   const [keys, tls] = [[Buffer.alloc(32, 2)], { fingerprints: tracker.fingerprints }];
   await expect(openMessenger({ ...remote, tls })).rejects.toMatchObject({ code: 'MESSENGER_KEY_NEEDED' });
   await expect(openMessenger({ ...remote, keys })).rejects.toMatchObject({ code: 'SECRET_UNENCRYPTED' });
+  const { certificate: ca } = await authorityOf(Buffer.alloc(32, 1));
+  for (const trust of [tls, { ca }]) {
+    const withClusterKey = openMessenger({ ...remote, keys: [Buffer.alloc(32, 1)], tls: trust });
+    await expect(withClusterKey).rejects.toMatchObject({ code: 'MESSENGER_CLUSTER_KEY' });
+  }
   for (const options of [{ keys, tls }, { insecure: true }]) {
     await using opened = await openMessenger({ ...remote, ...options });
     await opened.messenger.start();
