@@ -29,8 +29,14 @@ export function issuingAuthority(socket: TLSSocket, fingerprint: string): string
 export type AuthoritySearch =
   /** `ca` and `servername` are the options of `tls.connect` for later connections. */
   | { readonly found: 'authority'; readonly ca: string; readonly servername: string }
-  /** The server has a certificate from somebody else, doesn't complete a TLS handshake, or can't be reached. */
-  | { readonly found: 'other-certificate' | 'no-tls' | 'nothing'; readonly problem: string };
+  /**
+   * The server has a certificate from somebody else, responds in another protocol, ends the handshake for an unknown
+   * reason, or can't be reached.
+   */
+  | { readonly found: 'other-certificate' | 'no-tls' | 'refusal' | 'nothing'; readonly problem: string };
+
+/** OpenSSL's errors for a response that is not a TLS record. */
+const notTlsCodes = new Set(['ERR_SSL_WRONG_VERSION_NUMBER', 'ERR_SSL_PACKET_LENGTH_TOO_LONG']);
 
 interface SearchOptions {
   readonly timeoutMs: number;
@@ -55,7 +61,8 @@ export function findAuthority(
     let isConnected = false;
     socket.once('connect', () => (isConnected = true)).once('close', () => clearTimeout(timer));
     socket.on('error', ({ code, message }: NodeJS.ErrnoException) => {
-      if (isConnected) resolve({ found: 'no-tls', problem: 'it does not use TLS, or closes the connection' });
+      if (notTlsCodes.has(code ?? '')) resolve({ found: 'no-tls', problem: 'it does not use TLS' });
+      else if (isConnected) resolve({ found: 'refusal', problem: `it ends the TLS handshake (${code ?? message})` });
       else resolve({ found: 'nothing', problem: message || (code ?? 'no connection') });
     });
     socket.once('secureConnect', () => {

@@ -30,6 +30,13 @@ test('a client certificate does not make a server', async () => {
   });
 });
 
-test('a server that hangs up has no TLS', async () => {
-  expect(await search(createPlainServer((socket) => socket.resume().end()))).toMatchObject({ found: 'no-tls' });
+test('only a response in another protocol shows that a server has no TLS', async () => {
+  expect(await search(createPlainServer((socket) => socket.resume().end()))).toMatchObject({ found: 'refusal' });
+  const plain = createPlainServer((socket) =>
+    socket
+      .on('error', () => {})
+      .resume()
+      .end('HTTP/1.1 400 Bad Request\r\n\r\n'),
+  );
+  expect(await search(plain)).toMatchObject({ found: 'no-tls' });
 });

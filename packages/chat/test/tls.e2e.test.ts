@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { createServer, type AddressInfo } from 'node:net';
 import type { Address } from '@grp/core';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { ChatClient, type ChatClientOptions } from '../src/index.ts';
@@ -47,3 +49,19 @@ test.runIf(process.platform === 'linux')(
     ).rejects.toMatchObject({ code: 'CHAT_UNREACHABLE' });
   },
 );
+
+test('a reset in the handshake does not make even an insecure client go plain', async () => {
+  const firstBytes = new Set<number | undefined>();
+  const hangsUp = createServer((socket) => {
+    socket.once('data', (bytes: Buffer) => {
+      firstBytes.add(bytes[0]);
+      socket.resetAndDestroy();
+    });
+  });
+  onTestFinished(() => void hangsUp.close());
+  await once(hangsUp.listen(0, '127.0.0.1'), 'listening');
+  const servers = [`127.0.0.1:${(hangsUp.address() as AddressInfo).port}`];
+  const options = { servers, tls: { fingerprints: ['ab'.repeat(32)] }, insecure: true, config: { timeoutMs: 1_000 } };
+  await expect(signUp('fay', options)).rejects.toMatchObject({ code: 'CHAT_UNREACHABLE' });
+  expect([...firstBytes]).toEqual([0x16]);
+});

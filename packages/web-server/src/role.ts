@@ -179,16 +179,15 @@ function chatAccessOptions(context: InternalRoleContext): Parameters<typeof crea
 }
 
 /**
- * Returns how to connect to other chat servers. A node without a certificate of its own uses its cluster key. If its
- * own certificate is self-signed and `tlsTrust` is not set, the other nodes are expected to use the same certificate.
+ * Returns how to connect to other chat servers: with the cluster key, and with this node's own certificate if a server
+ * doesn't accept the key. If that certificate is self-signed and `tlsTrust` is not set, the other nodes are expected to
+ * use the same one.
  */
-function chatSecurity({ clients, options }: InternalRoleContext): ChatSecurity {
+export function chatSecurity({ clients, options }: Pick<InternalRoleContext, 'clients' | 'options'>): ChatSecurity {
+  const keyHolders: ChatSecurity['keyHolders'] = options.keyring && (async () => [clients.keyHolderTls() ?? []].flat());
   const files = clients.tls();
-  if (files === undefined) {
-    const keyHolders = async () => [clients.keyHolderTls() ?? []].flat();
-    return { keyHolders: options.keyring && keyHolders, insecure: options.isInsecure };
-  }
+  if (files === undefined) return { keyHolders, insecure: options.isInsecure };
   const [cert, key] = [files.cert.toString(), files.key.toString()];
   const { issuer, subject } = new X509Certificate(cert);
-  return { tls: { cert, key, ca: options.trust?.toString() ?? (issuer === subject ? cert : undefined) } };
+  return { keyHolders, tls: { cert, key, ca: options.trust?.toString() ?? (issuer === subject ? cert : undefined) } };
 }

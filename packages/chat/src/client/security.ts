@@ -5,7 +5,8 @@
 // takes the first of these that applies:
 // 1. An authority for which it has the key, or one whose fingerprint it knows.
 // 2. The certificates of the option `tls`.
-// 3. A plain connection, on loopback or with `insecure`, unless the server has a certificate from another authority.
+// 3. A plain connection, on loopback or with `insecure`, if the server has responded to each handshake in another
+//    protocol. A reset is not enough, because a server with TLS causes one when it restarts.
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
@@ -103,6 +104,7 @@ export class Trust {
 
     let problem = 'a fingerprint cannot be checked through a proxy';
     let hasOtherCertificate = false;
+    let isPlain = !viaProxy || candidates.length === 0;
     for (const { fingerprint, ...own } of viaProxy ? [] : candidates) {
       const timeoutMs = failoverDefaults.connectMs;
       const search = await findAuthority(parseAddress(server), fingerprint, { timeoutMs, ...own });
@@ -110,10 +112,11 @@ export class Trust {
       ({ problem } = search);
       if (search.found === 'nothing') return unreached(server, problem);
       hasOtherCertificate ||= search.found === 'other-certificate';
+      isPlain &&= search.found === 'no-tls';
     }
 
     if (tls !== undefined && tls.fingerprints === undefined) return ofOwnTls(server, tls);
-    if (!hasOtherCertificate && this.#mayBePlain(server)) return { credentials: ChannelCredentials.createInsecure() };
+    if (isPlain && this.#mayBePlain(server)) return { credentials: ChannelCredentials.createInsecure() };
     return { ...unreached(server, problem), isLasting: hasOtherCertificate };
   }
 
