@@ -78,7 +78,7 @@ async function connectedPair() {
   return { world, a, b, sendFor };
 }
 
-test('a rotation of the key loses no message', async () => {
+test('a rotation of the key loses no message, and Raft does not notice it', async () => {
   const { a, b, sendFor } = await connectedPair();
   for (const [step, key] of [
     ['install', newKey],
@@ -86,9 +86,9 @@ test('a rotation of the key loses no message', async () => {
     ['remove', oldKey],
   ] as const) {
     for (const { keyring } of [a, b]) keyring?.[step](key);
-    await sendFor(100);
+    await sendFor(1_200);
   }
-  expect([b.received.length, a.links, b.links]).toEqual([300, ['+b', '-b', '+b'], ['+a', '-a', '+a']]);
+  expect([b.received.length, a.links, b.links]).toEqual([3_600, ['+b'], ['+a']]);
 });
 
 test('a link keeps its old stream until the peer has the new key', async () => {
@@ -98,17 +98,20 @@ test('a link keeps its old stream until the peer has the new key', async () => {
   await sendFor(100);
   expect([b.received.length, a.links]).toEqual([100, ['+b']]);
   b.keyring?.install(newKey);
-  await world.run(1_000);
-  expect(a.links).toEqual(['+b', '-b', '+b']);
+  await world.run(2_000);
+  a.keyring?.remove(oldKey);
+  await world.run(10_000);
+  expect(a.links).toEqual(['+b']);
 });
 
-test('a link connects again if its key is removed before it has moved', async () => {
+test.each([0, 20])('a link connects again if its key is removed only %i ms after the switch', async (ms) => {
   const { world, a, b, sendFor } = await connectedPair();
   for (const { keyring } of [a, b]) {
     keyring?.install(newKey);
     keyring?.use(newKey);
-    keyring?.remove(oldKey);
   }
+  await world.run(ms);
+  for (const { keyring } of [a, b]) keyring?.remove(oldKey);
   await world.run(100);
   await sendFor(1);
   expect([b.received, a.links]).toEqual([['a'], ['+b', '-b', '+b']]);

@@ -213,8 +213,8 @@ export interface Swim {
    * Manages the encryption keys of all members. To rotate a key, `install` the new one, `use` it for encrypting, and
    * then `remove` the old one.
    *
-   * `remove` first asks all members. If one of them still encrypts with the key, or is a node whose key file lists it,
-   * no member removes the key, and `errors` names those members.
+   * `remove` first asks all members. If one of them does not respond, still encrypts with the key, or is a node whose
+   * key file lists it, no member removes the key, and `errors` names those members.
    */
   readonly keys: {
     list(): Promise<KeyReport>;

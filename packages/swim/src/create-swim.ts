@@ -368,10 +368,13 @@ export class SwimNode implements OpenedSwim {
     });
   }
 
-  /** Removes a key from all members, unless one of them objects in the trial (see serf/keys.ts). */
+  /** Removes a key from all members, unless a live member objects or is silent in the trial (see serf/keys.ts). */
   async #removeKey(key: Uint8Array | undefined, signal: AbortSignal | undefined): Promise<KeyReport> {
     const trial = await this.#requests.manageKeys('list', key);
-    if (Object.keys(trial.errors).length > 0) return { ...trial, keys: {} };
+    // Silence is not consent, because the datagram with an objection may have been lost.
+    const reason = 'It did not respond, so no member has removed the key. Try again when it responds or is down.';
+    const errors = { ...trial.errors, ...Object.fromEntries((trial.silent ?? []).map((name) => [name, reason])) };
+    if (Object.keys(errors).length > 0) return { ...trial, keys: {}, errors };
     signal?.throwIfAborted();
     return this.#requests.manageKeys('remove', key);
   }

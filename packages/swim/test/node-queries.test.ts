@@ -208,10 +208,13 @@ describe('keys', () => {
     expect([refusal, await holders()]).toMatchObject([{ result: false, message: 'It is stored.' }, 1]);
   });
 
-  test('are removed although a member is silent', async () => {
-    const { all, keys, report } = await rotating();
+  test('stay while a live member is silent, and are removed once it is down', async () => {
+    const { all, keys, report, holders } = await rotating();
     all.world.pause('n3');
-    expect((await report(keys.remove(key(7)))).errors).toEqual({});
-    expect(Object.keys((await report(keys.list())).keys)).toHaveLength(1);
+    const refused = await report(keys.remove(key(7)));
+    expect(refused).toMatchObject({ silent: ['n3'], errors: { n3: expect.stringContaining('did not respond') } });
+    expect(await holders()).toBe(2);
+    expect(await report(keys.remove(key(7)))).toEqual({ answered: 2, members: 2, keys: {}, errors: {} });
+    expect(await holders()).toBe(0);
   });
 });

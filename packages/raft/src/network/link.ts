@@ -16,7 +16,7 @@
 //
 // When the cluster's key is rotated, all streams with the old key are reset at about the same moment. A follower that
 // heard nothing while its leader dialed again might start an election. So as soon as a new key is in use, the link
-// opens a "successor" stream, and keeps sending on the old stream until the successor is open.
+// opens a "successor" stream, and keeps sending on the old stream until the peer has responded on both.
 import type { ByteStream, Cancel, Clock, Logger } from '@grp/core';
 import { frameOf } from '@grp/core/internal';
 import type { ByteWriter } from '@grp/core/wire';
@@ -200,8 +200,11 @@ export class Link {
     const stream = dial(
       this.#address,
       {
-        onOpen: () => this.#onOpen(connection),
-        onData: () => connection === this.#connection && this.#onData(connection),
+        onOpen: () => connection === this.#connection && this.#onOpen(),
+        onData: () => {
+          if (connection === this.#connection) this.#onData(connection);
+          else connection.hasResponded = true;
+        },
         onDrain: () => connection.frames.drained(),
         onOldKey: () => {
           connection.hasOldKey = true;
@@ -234,25 +237,28 @@ export class Link {
     return connection;
   }
 
-  #onOpen(connection: Connection): void {
-    const { onOpen, onBroken } = this.#options;
-    if (connection === this.#successor) {
-      this.#connection?.frames.flush();
-      this.#connection?.stream.end();
-      this.#connection = connection;
-      this.#successor = undefined;
-      // Report this like any other reconnection. The old stream may not deliver its last messages, and the new stream
-      // may lead to a process that has restarted.
-      onBroken();
-    }
-    if (connection !== this.#connection) return;
+  #onOpen(): void {
     this.isOpen = !this.#isClosed;
-    if (this.isOpen) onOpen();
+    if (this.isOpen) this.#options.onOpen();
+  }
+
+  /** Makes the successor the link's stream, if the peer has responded on it. Returns whether it did. */
+  #takeSuccessor(): boolean {
+    if (this.#successor?.hasResponded !== true) return false;
+    this.#connection = this.#successor;
+    this.#successor = undefined;
+    return true;
   }
 
   /** The peer sends only keep-alives, so the bytes need no parsing. Any byte shows that it is reading the stream. */
   #onData(connection: Connection): void {
     connection.isHeard = true;
+    // The peer still responds on the old stream after it has responded on the successor, so both lead to the same
+    // process, and Raft need not know of the switch. A reported reconnection would shorten its election timeout.
+    if (this.#takeSuccessor()) {
+      connection.frames.flush();
+      return connection.stream.end();
+    }
     if (connection.hasResponded) return;
     connection.hasResponded = true;
     this.#expectsResponses = true;
@@ -264,6 +270,10 @@ export class Link {
 
   #onClose({ hasResponded }: Connection): void {
     const { clock, onBroken } = this.#options;
+    if (this.#takeSuccessor()) {
+      onBroken();
+      return this.#onOpen();
+    }
     const wasOpen = this.isOpen;
     this.#connection = undefined;
     this.isOpen = false;
