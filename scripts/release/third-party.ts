@@ -8,7 +8,7 @@
 // `allowedLicences`. scripts/test/third-party.test.ts makes the same checks.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { installedFolder, publicPackages, readManifest, type Manifest } from '../workspace/packages.ts';
+import { installedFolder, publicPackages, readManifest, dependenciesOf, type Manifest } from '../workspace/packages.ts';
 
 /** A third-party package that is installed together with one of our packages. */
 export interface Dependency {
@@ -83,10 +83,6 @@ function walk({ folder, names, owner }: Wanted, found: Map<string, Found>): void
     found.set(key, known);
     walk({ folder: installed, names: dependenciesOf(own), owner }, found);
   }
-}
-
-function dependenciesOf({ dependencies, optionalDependencies }: Manifest): readonly string[] {
-  return Object.keys({ ...dependencies, ...optionalDependencies });
 }
 
 /** Returns whether npm runs code when it installs a package: an install script, or node-gyp for a binding.gyp. */

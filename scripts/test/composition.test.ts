@@ -24,6 +24,7 @@ test('a program with a store and jobs installs only these libraries, and nothing
     '@peculiar/asn1-schema',
     '@peculiar/asn1-x509',
     '@peculiar/utils',
+    'asn1js',
     'croner',
     're2js',
     'yaml',

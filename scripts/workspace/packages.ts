@@ -19,7 +19,16 @@ export interface Manifest {
   readonly dependencies?: Readonly<Record<string, string>>;
   readonly devDependencies?: Readonly<Record<string, string>>;
   readonly optionalDependencies?: Readonly<Record<string, string>>;
+  readonly peerDependencies?: Readonly<Record<string, string>>;
+  readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional?: boolean }>>;
   readonly exports?: Readonly<Record<string, unknown>>;
+}
+
+/** Returns the names of the packages that npm installs with this one. They include the peers that are not optional. */
+export function dependenciesOf(manifest: Manifest): readonly string[] {
+  const { dependencies, optionalDependencies, peerDependencies = {}, peerDependenciesMeta = {} } = manifest;
+  const peers = Object.keys(peerDependencies).filter((name) => peerDependenciesMeta[name]?.optional !== true);
+  return [...new Set([...Object.keys({ ...dependencies, ...optionalDependencies }), ...peers])];
 }
 
 /** An installed package, and its position in a `node_modules` tree that has no symlinks. */
@@ -47,8 +56,7 @@ export function placeDependencies(folders: readonly string[]): readonly Placed[]
   };
   const waiting = folders.map((folder) => place(realpathSync(folder), ''));
   for (let owner = waiting.shift(); owner !== undefined; owner = waiting.shift()) {
-    const { dependencies, optionalDependencies } = owner.manifest;
-    for (const name of Object.keys({ ...dependencies, ...optionalDependencies })) {
+    for (const name of dependenciesOf(owner.manifest)) {
       const source = installedFolder(name, owner.source);
       if (source === undefined) continue; // an optional dependency for a different platform
       if (visibleFrom(placed, owner.path, name)?.source === source) continue;
