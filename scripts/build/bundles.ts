@@ -44,6 +44,27 @@ export async function bundlePackage(folder: string, to: string, apart: readonly 
   writeFileSync(join(to, 'LICENSES.txt'), collectLicences(metafile));
 }
 
+/** Copies what a built script uses of other packages into the script. Its own chunks stay separate files. */
+export async function inlinePackages(file: string): Promise<void> {
+  await build({
+    ...compact,
+    entryPoints: [file],
+    outfile: file,
+    allowOverwrite: true,
+    bundle: true,
+    plugins: [
+      {
+        name: 'keep-chunks',
+        setup: (bundler) => bundler.onResolve({ filter: /^\.\/chunk-/ }, ({ path }) => ({ path, external: true })),
+      },
+    ],
+    platform: 'node',
+    format: 'esm',
+    target,
+    logLevel: 'error',
+  });
+}
+
 /** Returns the licence texts of all packages that went into a bundle, as listed in esbuild's `metafile`. */
 export function collectLicences(metafile: Metafile | undefined): string {
   const folders = Object.keys(metafile?.inputs ?? {}).flatMap(

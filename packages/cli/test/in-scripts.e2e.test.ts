@@ -247,13 +247,15 @@ describe('addresses', () => {
     await expect(bindOf({ port: 9, join: ['server1'] })).rejects.toThrow('cannot reach');
   });
 
-  test('a repeated name in a cluster file gets a warning', async () => {
+  test('a repeated name in a cluster file is refused', async () => {
     const file = join(dir, 'twice.json');
     writeFileSync(
       file,
       `{"servers": {"a": "${host}:1", "a": {"client": "${host}:${node.status().ports.chat}", "peer": "${host}:2"}}}`,
     );
-    expect((await grp('chat', 'rooms', '--config-file', file, '--dir', dir)).stderr).toContain('"a" is there twice');
+    expect((await grp('chat', 'rooms', '--config-file', file, '--dir', dir)).stderr).toContain(
+      'must be unique at line 1, column',
+    );
   });
 });
 

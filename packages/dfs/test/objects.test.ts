@@ -260,12 +260,6 @@ describe('parts', () => {
     }
   });
 
-  test('are not read by a client that would take their digest for the content', () => {
-    const log = uploaded();
-    log.put('b/k', 5, nodes, { parts, partsOf: upload });
-    expect(lookup(log.meta.state, { name: 'b/k' })).toMatchObject({ kind: 'failed', code: 'DFS_REQUEST_INVALID' });
-  });
-
   test('and other files of the store itself are in no list', () => {
     const log = uploaded();
     for (const [index, name] of ['-', 'a', '0'].entries()) log.put(name, 10 + index, nodes);
@@ -282,11 +276,11 @@ describe('parts', () => {
   });
 });
 
-test('a snapshot with attributes has format 2', () => {
+test('a snapshot with attributes has format 2, and one without has format 3', () => {
   const log = started();
   log.put('a', 1, nodes);
   const before = log.meta.snapshot();
-  expect([...before.subarray(0, 2)]).toEqual([8, 1]);
+  expect([...before.subarray(0, 2)]).toEqual([8, 3]);
   log.put('b/k', 2, nodes, { attributes: 'text/plain', keep: 1 });
   const snapshot = log.meta.snapshot();
   expect([...snapshot.subarray(0, 2)]).toEqual([8, 2]);

@@ -24,7 +24,7 @@ test('a server refuses to start while the disk of its log is not mounted', async
 
 test('a Map with 32 MB of floats is written and read in the heap that the manual asks for', async () => {
   const program = `
-    import { decodeState, encodeState } from '@grp/core/wire';
+    import { decodeState, encodeState } from '@grp/core/internal';
     const series = JSON.stringify(Array.from({ length: 1000 }, (_, at) => (at % 100) + 0.5));
     const write = () => encodeState(new Map(Array.from({ length: 4000 }, (_, id) => [id, JSON.parse(series)]))).bytes;
     process.stdout.write(String(decodeState(write()).state.get(3999)[999]));`;

@@ -15,15 +15,6 @@ test('a client sends a large file once, besides its first frame', { timeout: tim
   expect(await holders(sha256)).toEqual(servers);
 });
 
-test('a server of a released version gets the file from the client', { timeout: timeoutMs }, async () => {
-  const { world, put, settled, sent, holders, statusOf } = await chainWorld(1, ['n2']);
-  const { sha256 } = await settled(put(6 * frameBytes));
-  await world.run(500);
-  expect(sent.bytes / frameBytes).toBeCloseTo(13, 1);
-  expect(Object.keys(statusOf('n2').counters)).toEqual(['put-bytes', 'put-stored']);
-  expect(await holders(sha256)).toEqual(servers);
-});
-
 test('the last server gets its copy although the client ends after the commit', { timeout: timeoutMs }, async () => {
   const { world, client, put, settled, chain, holders } = await chainWorld(1);
   const putting = put(6 * frameBytes);

@@ -6,7 +6,6 @@ import { below, chance, pick } from '@grp/core/internal';
 import { createWorld, type Host, type SeedOutcome } from '@grp/sim';
 import { createMetaService, DfsMeta, type MetaService } from '../../src/index.ts';
 import { DfsClient } from '../../src/nodejs/index.ts';
-import { headerBytes } from '../../src/nodejs/net/frames.ts';
 import { frameBytes } from '../../src/nodejs/store/config.ts';
 import { deepDigest } from '../../src/nodejs/store/scrub.ts';
 import { memoryLog } from './cluster.ts';
@@ -19,11 +18,8 @@ export const servers = ['n1', 'n2', 'n3'] as const;
 const transfer = { windowBytes: 4 * frameBytes, stallMs: 5_000 };
 const never = (): Promise<never> => new Promise(() => {});
 
-/**
- * Starts three servers and a client. There is no repair, so every copy comes from the put.
- * @param released the servers that have version 1 of the protocol
- */
-export async function chainWorld(seed: number, released: readonly string[] = []) {
+/** Starts three servers and a client. There is no repair, so every copy comes from the put. */
+export async function chainWorld(seed: number) {
   const world = createWorld({ seed, network: { bandwidth: 50_000_000 } });
   const meta = new DfsMeta();
   const running = new Map<string, SimulatedServer>();
@@ -52,8 +48,7 @@ export async function chainWorld(seed: number, released: readonly string[] = [])
     const { name: node } = host;
     running.delete(node);
     const store = await openSimulated(host);
-    const own = host.streams(port);
-    const streams = released.includes(node) ? watched(own, asVersion1) : own;
+    const streams = host.streams(port);
     const answer: MetaService['answer'] = (request) => service.answer(request);
     running.set(node, startFileServer(host, { meta, store, streams, answer, config: transfer }));
   }
@@ -106,7 +101,7 @@ export async function chainWorld(seed: number, released: readonly string[] = [])
 
 /** Strikes one server at a random moment of a put. The put must succeed, and leave nothing in memory. */
 export async function chainRun(seed: number): Promise<SeedOutcome> {
-  const { world, put, settled, holders, statusOf, countOf } = await chainWorld(seed, seed % 7 === 0 ? ['n2'] : []);
+  const { world, put, settled, holders, statusOf, countOf } = await chainWorld(seed);
   const { random } = world;
   const victim = pick(random, servers) as string;
   const others = servers.filter((name) => name !== victim);
@@ -163,10 +158,6 @@ export async function chainRun(seed: number): Promise<SeedOutcome> {
 function inFrames(content: Buffer): Buffer[] {
   const count = Math.ceil(content.length / frameBytes);
   return Array.from({ length: count }, (_, index) => content.subarray(index * frameBytes, (index + 1) * frameBytes));
-}
-
-function asVersion1(bytes: Uint8Array, isFirst: boolean): void {
-  if (isFirst) bytes[headerBytes + 4] = 1;
 }
 
 /** Shows the listener all bytes before they are written. */

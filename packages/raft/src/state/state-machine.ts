@@ -266,7 +266,8 @@ export interface VersionedStateMachine<Command = unknown, Answer = unknown, Quer
    * Replaces the state with one that `snapshot` returned. If it returns a promise, the server waits for it. If the
    * snapshot was taken in parts, an `async` function receives them as an async iterable, and any other as an array.
    */
-  restore(state: unknown, version: number): void;
+  // oxlint-disable-next-line typescript/no-explicit-any -- like the result of JSON.parse, it has the application's type
+  restore(state: any, version: number): void;
 }
 
 /**

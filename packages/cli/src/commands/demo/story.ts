@@ -25,7 +25,7 @@ import { bytesText, gmsApi, swimApi, type RepairDocument } from '@grp/node/api';
 import { ChatClient } from '@grp/chat';
 import { parseClusterFile } from '@grp/host/internal/cluster-file';
 import { connectKv, type Kv, type KvTransport } from '@grp/kv';
-import { httpTransport } from '@grp/kv/internal';
+import { httpTransport } from '@grp/kv/api';
 import { formatAddress, silentLogger } from '@grp/core';
 import { anySignal } from '@grp/core/internal';
 import { NodeClient, type NodeEvent, type ResponseOf } from '../../client/http-client.ts';
