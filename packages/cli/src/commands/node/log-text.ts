@@ -120,7 +120,6 @@ export const warningTexts: Readonly<Record<string, string>> = {
   'tracker.fault': 'The tracker has stopped: $message',
   'tracker.forgetful': 'The tracker forgets its channels when it stops.',
   'tracker.journal-torn': 'The tracker has dropped $bytes bytes of an unfinished write from its journal.',
-  'tracker.plain': 'The tracker at $address has no TLS.',
   'web.proxy-chain': 'A request from $address has passed more proxies than the $hops that this node trusts.',
 };
 
