@@ -30,6 +30,13 @@ export const manualExceptions: readonly ManualException[] = [
     ...keyless,
   },
   { file: 'README.md', before: '--bind 0.0.0.0', after: '--bind 0.0.0.0 --insecure', ...keyless },
+  {
+    file: 'README.md',
+    before: 'prints: All 3 nodes work. The cluster tolerates 1 failure.',
+    after: 'prints: 3 nodes, 3 running, 3 ready',
+    reason: 'A cluster that anybody can join is no longer reported as being without problems.',
+    step: 'The cluster is now as open as before, and `grp top` says so.',
+  },
   { file: 'docs/systems/messenger.md', before: '--bind 0.0.0.0', after: '--bind 0.0.0.0 --insecure', ...keyless },
   { file: 'docs/systems/messenger.md', before: '--tracker server1', after: '--tracker server1 --insecure', ...keyless },
 ];
