@@ -43,7 +43,7 @@ grp cluster status --json > cluster.json
 grp cluster logs n1 # full
 grp doctor --bind 127.0.0.1:0 # again # full
 grp top --once # again # full
-grp console --no-open # full
+grp console --no-open # until: http://
 grp node status # full
 grp node ca # full
 grp node api # full
