@@ -6,7 +6,7 @@ import type { DiskSettings } from './disk.ts';
 import type { LinkSettings } from './links.ts';
 import type { StreamSettings } from './streams.ts';
 
-/** Accepts a virtual time or a duration. Negative values are allowed: `world.at` treats a time in the past as now. */
+/** Accepts a virtual time. Negative values are allowed: `world.at` treats a time in the past as now. */
 export const timeCheck: Check = is.number({ min: -Infinity, max: Infinity });
 
 const amount = is.number({ min: 0, max: Infinity });

@@ -363,7 +363,7 @@ class FileImage {
 type EntryChange =
   | { readonly type: 'link'; readonly name: string; readonly file: FileImage }
   | { readonly type: 'unlink'; readonly name: string }
-  | { readonly type: 'rename'; readonly from: string; readonly to: string };
+  | { readonly type: 'rename'; readonly from: string; readonly to: string; readonly file: FileImage };
 
 /** The files of one disk. Directories exist only as prefixes of file names. */
 class DiskImage {
@@ -431,20 +431,29 @@ class DiskImage {
     this.#file(name).clean();
   }
 
-  /** Makes the pending changes of entries in this directory durable, including those in its subdirectories. */
+  /**
+   * Makes the pending changes of entries in this directory durable, including those in its subdirectories.
+   *
+   * A rename between two directories builds on earlier changes in the other directory, such as the creation of its
+   * file. So an earlier change of the same name becomes durable too, which keeps the changes of each name in order.
+   */
   syncDirectory(prefix: string): void {
     const folder = prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`;
-    const isBelow = (change: EntryChange): boolean =>
-      change.type === 'rename'
-        ? change.from.startsWith(folder) || change.to.startsWith(folder)
-        : change.name.startsWith(folder);
-    for (const change of this.#pending) if (isBelow(change)) apply(this.#durable, change);
-    this.#pending = this.#pending.filter((change) => !isBelow(change));
+    const synced = new Set<EntryChange>();
+    const syncedNames = new Set<string>();
+    for (const change of this.#pending.toReversed()) {
+      const names = change.type === 'rename' ? [change.from, change.to] : [change.name];
+      if (!names.some((name) => name.startsWith(folder) || syncedNames.has(name))) continue;
+      synced.add(change);
+      for (const name of names) syncedNames.add(name);
+    }
+    for (const change of this.#pending) if (synced.has(change)) apply(this.#durable, change);
+    this.#pending = this.#pending.filter((change) => !synced.has(change));
   }
 
   rename(from: string, to: string): void {
-    this.#file(from); // Throws if the file does not exist.
-    if (from !== to) this.#change({ type: 'rename', from, to });
+    const file = this.#file(from);
+    if (from !== to) this.#change({ type: 'rename', from, to, file });
   }
 
   remove(name: string): void {
@@ -509,9 +518,7 @@ function apply(entries: Map<string, FileImage>, change: EntryChange): void {
   if (change.type === 'link') entries.set(change.name, change.file);
   else if (change.type === 'unlink') entries.delete(change.name);
   else {
-    const file = entries.get(change.from);
-    // The durable entries lack the file if it was created in a different directory that has not been synced yet.
-    if (file !== undefined) entries.set(change.to, file);
+    entries.set(change.to, change.file);
     entries.delete(change.from);
   }
 }

@@ -90,7 +90,7 @@ export class Link {
 
 /** Overrides some settings for the links between two sets of hosts, given by index. Undefined matches all hosts. */
 interface Rule {
-  /** Identifies `from` and `to`, so that a later change for the same hosts is merged into this rule. */
+  /** Identifies `from` and `to`, so that a later change for the same hosts can replace settings of this rule. */
   readonly key: string;
   readonly from: ReadonlySet<number> | undefined;
   readonly to: ReadonlySet<number> | undefined;
@@ -145,17 +145,15 @@ export class Links {
    */
   set(settings: Partial<LinkSettings>, { from, to }: RuleHosts = {}): void {
     const resolved = resolveLink(this.#common, settings);
-    if (from === undefined && to === undefined) {
-      this.#common = resolved;
-      // Remove the changed settings from the rules, which would otherwise override the newer common values.
-      this.#rules = this.#rules.map((rule) => ({ ...rule, settings: without(rule.settings, settings) }));
-    } else {
-      // Merge the change into any older rule for the same hosts, and make that rule the latest.
-      const key = `${from?.join() ?? '*'}>${to?.join() ?? '*'}`;
-      const older = this.#rules.find((rule) => rule.key === key);
-      const rule = { key, from: asSet(from), to: asSet(to), settings: { ...older?.settings, ...settings } };
-      this.#rules = [...this.#rules.filter((other) => other !== older), rule];
-    }
+    const key = `${from?.join() ?? '*'}>${to?.join() ?? '*'}`;
+    const isCommon = from === undefined && to === undefined;
+    // Older rules lose the settings that this change replaces on all their links. Their other settings keep their place
+    // in the order, so that they don't override a rule that came after them.
+    const older = this.#rules
+      .map((rule) => (isCommon || rule.key === key ? { ...rule, settings: without(rule.settings, settings) } : rule))
+      .filter((rule) => Object.keys(rule.settings).length > 0);
+    if (isCommon) this.#common = resolved;
+    this.#rules = isCommon ? older : [...older, { key, from: asSet(from), to: asSet(to), settings: { ...settings } }];
     this.#refresh();
   }
 

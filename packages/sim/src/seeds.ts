@@ -4,7 +4,6 @@
 // A seed fails if its run throws or reports a violation. By default each seed runs twice, and it also fails if the two
 // trace hashes differ: the scenario is then not deterministic, so its failures could not be replayed.
 import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/internal';
-import { warnOfNothingChecked } from './warnings.ts';
 import type { Violation } from './history.ts';
 import { simError } from './errors.ts';
 
@@ -21,7 +20,7 @@ export interface SeedOutcome {
 export interface SeedsOptions {
   /** The first seed. */
   readonly from: number;
-  /** The last seed (inclusive). */
+  /** The last seed (inclusive). It must not be below `from`, because such a test would check nothing. */
   readonly to: number;
   /** Creates a world from the seed, runs it, and checks it. If this function throws, the seed has failed. */
   readonly run: (seed: number) => Promise<SeedOutcome> | SeedOutcome;
@@ -61,6 +60,7 @@ export interface SeedsReport {
 export async function runSeeds(given: SeedsOptions): Promise<SeedsReport> {
   const options = checkOptions('runSeeds', given, seedsChecks);
   const { from, to, repeatEvery = 1, failuresMax = 10 } = options;
+  checkValue('runSeeds', 'to', to, is.number({ min: from, max: Infinity }));
   const failures: SeedFailure[] = [];
   const counts: Record<string, number> = {};
   let seedCount = 0;
@@ -72,7 +72,6 @@ export async function runSeeds(given: SeedsOptions): Promise<SeedsReport> {
     const failure = await runSeed(options, seed, isRepeated, counts);
     if (failure !== undefined) failures.push(failure);
   }
-  if (seedCount === 0) warnOfNothingChecked('runSeeds', `it ran no seed from ${from} to ${to}`);
   return { seedCount, repeatedCount, failures, counts };
 }
 
@@ -126,7 +125,7 @@ const seedsChecks: OptionChecks<SeedsOptions> = {
   run: required(is.function),
   replay: is.function,
   repeatEvery: is.number({ max: Infinity }),
-  failuresMax: is.number({ max: Infinity }),
+  failuresMax: is.number({ min: 1, max: Infinity }),
 };
 const reportCheck = is.such('the result of runSeeds', (value) =>
   Array.isArray((value as SeedsReport | undefined)?.failures),

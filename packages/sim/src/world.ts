@@ -200,7 +200,7 @@ const restartChecks: OptionChecks<RestartOptions> = {
   address: is.oneOf('same', 'new'),
 };
 const clockChecks: OptionChecks<ClockChange> = { jumpMs: is.number(), rate: is.number({ min: 0 }) };
-const untilChecks: OptionChecks<UntilOptions> = { withinMs: timeCheck, everyMs: timeCheck, what: is.string };
+const untilChecks: OptionChecks<UntilOptions> = { withinMs: is.duration, everyMs: is.duration, what: is.string };
 const portCheck = is.whole({ max: 65_535 });
 const crashCheck = is.oneOf('process', 'host');
 
@@ -435,12 +435,12 @@ class SimWorld<App> implements World<App> {
   }
 
   runFor(ms: Millis): void {
-    checkValue('world.runFor', 'ms', ms, timeCheck);
+    checkValue('world.runFor', 'ms', ms, is.duration);
     this.#runner.runSync(this.now + ms);
   }
 
   run(ms: Millis): Promise<void> {
-    checkValue('world.run', 'ms', ms, timeCheck);
+    checkValue('world.run', 'ms', ms, is.duration);
     return this.#runner.run(this.now + ms);
   }
 

@@ -53,6 +53,56 @@ describe('a power cut', () => {
     expect(left).toEqual(new Set(['', 'f']));
   });
 
+  describe('after a rename between two directories', () => {
+    /** Returns each list of files that some seed leaves, if the power fails after these steps. */
+    async function outcomes(steps: (disk: Disk) => Promise<void>): Promise<string[]> {
+      const seen = new Set<string>();
+      for (let seed = 0; seed < 30; seed++) {
+        const world = one({ seed });
+        const disk = world.node('a');
+        await done(world, disk.write('tmp/x', 0, filled(5, 1)));
+        await done(world, disk.sync('tmp/x'));
+        await done(world, steps(disk));
+        world.crash('a', 'host');
+        seen.add(world.disk('a').files().join());
+      }
+      return [...seen].toSorted();
+    }
+
+    test.each([[['data', 'tmp']], [['tmp', 'data']], [['data']]])('keeps the file after a sync of %j', async (dirs) => {
+      const left = await outcomes(async (disk) => {
+        await disk.rename('tmp/x', 'data/x');
+        for (const dir of dirs) await disk.syncDirectory(dir);
+      });
+      expect(left).toEqual(['data/x']);
+    });
+
+    test('does not repeat an earlier removal of the new name', async () => {
+      const left = await outcomes(async (disk) => {
+        await disk.write('data/x', 0, filled(1, 2));
+        await disk.syncDirectory('');
+        await disk.remove('data/x');
+        await disk.rename('tmp/x', 'data/x');
+        await disk.syncDirectory('tmp');
+        await disk.syncDirectory('data');
+      });
+      expect(left).toEqual(['data/x']);
+    });
+
+    test('may undo a rename that was not synced', async () => {
+      expect(await outcomes((disk) => disk.rename('tmp/x', 'data/x'))).toEqual(['', 'data/x', 'tmp/x']);
+    });
+
+    test('may lose another file of the directory that was not synced', async () => {
+      const left = await outcomes(async (disk) => {
+        await disk.write('tmp/y', 0, filled(1, 2));
+        await disk.rename('tmp/x', 'data/x');
+        await disk.syncDirectory('data');
+      });
+      expect(left).toEqual(['data/x', 'data/x,tmp/y']);
+    });
+  });
+
   test('a renamed file that was not synced may be empty under its new name', async () => {
     const sizes = new Set<number>();
     for (let seed = 0; seed < 40; seed++) {

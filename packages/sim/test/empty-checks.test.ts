@@ -26,7 +26,6 @@ function closeOnlyMember(): void {
 }
 
 test.each<[string, () => unknown]>([
-  ['it ran no seed from 1 to 0', () => runSeeds({ from: 1, to: 0, run: () => ({ traceHash: '' }) })],
   ['it has no events', () => checkEvents([], electionSafety())],
   ['no operation has succeeded', () => checkLinearizability([], registerModel)],
   ['no event has the type queue', () => checkEvents([{ type: 'other' }], boundedQueues({ limits: {} }))],
@@ -55,9 +54,27 @@ test.each<[string, () => unknown]>([
   ['save', () => groupCheckers({ delivery: 'save' as never })],
   ['majorty', () => groupCheckers({ quorum: 'majorty' as never })],
   ['a number from 0 to 1', () => world().disk('a').setFaults({ rot: 5 })],
+  ['world.run: ms must be a number of milliseconds, 0 or more', () => world().run(-5)],
+  ['world.runFor: ms must be', () => world().runFor(-5)],
+  ['withinMs must be', () => world().runUntilSync(() => true, { withinMs: -5 })],
+  ['everyMs must be', () => world().runUntil(() => true, { everyMs: -5 })],
 ])('an error says "%s"', (text, call) => {
   const says = ({ message, hint }: GrpError): boolean => `${message} ${hint}`.includes(text);
   expect(call).toThrow(expect.toSatisfy(says));
+});
+
+test('a range of seeds needs at least one seed', async () => {
+  const run = () => ({ traceHash: '' });
+  await expect(runSeeds({ from: 1_000, to: 50, run })).rejects.toThrow('to must be a number of 1000 or more');
+  await expect(runSeeds({ from: 1, to: 5, failuresMax: 0, run })).rejects.toThrow('failuresMax must be');
+  expect(await runSeeds({ from: 7, to: 7, run })).toMatchObject({ seedCount: 1, failures: [] });
+});
+
+test('a run of 0 ms is valid, and so is an action for a time in the past', async () => {
+  const [one, action] = [world(), vi.fn<() => void>()];
+  one.at(-5, action);
+  await one.run(0);
+  expect([one.now, action.mock.calls.length]).toEqual([0, 1]);
 });
 
 test('liveness fails without a node', async () => {

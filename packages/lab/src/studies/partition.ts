@@ -185,7 +185,7 @@ function logSplit(seed: number, plan: Plan): StudyReport {
   const newLeader = leaderOf(many) ?? '';
   world.runFor(1_000);
   write(newLeader, 'many', 'blue');
-  world.runFor(healsAt - world.now);
+  world.runFor(Math.max(0, healsAt - world.now));
   const staleLeaders = few.filter((name) => world.state(name) !== 'crashed' && world.node(name).isLeader);
 
   tap.trouble('the cable is back');
