@@ -2,10 +2,11 @@
 //
 // It differs from the `EventEmitter` of Node.js in that a failing listener affects neither the emitter nor the other
 // listeners, and in that it also runs in browsers. Events can be received by a callback or with `for await`. The
-// emitter cannot wait for a slow iterator, so each iterator has a bounded `Backlog` that drops its oldest events when
-// it is full.
+// emitter cannot wait for a slow iterator, so each iterator has a bounded `Backlog`. When that overflows, the
+// iterator throws, unless its reader has accepted losses by passing `onDropped`.
 import { checkOptions, checkValue, is, type OptionChecks } from './edge/checks.ts';
 import { bindContext, detached } from './edge/context.ts';
+import { edgeError } from './edge/errors.ts';
 import { callbackError, guarded, isThenable, warn } from './edge/guard.ts';
 import { stoppable } from './edge/handle.ts';
 import type { Cancel } from './ports.ts';
@@ -15,12 +16,11 @@ export interface IterateOptions {
   /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal;
   /**
-   * How many events may be buffered for a slow reader. Beyond that, the oldest events are dropped and reported to
-   * `onDropped`. The default is 1,024, plus up to 1,048,576 that are emitted in one synchronous burst, during which the
-   * reader has no chance to run.
+   * How many events may be buffered for a slow reader. Beyond that, its next read throws EVENTS_READER_BEHIND. The
+   * default is 1,024, plus up to 1,048,576 of a burst, as long as the reader does not wait for I/O or a timer.
    */
   readonly bufferMax?: number;
-  /** Gets the number of events that were dropped because the reader was too slow. */
+  /** Makes a full buffer drop its oldest events instead of failing the iteration, and gets their number. */
   readonly onDropped?: (count: number) => void;
 }
 
@@ -31,8 +31,10 @@ const iterateChecks: OptionChecks<IterateOptions> = {
 };
 
 const bufferMaxDefault = 1_024;
-/** The extra room in a backlog during a burst. See `Backlog.add`. */
+/** The extra room in a backlog during a burst. See `Backlog`. */
 const burstMax = 1_048_576;
+/** A reader that takes no event during this many microtasks is taken to be waiting for I/O or a timer. */
+const idleTurnsMax = 1_000;
 
 /** The names of events that have a field `type`. */
 export type EventName<Event> = Event extends { readonly type: infer Name extends string } ? Name : never;
@@ -50,7 +52,10 @@ export interface Listenable<Event> {
   on<Name extends EventName<Event>>(name: Name, listener: (event: EventNamed<Event, Name>) => void): Cancel;
   /** Calls the listener for every event. */
   on(listener: (event: Event) => void): Cancel;
-  /** Iterates over all future events. The iteration ends when the object that emits them is closed. */
+  /**
+   * Iterates over all future events. The iteration ends when the object that emits them is closed. It throws
+   * EVENTS_READER_BEHIND if it is read so slowly that it would lose an event, unless you pass `onDropped`.
+   */
   events(options?: IterateOptions): AsyncIterableIterator<Event>;
 }
 
@@ -153,18 +158,24 @@ export class Events<Event> {
       wakeUp();
     };
     reader.end = end;
+    let failure: Error | undefined;
     const cancel = this.on((event) => {
       const droppedCount = backlog.add(event);
       wakeUp();
-      return droppedCount > 0 ? onDropped?.(droppedCount) : undefined;
+      if (droppedCount === 0) return undefined;
+      if (onDropped !== undefined) return onDropped(droppedCount);
+      // After its signal has aborted, the reader expects no further events, so it has lost nothing.
+      if (!ended) failure = edgeError('EVENTS_READER_BEHIND', { context: { count: backlog.size + droppedCount } });
+      backlog.clear();
+      return cancel();
     });
     signal?.addEventListener('abort', end, { once: true });
     this.#closers.add(end);
     try {
       yield undefined as Event;
-      backlog.isRead = true;
       for (;;) {
         while (backlog.size > 0) yield backlog.take();
+        if (failure !== undefined) throw failure;
         if (ended) return;
         await new Promise<void>((resolve) => (wakeUp = resolve));
       }
@@ -184,16 +195,24 @@ export class Events<Event> {
   }
 }
 
-/** The queue of events that one iterator has not read yet. When it is full, it drops the oldest events. */
+/**
+ * The queue of events that one iterator has not read yet. When it is full, it drops the oldest events.
+ *
+ * Even a fast reader needs a few microtasks for each event, so it falls behind during a burst. The default limit
+ * therefore applies only once the reader has turned out to be slow. `#pace` says what is known about the reader:
+ * - `fast`: it has stayed within the default limit.
+ * - `catching-up`: it is beyond that limit, and `#watchReader` checks that it keeps taking events.
+ * - `slow`: it has stopped while it was beyond the limit. It is `fast` again when it has made room.
+ */
 class Backlog<Event> {
-  /** Whether the reader has asked for its first event. Until then, bursts get no extra room. */
-  isRead = false;
   /** The option `bufferMax`. If it is set, it is a hard limit, even during a burst. */
   readonly #max: number | undefined;
   #events: (Event | undefined)[] = [];
   /** The index of the oldest unread event in `#events`. */
   #first = 0;
-  #isInBurst = false;
+  #pace: 'fast' | 'catching-up' | 'slow' = 'fast';
+  /** The microtasks that `#watchReader` has counted since an event was last taken. */
+  #idleTurns = 0;
 
   constructor(max: number | undefined) {
     this.#max = max;
@@ -206,22 +225,37 @@ class Backlog<Event> {
   /** Appends an event. Returns how many old events were dropped to stay within the limit. */
   add(event: Event): number {
     this.#events.push(event);
-    // A burst is a series of events that are emitted before the next microtask. Even a fast reader cannot take an event
-    // during that time, so the default limit is raised until the burst ends.
-    const max = this.#max ?? bufferMaxDefault + (this.#isInBurst ? burstMax : 0);
-    if (this.#max === undefined && this.isRead && !this.#isInBurst) {
-      this.#isInBurst = true;
-      void Promise.resolve().then(() => (this.#isInBurst = false));
-    }
+    if (this.size <= bufferMaxDefault) {
+      if (this.#pace === 'slow') this.#pace = 'fast';
+    } else if (this.#max === undefined && this.#pace === 'fast') void this.#watchReader();
+
+    const max = this.#max ?? bufferMaxDefault + (this.#pace === 'slow' ? 0 : burstMax);
     const droppedCount = Math.max(0, this.size - max);
     for (let count = 0; count < droppedCount; count++) this.take();
     return droppedCount;
+  }
+
+  clear(): void {
+    this.#events = [];
+    this.#first = 0;
+  }
+
+  /**
+   * Follows the reader until it has caught up or stopped. Microtasks run before any I/O or timer, so a reader that waits
+   * for those is known to be slow by the next turn of the event loop. This needs no clock.
+   */
+  async #watchReader(): Promise<void> {
+    this.#pace = 'catching-up';
+    this.#idleTurns = 0;
+    while (this.size > bufferMaxDefault && this.#idleTurns++ < idleTurnsMax) await Promise.resolve();
+    this.#pace = this.size > bufferMaxDefault ? 'slow' : 'fast';
   }
 
   /** Removes and returns the oldest event. The backlog must not be empty. */
   take(): Event {
     const event = this.#events[this.#first] as Event;
     this.#events[this.#first++] = undefined;
+    this.#idleTurns = 0;
     // Discard the consumed slots only once they are at least half of the array, so that copying stays cheap on average.
     if (this.#first >= 1_024 && this.#first >= this.size) {
       this.#events = this.#events.slice(this.#first);

@@ -111,12 +111,51 @@ describe('iterations', () => {
     expect(droppedCount).toBe(7);
   });
 
-  test('keep 1,024 when nothing is said', async () => {
+  test('fail a slow reader that has not accepted losses, even after the close', async () => {
     const events = new Events<number>();
     const iteration = events.iterate();
-    for (let event = 0; event < 5_000; event++) events.emit(event);
+    for (let event = 0; event < 1_025; event++) events.emit(event);
+    await setImmediate();
+    events.emit(1_025);
+    expect(events.listenerCount).toBe(0);
+    events.close();
+    await expect(iteration.next()).rejects.toMatchObject({ code: 'EVENTS_READER_BEHIND', context: { count: 1_026 } });
+  });
+
+  test('keep 1,024 for a slow reader', async () => {
+    const events = new Events<number>();
+    const iteration = events.iterate();
+    for (let event = 0; event < 1_024; event++) {
+      events.emit(event);
+      await setImmediate();
+    }
     events.close();
     expect(await collect(iteration)).toHaveLength(1_024);
+  });
+
+  test('fail beyond bufferMax, unless the signal has aborted', async () => {
+    const [events, controller] = [new Events<number>(), new AbortController()];
+    const failing = events.iterate({ bufferMax: 2 });
+    const aborted = events.iterate({ bufferMax: 2, signal: controller.signal });
+    controller.abort();
+    for (const event of [1, 2, 3]) events.emit(event);
+    await expect(collect(failing)).rejects.toMatchObject({ code: 'EVENTS_READER_BEHIND' });
+    expect(await collect(aborted)).toEqual([]);
+  });
+
+  test.each([
+    { what: 'before its first read', bursts: 1, size: 5_000 },
+    { what: 'that follow each other', bursts: 3, size: 5_000 },
+    { what: 'of one event for each microtask', bursts: 10_000, size: 1 },
+  ])('give a fast reader all of the bursts $what', async ({ bursts, size }) => {
+    const events = new Events<number>();
+    const all = collect(events.iterate());
+    for (let burst = 0; burst < bursts; burst++) {
+      for (let event = 0; event < size; event++) events.emit(event);
+      await Promise.resolve();
+    }
+    events.close();
+    expect(await all).toHaveLength(bursts * size);
   });
 
   test('let go when their reader leaves', async () => {

@@ -26,6 +26,11 @@ const texts = {
     message: 'A key string of $length characters can be read in two ways: as its own bytes, or as an encoded key.',
     hint: "Pass bytes. Buffer.from(text) keeps the key of a cluster that already runs with this string, and Buffer.from(text, 'base64') decodes it.",
   },
+  EVENTS_READER_BEHIND: {
+    kind: 'failure',
+    message: 'A reader of events() was $count events behind, so it was ended.',
+    hint: 'Read faster, raise the option bufferMax, or use a listener. If you can do without some events, pass the option onDropped.',
+  },
   CALLBACK_FAILED: {
     kind: 'failure',
     message: '$what failed: $reason.',
