@@ -91,6 +91,50 @@ test('a message to a room reaches only its clients, in the order of sending', as
   expect(heard).toEqual(Array.from({ length: 1_000 }, (_, line) => `line ${line}`));
 });
 
+test('a broadcast reaches the local clients of the moment, with the data of the moment, in order', async () => {
+  const { io } = host(0);
+  const [socket] = io.of('/').sockets.values();
+  const heard = hosts.map(({ client }) => {
+    const steps: unknown[] = [];
+    client.on('step', (step: unknown) => void steps.push(step));
+    return steps;
+  });
+  const last = received('end');
+
+  io.to('team').emit('step', 'before joining');
+  io.socketsJoin('team');
+  const score = { goals: 1 };
+  io.to('team').emit('step', score);
+  score.goals = 2;
+  socket?.emit('step', 'direct');
+  io.local.to('team').emit('step', 'local');
+  io.to('team').emit('step', 'before leaving');
+  io.socketsLeave('team');
+  io.to('team').emit('step', 'after leaving');
+  io.emit('end');
+  await last;
+
+  const remote = [{ goals: 1 }, 'before leaving'];
+  expect(heard).toEqual([[{ goals: 1 }, 'direct', 'local', 'before leaving'], remote, remote]);
+});
+
+test('a client gets a broadcast that is sent just before it is disconnected', async () => {
+  const { io } = host(0);
+  const guest = connect(`http://127.0.0.1:${(io.httpServer.address() as AddressInfo).port}`, {
+    transports: ['websocket'],
+    forceNew: true,
+  });
+  const heard: string[] = [];
+  guest.onAny((event: string) => void heard.push(event));
+  await received('connect', [guest]);
+  const gone = received('disconnect', [guest]);
+  io.to(guest.id as string).emit('kicked');
+  io.in(guest.id as string).disconnectSockets();
+  expect(io.of('/').sockets.size).toBe(1);
+  await gone;
+  expect(heard).toEqual(['kicked']);
+});
+
 test('a server finds the sockets of all servers, with their data', async () => {
   const sockets = await host(2).io.fetchSockets();
   expect(sockets.map(({ data }) => data as unknown)).toEqual(

@@ -22,6 +22,7 @@ import {
   type BroadcastOptions,
   type ClusterMessage,
   type ClusterResponse,
+  type Room,
   type ServerId,
 } from 'socket.io-adapter';
 import { isCounted } from './gaps.ts';
@@ -161,11 +162,39 @@ export class GmsAdapter extends ClusterAdapterWithHeartbeat {
   }
 
   /**
+   * The base class serves the local clients only after it has awaited the publication, when the caller may already have
+   * changed the rooms or the data. So this method and the next three publish without waiting, and then let the base
+   * class handle a local call, which it does synchronously.
+   *
    * Socket.IO ignores the returned promise, so a value that it cannot encode would crash the process with an unhandled
    * rejection. This reports the error instead.
    */
   override broadcast(packet: unknown, options: BroadcastOptions): Promise<void> {
-    return super.broadcast(packet, options).catch(this.#ports.report);
+    const local = this.#tellOthers(MessageType.BROADCAST, { packet }, options);
+    // With `connectionStateRecovery`, the other servers append an offset. The local clients must get the same data.
+    if (options.flags?.local !== true) this['addOffsetIfNecessary'](packet, options, '');
+    return super.broadcast(packet, local).catch(this.#ports.report);
+  }
+
+  override addSockets(options: BroadcastOptions, rooms: Room[]): Promise<void> {
+    return super.addSockets(this.#tellOthers(MessageType.SOCKETS_JOIN, { rooms }, options), rooms);
+  }
+
+  override delSockets(options: BroadcastOptions, rooms: Room[]): Promise<void> {
+    return super.delSockets(this.#tellOthers(MessageType.SOCKETS_LEAVE, { rooms }, options), rooms);
+  }
+
+  override disconnectSockets(options: BroadcastOptions, close: boolean): Promise<void> {
+    return super.disconnectSockets(this.#tellOthers(MessageType.DISCONNECT_SOCKETS, { close }, options), close);
+  }
+
+  /** Publishes a call unless it is local. Returns the options that restrict the same call to this server. */
+  #tellOthers(type: MessageType, data: object, options: BroadcastOptions): BroadcastOptions {
+    const { rooms, except = [], flags } = options;
+    if (flags?.local === true) return options;
+    const opts = { rooms: [...rooms], except: [...except], flags };
+    void this.publishAndReturnOffset({ type, data: { ...data, opts } } as ClusterMessage);
+    return { ...options, flags: { ...flags, local: true } };
   }
 
   /**
