@@ -37,6 +37,12 @@ const state = (node: string, view: number, sequence: number, digest: string): Pl
   sequence,
   digest,
 });
+const receipt = (message: string, sequence: number): Plain => ({
+  type: 'receipt',
+  node: message.slice(0, 2),
+  message,
+  sequence,
+});
 const order = (node: string, view: number): Plain => ({ type: 'order', node, view });
 const end = (type: 'crash' | 'leave' | 'exclude', node: string): Plain => ({ type, node });
 const calm: Plain = { type: 'calm' };
@@ -52,6 +58,7 @@ const good: readonly Plain[] = [
   send('n2-1'),
   send('n3-1'),
   ...everywhere('n2-1', 1, 1),
+  receipt('n2-1', 1),
   send('n2-2'),
   ...everywhere('n3-1', 1, 2),
   // The leader dies, and with it what only it has delivered. Its number goes to another message.
@@ -98,7 +105,21 @@ const ending = [calm];
 const twoSent = [...opening, send('n1-1'), send('n2-1')];
 
 type Case = [checker: string, message: string, events: readonly Plain[], options?: GroupCheckersOptions];
+const lostWithReceipt = [
+  ...opening,
+  send('n1-1'),
+  deliver('n1', 'n1-1', 1, 1),
+  receipt('n1-1', 1),
+  end('crash', 'n1'),
+  ...['n2', 'n3'].map((node) => install(node, 2, 'n2', 'n3')),
+];
 const broken: readonly Case[] = [
+  ['durability', 'n1 got a receipt for n1-1 at place 1, which n2 never reached.', [...lostWithReceipt, ...ending]],
+  [
+    'durability',
+    'n1 got a receipt for n1-1 at place 1, where n3 delivered n2-1.',
+    [...lostWithReceipt, send('n2-1'), ...everywhere('n2-1', 2, 1, ['n2', 'n3']), ...ending],
+  ],
   [
     'integrity',
     'n2 delivered n1-1 twice.',

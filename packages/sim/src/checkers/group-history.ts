@@ -57,6 +57,14 @@ export interface DeliverEvent extends AtNode {
   readonly digest?: string;
 }
 
+/** The protocol has told the sender that its message survives the loss of any minority. Recording this is optional. */
+export interface ReceiptEvent extends AtNode {
+  readonly type: 'receipt';
+  readonly message: string;
+  /** The message's sequence number. */
+  readonly sequence: number;
+}
+
 /** A view was given to the application, between two messages. */
 export interface InstallEvent extends AtNode {
   readonly type: 'install';
@@ -96,6 +104,7 @@ export type GroupEvent =
   | StartEvent
   | SendEvent
   | DeliverEvent
+  | ReceiptEvent
   | InstallEvent
   | StateEvent
   | OrderEvent

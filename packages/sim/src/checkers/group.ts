@@ -13,7 +13,7 @@
 // the process ended (`crash`, `leave` or `exclude`), and `endedAt` says when, or is Infinity while it is alive.
 //
 // With `agreed` delivery, what a process delivers just before it crashes or is excluded may differ from what the
-// survivors deliver. Three checkers therefore receive deliveries and states through the filter `confirmed`. It holds
+// survivors deliver. Four checkers therefore receive deliveries and states through the filter `confirmed`. It holds
 // them back until the process installs its next view, and drops them if the process crashes or is excluded first. At
 // the end of the run, it releases those of the processes in the latest view, and of some that left after the faults.
 // With `safe` delivery, it passes everything on immediately.
@@ -40,6 +40,7 @@ import {
   type Sent,
   type ViewDeliveries,
 } from './group-history.ts';
+import { durability } from './group-receipts.ts';
 
 /** The guarantees of a group that the checkers test. */
 export interface GroupCheckersOptions {
@@ -87,7 +88,7 @@ export function groupCheckers(options: GroupCheckersOptions = {}): readonly Chec
     ...(orders.includes('causal') ? [causalOrder()] : []),
     sameViewDelivery({ delivery, withinMs }),
     viewAgreement(),
-    ...(quorum === 'majority' ? [primaryUniqueness()] : []),
+    ...(quorum === 'majority' ? [primaryUniqueness(), durability({ delivery, withinMs })] : []),
     stateCut({ delivery, withinMs }),
     singleLeader(),
     groupLiveness({ withinMs }),
