@@ -275,10 +275,6 @@ export const logNotes: Readonly<Record<string, Note>> = {
   'node.limit': [
     "Delete what you don't need, or raise the [limit](../limits.md#limits-and-capacity) before requests are refused.",
   ],
-  'node.mount-empty': [
-    'A mount point that was in use at the last start is empty now.',
-    'Nothing if this is a new disk. Otherwise, stop the node and check the [mount](../details/cluster.md#separate-disks-symbolic-links-and-mounts). **When the right disk returns, it hides everything written in the meantime.**',
-  ],
   'node.name-unannounced': ['The web pages of other nodes use its IP address instead.', tags],
   'node.not-ready': [
     'The node was ready, but now the roles in `reason` are not.',
@@ -423,10 +419,6 @@ export const logNotes: Readonly<Record<string, Note>> = {
   'raft.replicas-differ': [
     '**Some servers may have returned wrong data.** If `isAside` is true, this server is quarantined.',
     '[Find out which replica is right](../details/raft.md#replicas-check-each-other) before you discard anything, because the majority can be wrong. Then run `grp raft refill` on the wrong one, or replace it if it runs in a program.',
-  ],
-  'raft.restore-interrupted': [
-    '**The server starts without the data of the backup.**',
-    "Stop all nodes, move their data away with `grp node set-aside`, and [restore](../backup.md#restore) again. In a program, move the servers' directories away instead. **Writes made since this start will not be in the restored cluster.**",
   ],
   'raft.servers-differ': [
     'The option `servers` does not match the servers that the group really has.',

@@ -52,7 +52,8 @@ test('a run with a wrong record fails and deletes nothing, but a run in a newer 
   }).listen(0, '127.0.0.1');
   onTestFinished(() => void proxy.close());
   await once(proxy, 'listening');
-  const save = () => grp('backup', dir, '--json', '--node', `127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+  const save = () =>
+    grp('backup', dir, '--keep', '1', '--json', '--node', `127.0.0.1:${(proxy.address() as AddressInfo).port}`);
 
   const good = await save();
   expect(good).toMatchObject({ code: 0, lines: [{ notLoaded: [] }] });

@@ -122,11 +122,20 @@ describe('a run', () => {
   test('keeps a backup until the last step of its restore has succeeded, or for a week', async () => {
     const { save } = await directory();
     const { path } = await save();
-    await expect(whileRestoring(path, () => Promise.reject(new Error('cut')), { isLastStep: true })).rejects.toThrow(
-      'cut',
-    );
-    await whileRestoring(path, async () => {}, { isLastStep: false });
-    expect((await whileRestoring(path, save, { isLastStep: true })).kept).toEqual([{ path, reason: 'restoring' }]);
+    await expect(
+      whileRestoring(
+        path,
+        () => Promise.reject(new Error('cut')),
+        () => 'done',
+      ),
+    ).rejects.toThrow('cut');
+    for (const state of ['unrelated', 'unfinished'] as const)
+      await whileRestoring(
+        path,
+        async () => {},
+        () => state,
+      );
+    expect((await whileRestoring(path, save, () => 'done')).kept).toEqual([{ path, reason: 'restoring' }]);
     const next = await save();
     expect(next.kept).toEqual([]);
 

@@ -24,7 +24,7 @@ test('no run that failed, and no restore that failed, looks complete', async () 
   const dir = join(folder, 'backups');
   const node = await start(folder, 'a', { roles: ['swim', 'raft', 'kv'] });
   await expect.poll(() => node.status().ready).toBe(true);
-  const save = (...flags: string[]) => grp('backup', dir, '--node', node.http, '--json', ...flags);
+  const save = () => grp('backup', dir, '--node', node.http, '--json', '--keep', '1');
   const restore = () => grp('restore', dir, '--data-dir', join(folder, 'new'), '--name', 'new', '--json');
   mkdirSync(join(dir, '2020-01-01T000000.000Z.partial'), { recursive: true });
   expect((await restore()).lines).toMatchObject([
@@ -109,8 +109,32 @@ test('a run prints what it deletes, and a restored cluster deletes no backup of 
 
   await grp('restore', dir, '--data-dir', join(folder, 'b'), '--name', 'b');
   const others = [{ path: second['path'], reason: 'other-origin' }, { reason: 'other-origin' }];
-  expect(await save(await open('b'))).toMatchObject({ deleted: [], others });
+  expect(await save(await open('b'), '--keep', '1')).toMatchObject({ deleted: [], others });
   expect(await grp('restore', dir, '--check', '--json')).toMatchObject({ code: 0, lines: [{ others }] });
+});
+
+test('without --keep no backup is deleted, and the node reports the time of the last complete one', async () => {
+  const folder = await temporaryFolder();
+  const dir = join(folder, 'backups');
+  const timeAt = async ({ http }: Node): Promise<number> =>
+    Number(/^grp_node_backup_timestamp_seconds (.+)$/m.exec(await (await fetch(`${http}/metrics`)).text())?.[1]);
+  const node = await start(folder, 'a', { roles: ['swim', 'kv'] });
+  await node.ready();
+  const other = await start(folder, 'b', { roles: ['swim', 'chat'], expect: 1, join: seedOf(node) });
+  await other.ready();
+  expect((await grp('backup', dir, '--node', node.http)).code).toBe(1);
+  expect(await timeAt(node)).toBeNaN();
+
+  const both = ['--node', `${node.http},${other.http}`];
+  for (let run = 0; run < 2; run++) expect((await grp('backup', dir, ...both)).stdout).not.toMatch(/Deleted|Kept/);
+  expect(readdirSync(dir)).toHaveLength(3);
+  await grp('backup', dir, ...both, '--keep', '1');
+  expect(readdirSync(dir)).toHaveLength(1);
+
+  const seconds = await timeAt(node);
+  expect(Math.abs(Date.now() / 1_000 - seconds)).toBeLessThan(60);
+  await node.stop({ leave: false });
+  expect(await timeAt(await start(folder, 'a', { roles: ['kv'] }))).toBe(seconds);
 });
 
 test('a run whose node breaks off in the middle of a group continues at the next one, or leaves nothing', async () => {

@@ -7,7 +7,6 @@ import { diskContents } from '@grp/host/internal';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { dataNames, decideMoves } from '@grp/storage/internal/node';
 import { isLong } from '@grp/testkit/long';
-import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { until } from '@grp/testkit/until';
 import { expect, onTestFinished, test } from 'vitest';
@@ -113,7 +112,7 @@ test.for(rows)('a $kind at $level stays in use through recover, fork, set-aside 
   expect(left).toEqual(sharesDisk ? ['photos'] : []);
   expect(fs.readdirSync(kept)).not.toContain('photos');
   await succeeds('restore', backups, '--name', 'a', ...inDir);
-  await withNode({ ...withFiles, dataDir }, hasKey);
+  await withNode({ ...withFiles, dataDir }, hasAll);
   await withNode({ ...withFiles, dataDir: String(folder), label: 'staging' }, hasAll);
 
   for (const path of volumes) expect(fs.readdirSync(path)).toEqual(expect.arrayContaining(['lost+found', '.DS_Store']));
@@ -277,20 +276,29 @@ test.for(['mount', 'link to a mount'])('a node refuses to start while its %s has
   await expect(withNode({ dataDir }, hasKey)).rejects.toMatchObject({ code: 'DISK_NOT_MOUNTED' });
   expect(fs.readdirSync(point)).toEqual([]);
   mount(point, ['--bind', disk]);
-  const logger = recordingLogger();
-  await withNode({ dataDir, logger }, hasKey);
-  expect(logger.events()).not.toContain('node.mount-empty');
+  await withNode({ dataDir }, hasKey);
   spawnSync('cp', ['-aL', dataDir, copy]);
   await withNode({ dataDir: copy }, hasKey);
 
-  // The two ways out after the loss of the disk.
+  // An empty mount may hide a missing disk, so a new disk has to be declared. So does going on without one.
   unmount();
   mount(point);
-  await withNode({ dataDir, logger }, putKey);
-  expect(logger.events()).toContain('node.mount-empty');
+  const refusal = { code: 'DISK_NOT_MOUNTED', hint: expect.stringContaining(join(dataDir, 'grp.mounts')) };
+  await expect(withNode({ dataDir }, hasKey)).rejects.toMatchObject(refusal);
+  fs.rmSync(join(dataDir, 'grp.mounts'));
+  await withNode({ dataDir }, putKey);
   unmount();
   fs.rmSync(join(dataDir, 'grp.mounts'));
   await withNode({ dataDir }, putKey);
+});
+
+test('a mount on which the first start has failed is not taken for a lost disk', async (context) => {
+  const dataDir = await temporaryFolder();
+  const disk = join(dataDir, 'dfs');
+  if (!mount(disk, ['-t', 'tmpfs', '-o', 'ro', 'tmpfs'])) context.skip('this user may not mount');
+  await expect(withNode({ ...withFiles, dataDir }, putKey)).rejects.toMatchObject({ code: 'NODE_DATA_DIR_UNUSABLE' });
+  expect(spawnSync('mount', ['-o', 'remount,rw', disk]).status).toBe(0);
+  await withNode({ ...withFiles, dataDir }, putKey);
 });
 
 test('a node whose link leads to a read-only disk says what a systemd unit needs', async (context) => {

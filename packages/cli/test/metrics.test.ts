@@ -100,3 +100,27 @@ test.skipIf(!hasPromtool)('the alerts for jobs, that of the tutorial, and that f
   await writeFile(tests, stringify({ rule_files: [file], tests: [plan] }));
   expect((await run('promtool', ['test', 'rules', tests])).stdout).toContain('SUCCESS');
 });
+
+test.skipIf(!hasPromtool)('the alert for an old backup follows the node that knows of the newest one', async () => {
+  const dir = await mkdtemp(join(tmpdir(), 'grp-rules-'));
+  onTestFinished(() => rm(dir, { recursive: true, force: true }));
+  const [file, tests] = [join(dir, 'rules.yml'), join(dir, 'tests.yml')];
+  await writeFile(file, stringify(prometheusRules()));
+  // Both nodes took part in a backup at the time 0, and only n2 in the one a day later.
+  const series = { n1: '0x1100', n2: '0x479 86400x620' };
+  const firing = (time: string, count: number) => ({
+    expr: 'count(ALERTS{alertname="GrpBackupOld",alertstate="firing"}) or vector(0)',
+    eval_time: time,
+    exp_samples: [{ labels: '{}', value: count }],
+  });
+  const plan = {
+    interval: '3m',
+    input_series: Object.entries(series).map(([instance, values]) => ({
+      series: `grp_node_backup_timestamp_seconds{job="grp",instance="${instance}"}`,
+      values,
+    })),
+    promql_expr_test: [firing('27h', 0), firing('49h', 0), firing('51h', 1)],
+  };
+  await writeFile(tests, stringify({ rule_files: [file], tests: [plan] }));
+  expect((await run('promtool', ['test', 'rules', tests])).stdout).toContain('SUCCESS');
+});

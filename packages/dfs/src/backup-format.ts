@@ -163,6 +163,8 @@ export interface Corruption {
 interface Reading {
   /** Called for each version that the store could not read when the backup was made. */
   readonly onMissing?: (missing: MissingVersion) => void;
+  /** Called for each `file` record, before its versions are yielded. */
+  readonly onFile?: (file: FileFacts) => void;
   /** The reader adds each loss to this object as it finds it. */
   readonly corruption?: Corruption;
   /** Creates the error to throw for a file whose records are invalid or do not match its content. */
@@ -205,11 +207,12 @@ interface Reader extends Required<Reading> {
  */
 export async function* savedVersions(
   pieces: AsyncIterator<Piece>,
-  { onMissing = () => {}, corruption = { versions: [], gaps: [] }, invalid }: Reading,
+  { onMissing = () => {}, onFile = () => {}, corruption = { versions: [], gaps: [] }, invalid }: Reading,
 ): AsyncGenerator<SavedVersion> {
   const reader: Reader = {
     pieces,
     onMissing,
+    onFile,
     corruption,
     invalid,
     next: undefined,
@@ -227,6 +230,28 @@ export async function* savedVersions(
     yield version;
     reader.current = undefined;
   }
+}
+
+/**
+ * Like `savedVersions`, but also yields the versions that a `file` record lists and a gap has swallowed. Reading their
+ * content throws `Discarded`.
+ */
+export async function* listedVersions(pieces: AsyncIterator<Piece>, reading: Reading): AsyncGenerator<SavedVersion> {
+  /** The listed versions that have not been yielded yet, in the order of the backup. */
+  const listed: Pick<SavedVersion, 'file' | 'facts'>[] = [];
+  const onFile = (file: FileFacts): void => void listed.push(...file.versions.map((facts) => ({ file, facts })));
+  const content = { [Symbol.asyncIterator]: () => ({ next: () => Promise.reject(new Discarded()) }) };
+  function* swallowedBefore(facts: VersionFacts | undefined): Generator<SavedVersion> {
+    for (let one = listed.shift(); one !== undefined && one.facts !== facts; one = listed.shift()) {
+      yield { ...one, parts: [], content };
+    }
+  }
+
+  for await (const saved of savedVersions(pieces, { ...reading, onFile })) {
+    yield* swallowedBefore(saved.facts);
+    yield saved;
+  }
+  yield* swallowedBefore(undefined);
 }
 
 /** Returns the next piece without consuming it. */
@@ -275,6 +300,7 @@ function beginFile(reader: Reader, file: FileFacts): void {
   const gap = reader.corruption.gaps.at(-1);
   if (gap !== undefined) gap.before ??= file.name;
   reader.cursor = cursorAt(file);
+  reader.onFile(file);
 }
 
 function addParts({ cursor, invalid }: Reader, parts: readonly PartFacts[]): void {

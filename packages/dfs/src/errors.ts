@@ -40,6 +40,11 @@ const errorOf = defineErrors({
     message: 'The file store has no leader at the moment.',
     hint: 'A majority of the nodes that store the metadata must be running and connected.',
   },
+  DFS_METADATA_LOST: {
+    kind: 'failure',
+    message: '$content has the content of a file store, but its metadata in $metadata is missing.',
+    hint: 'Put that directory back, but never an old copy of it. Or join the other nodes of the store, or restore a backup with "grp restore". To begin an empty store instead, move the content away.',
+  },
   DFS_UNREADABLE: {
     kind: 'unreachable',
     message: 'Cannot read version $version of $file from any server that has it: $problem.',

@@ -41,6 +41,6 @@ export { bucketBounds, byLabel, Histogram, Registry, type Sample } from '@grp/co
 export { healthTraits, notReadyCodes, warningCodes, type NotReadyCode } from './health/codes.ts';
 export { readsFlags, withOptionNames } from './options/option-names.ts';
 export { httpOffset, portOfRole } from './network/ports.ts';
-export { raftApi, raftStatusText } from './raft/api.ts';
+export { backupDoneRoute, raftApi, raftStatusText } from './raft/api.ts';
 export type { RetireDocument, StopCheckDocument, StopObstacle } from './raft/departure.ts';
 export type { RaftStatusDocument } from './raft/raft-requests.ts';

@@ -116,6 +116,11 @@ export const nodeError = defineErrors({
     message: 'The data directory $folder was forked for the label $label, which this node does not have.',
     hint: 'Add --label $label, so that the node cannot join the original cluster. To change the label, run "grp raft fork" again on each copy.',
   },
+  NODE_RESTORE_INTERRUPTED: {
+    kind: 'failure',
+    message: 'A restore into $folder was interrupted, so this node does not have the data of the backup.',
+    hint: 'Run the same restore command again. To start without the backup instead, delete $drafts.',
+  },
   NODE_DATA_DIR_UNUSABLE: {
     kind: 'failure',
     message: 'The data directory $folder cannot be used: $problem.',

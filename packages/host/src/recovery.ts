@@ -15,6 +15,7 @@ export {
   type ForkedGroups,
   type ForkOptions,
   type GoOnOptions,
+  type RebuiltGroup,
   type RestoredGroup,
   type RestoreOptions,
   type SurvivorFacts,

@@ -68,18 +68,13 @@ test('a check of a single file server counts all corrupt files, and names the fi
     .toMatch(/^grp_dfs_under_replicated_files 21$/m);
 });
 
-test('a file server that has lost the list of files warns, and keeps the content until the list is back', async () => {
+test('a file server that has lost the list of files does not start, and keeps the content until the list is back', async () => {
   await using cluster = await DamagedCluster.open('dfs', 1);
   const warnings = () => ((cluster.nodes[0] as Node).status().warnings ?? []).filter(({ code }) => code === 'damage');
   await cluster.stop();
   const list = join(cluster.folder, 'raft/dfs-meta');
   await rename(list, `${cluster.folder}.list`);
-  for (let starts = 0; starts < 2; starts++) {
-    await cluster.start();
-    expect(warnings()).toMatchObject([{ reason: expect.stringMatching(/metadata was lost.*backup.*dfs-names-lost$/) }]);
-    await cluster.stop();
-  }
-  await rm(list, { recursive: true });
+  await expect(cluster.start()).rejects.toMatchObject({ code: 'DFS_METADATA_LOST' });
   await rename(`${cluster.folder}.list`, list);
   await cluster.start();
   expect([await cluster.outcome(), warnings()]).toEqual(['whole', []]);

@@ -287,8 +287,8 @@ export const raftError = defineErrors({
   },
   RAFT_RESTORE_INTERRUPTED: {
     kind: 'failure',
-    message: 'A restore was interrupted and has left $draft, so this server starts without the data of the backup.',
-    hint: 'To get that data, stop all servers, move their directories away, and restore the backup again.',
+    message: 'A restore was interrupted, so this server does not have the data of the backup.',
+    hint: 'Call restoreRaft again. To start without the backup instead, delete $draft.',
   },
 
   RAFT_NOT_STARTED: { kind: 'usage', message: '$id has not been started.', hint: 'Try again when it has started.' },

@@ -118,15 +118,20 @@ test('a second restore of a backup gives out no session of the first one', async
   expect((await sessionAfterRestore()) + 100).toBeLessThan(await sessionAfterRestore());
 });
 
-test('a server that starts beside an interrupted restore warns', async () => {
-  const { optionsOf, a } = await group();
-  await a.close();
-  const options = { ...optionsOf('a'), logger: { log: vi.fn<Logger['log']>() } };
-  rmSync(options.dataDir, { recursive: true });
-  mkdirSync(join(options.dataDir, 'log.restoring'), { recursive: true });
+test('a server refuses to start after an interrupted restore, until that is repeated or given up', async () => {
+  const { root, optionsOf, open, a, b, c } = await group();
+  const [file, draft] = [join(root, 'backup'), join(root, 'a', 'log.restoring')];
+  await a.backup(file);
+  await Promise.all([a.close(), b.close(), c.close()]);
 
-  await (await openRaft(options)).close();
-  expect(options.logger.log).toHaveBeenCalledWith('warn', 'raft.restore-interrupted', expect.anything());
+  for (const wayOut of [() => restoreRaft(optionsOf('a'), { file }), async () => rmSync(draft, { recursive: true })]) {
+    rmSync(join(root, 'a'), { recursive: true });
+    mkdirSync(draft, { recursive: true });
+    const refusal = { code: 'RAFT_RESTORE_INTERRUPTED', hint: expect.stringContaining(draft) };
+    await expect(open('a')).rejects.toMatchObject(refusal);
+    await wayOut();
+    await (await open('a')).close();
+  }
 });
 
 test('a linked log stays on its disk through a recovery and a restore, and a copy may not use it', async () => {

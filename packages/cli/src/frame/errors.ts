@@ -431,7 +431,7 @@ export const cliError = defineErrors({
   RESTORE_DIRECTORY_TAKEN: {
     kind: 'conflict',
     message: '$dataDir already has Raft groups: $groups.',
-    hint: `Use an empty --data-dir, or stop the node and run "${grp} node set-aside --data-dir $dataDir". Nothing was changed.`,
+    hint: `Use an empty --data-dir, or stop the node and run "${grp} node set-aside --data-dir $dataDir". If you are repeating an interrupted restore, that one is complete: start the node.`,
   },
   RECOVERY_DATA_DIR_NEEDED: {
     kind: 'usage',

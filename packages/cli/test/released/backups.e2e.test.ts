@@ -16,11 +16,12 @@ const newest = [lastRelease.slice(0, 7), `${lastRelease.slice(0, 7)}-objects`];
 /** The oldest backup has single files, and that of 0.3.0 has neither the ids of S3 versions nor the keys first. */
 const quick = [...newest, 'b3ef1ef', 'a8d621e-objects'];
 
-/** Restores the Raft groups from a directory of `grp backup`, or else from the files of `grp raft backup`. */
+const isDirectory = (backup: string): boolean => globSync(join(backup, '*/backup.json')).length > 0;
+
+/** Restores everything from a directory of `grp backup`, or else the Raft groups from the files of `grp raft backup`. */
 async function restoreGroups(backup: string, dataDir: string): Promise<void> {
   const singleFiles = globSync(join(backup, 'raft-*.backup'));
-  const isDirectory = globSync(join(backup, '*/backup.json')).length > 0;
-  const commands = isDirectory ? [['restore', backup]] : singleFiles.map((file) => ['raft', 'restore', file]);
+  const commands = isDirectory(backup) ? [['restore', backup]] : singleFiles.map((file) => ['raft', 'restore', file]);
   for (const command of commands) {
     expect(await runGrp(...command, '--data-dir', dataDir, '--name', 'n1')).toMatchObject({ code: 0 });
   }
@@ -45,7 +46,7 @@ test.each(isLong ? kept : quick)(
     await restoreGroups(backup, join(folder, 'nodes/n1/data'));
     await startCluster(folder, 1, roles);
     const cluster = await openCluster(folder);
-    await cluster.grp(['dfs', 'restore', ...globSync(join(backup, '**/files.backup'))]);
+    if (!isDirectory(backup)) await cluster.grp(['dfs', 'restore', ...globSync(join(backup, '**/files.backup'))]);
 
     expect(await findDifferences(cluster, release, { accounts, recorded })).toEqual([]);
     expect(recorded.length).toBeGreaterThan(30);

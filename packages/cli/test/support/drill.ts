@@ -22,7 +22,7 @@ export type Cluster = Awaited<ReturnType<typeof startCluster>>;
 /** Starts nodes with every role that stores data. With `backups`, it follows the steps that `grp restore` prints. */
 export async function startCluster([first = '', ...others]: readonly string[], backups?: string) {
   const folder = await temporaryFolder();
-  const steps = backups && (await succeed('restore', backups, '--data-dir', join(folder, first), '--name', first));
+  if (backups !== undefined) await succeed('restore', backups, '--data-dir', join(folder, first), '--name', first);
 
   const page = await temporaryFolder(); // the drill uses only the routes of the web page
   for (const file of ['web.html', 'index.html']) await writeFile(join(page, file), '');
@@ -43,7 +43,6 @@ export async function startCluster([first = '', ...others]: readonly string[], b
 
   const run = (...words: string[]) =>
     succeed(...words, '--node', nodes.map(({ http }) => http).join(','), '--timeout', '1m');
-  if (steps !== undefined) await run('dfs', 'restore', /dfs restore '?([^\s']+)/.exec(steps)?.[1] ?? '');
 
   const kv = connectKv({ servers: nodes.map(({ http }) => new URL(http).host), timeoutMs });
   const chat = new ChatClient({

@@ -112,7 +112,7 @@ function goneFinding(model: ClusterModel): Finding | undefined {
     loses: 'service',
     what: `The content of ${unreadableIn(model) > gone ? 'at least ' : ''}${plural(gone, 'file')} is gone`,
     why: 'all file servers run, and none has a good replica',
-    todo: 'Restore each file from a backup, put it again, or give it up with "grp dfs rm --erase". See the names:',
+    todo: 'Bring the content from a backup with "grp dfs restore". Put a file that no backup has again, or erase it. See the names:',
     commands: ['grp dfs repair --status'],
   };
 }

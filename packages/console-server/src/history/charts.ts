@@ -203,6 +203,15 @@ export const alerts: readonly AlertDefinition[] = [
     action: 'A disk or the network is slow. Compare the charts of the nodes.',
   },
   {
+    name: 'GrpBackupOld',
+    // The limit gives a nightly backup two hours to run. Only the nodes that `grp backup` has asked have the metric.
+    expr: `time() - max by (${perCluster}) (grp_node_backup_timestamp_seconds) > 26 * 3600`,
+    for: '5m',
+    severity: 'warning',
+    summary: 'The last complete backup is more than 26 hours old.',
+    action: 'Run grp backup by hand to see why it fails, and check its schedule.',
+  },
+  {
     name: 'GrpJobFails',
     expr: 'grp_job_failing == 1',
     for: '1m',

@@ -2,12 +2,12 @@
 import type { RestoreLookup } from '@grp/dfs/internal';
 import { anyText, asDocument, post, whole, type Field } from '@grp/host/api';
 import type { NamedVersion } from './repair.ts';
-import type { advance, BackupPoint } from './restore.ts';
+import type { advance } from './restore.ts';
 
 /** The operations behind these routes. routes.ts creates them for each request. */
 interface RestoreRequest {
   readonly lookUpNames: (names: readonly string[]) => Promise<RestoreLookup>;
-  readonly advance: (backup: BackupPoint) => ReturnType<typeof advance>;
+  readonly advance: (backupPosition: number) => ReturnType<typeof advance>;
   readonly findUnreadable: (versions: readonly NamedVersion[]) => Promise<{ readonly unreadable: readonly number[] }>;
 }
 
@@ -39,8 +39,10 @@ export const restoreApi = {
   }),
   position: post('/v1/dfs/restore-position', {
     summary: "For `grp dfs restore`: move the store's position beyond a backup's",
+    // `atMs`, the time of the backup, is used only by nodes of 0.9.0.
     args: { position: number, atMs: number },
-    answer: async (dfs: RestoreRequest, backup) => asDocument('dfs.restore-position', await dfs.advance(backup)),
+    answer: async (dfs: RestoreRequest, { position }) =>
+      asDocument('dfs.restore-position', await dfs.advance(position)),
   }),
   verify: post('/v1/dfs/restore-verify', {
     summary: 'For `grp dfs restore`: find the unreadable ones of up to 1,000 versions',

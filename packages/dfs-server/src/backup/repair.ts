@@ -24,6 +24,7 @@ import { backupParts } from '@grp/host/internal/recovery';
 import { asked, readCurrent } from '../asked.ts';
 import type { DfsPart } from '../dfs-part.ts';
 import { hasContent, partsOf } from '../version-facts.ts';
+import { handleConcurrently } from './concurrently.ts';
 import { invalid } from './restore.ts';
 
 /** Identifies one version of a file. */
@@ -49,6 +50,8 @@ interface VersionBlobs {
 
 /** How many blobs `findUnreadable` checks concurrently. */
 const readsAtOnce = 16;
+/** How many versions one request repairs concurrently. */
+const repairsAtOnce = 64;
 /**
  * How long the list of servers is cached. It comes from the leader's repair status, which is expensive to compute while
  * thousands of versions are corrupt.
@@ -152,9 +155,8 @@ export async function repairVersions(
   body: AsyncIterable<Uint8Array>,
 ): Promise<{ readonly problem?: string }> {
   try {
-    for await (const saved of savedVersions(backupParts(body, 'The body'), { invalid })) {
-      await repairVersion(repairing, saved);
-    }
+    const versions = savedVersions(backupParts(body, 'The body'), { invalid });
+    await handleConcurrently(versions, repairsAtOnce, (saved) => repairVersion(repairing, saved));
     return {};
   } catch (cause) {
     if (cause instanceof GrpError && versionErrorCodes.includes(cause.code)) return { problem: cause.message };

@@ -30,10 +30,12 @@ import {
 } from '@grp/dfs/internal';
 import type { PutFileOptions } from '@grp/dfs/node';
 import { backupParts } from '@grp/host/internal/recovery';
+import { indexAfterLoss } from '@grp/raft/internal';
 import { restoredAttributes, versionIdOf } from '@grp/s3/internal';
 import { readCurrent } from '../asked.ts';
 import type { DfsPart } from '../dfs-part.ts';
 import { bucketNameOf, factsOf, isRestorable, parseTime } from '../version-facts.ts';
+import { handleConcurrently } from './concurrently.ts';
 import { bucketPrefix, parseNumbering, partPrefix } from './instant.ts';
 
 /** Returns the versions that the store has for each of these names, oldest first. */
@@ -50,28 +52,9 @@ export function lookUpNames({ state }: DfsMeta, names: readonly string[]): Resto
   return { files, hadKeys: state.hasDetails };
 }
 
-/** An upper bound on the average number of commands that a store applies per millisecond. */
-const positionsPerMs = 100;
-/** A backup's age is clamped to between a minute and ten years, in case a clock is wrong. */
-const [ageMsMin, ageMsMax] = [60_000, 315_360_000_000];
 /** How long `advance` retries. */
 const advanceTimeoutMs = 10_000;
 const retryMs = 200;
-
-/** When a backup was taken: the position of the log, and the time in Unix milliseconds. */
-export interface BackupPoint {
-  readonly position: number;
-  readonly atMs: number;
-}
-
-/**
- * Returns the position at which a new store continues after a restore. The lost store may have assigned more version
- * numbers after the backup, and clients may remember them. So this skips every number that it could have reached since
- * then, which is 360 million for a backup that is an hour old.
- */
-export function positionAfter({ position, atMs }: BackupPoint, nowMs: number): number {
-  return position + positionsPerMs * Math.ceil(Math.min(ageMsMax, Math.max(ageMsMin, nowMs - atMs)));
-}
 
 /**
  * Advances the log's position so that versions can be restored under their original numbers. Returns the highest number
@@ -79,14 +62,15 @@ export function positionAfter({ position, atMs }: BackupPoint, nowMs: number): n
  * why.
  * @throws GrpError DFS_META_UNREACHABLE, DFS_BUSY
  */
-export async function advance(part: DfsPart, clock: Clock, backup: BackupPoint) {
+export async function advance(part: DfsPart, clock: Clock, backupPosition: number) {
   const { group, meta, client } = part;
   const currentPosition = await readCurrent(group, clock, () => meta.state.position);
   // A store that has files and has reached the backup's position may be the one that the backup came from. It does not
   // need to jump.
-  if (currentPosition >= backup.position && meta.state.files.size > 0) return { position: currentPosition };
+  if (currentPosition >= backupPosition && meta.state.files.size > 0) return { position: currentPosition };
 
-  const position = positionAfter(backup, clock.wallMs());
+  // Clients may remember numbers that the lost store assigned after the backup, so skip those too.
+  const position = indexAfterLoss(backupPosition, clock.wallMs());
   for (const deadline = clock.now() + advanceTimeoutMs; ; await sleep(clock, retryMs)) {
     const reply = await client.request({ kind: 'advance', position });
     if (reply?.kind === 'done') return { position: position - 1 };
@@ -97,11 +81,8 @@ export async function advance(part: DfsPart, clock: Clock, backup: BackupPoint) 
   }
 }
 
-/** Content up to this size is buffered in memory, so that several versions can be stored concurrently. */
-const bufferedBytesMax = 4_194_304;
-/** Limits on the number and the total size of the versions that one request stores concurrently. */
+/** How many versions one request stores concurrently. */
 const runningMax = 256;
-const runningBytesMax = 8_388_608;
 
 /** Creates the error for a version in a request body whose description is invalid or does not match its content. */
 export function invalid(name: string): GrpError {
@@ -119,6 +100,7 @@ export async function storeVersions(part: DfsPart, body: AsyncIterable<Uint8Arra
   const refused = new Set<string>();
   let stored = 0;
   const store = async (saved: SavedVersion): Promise<void> => {
+    if (!isRestorable(saved.facts)) throw invalid(saved.file.name);
     try {
       await storeVersion(part, saved, signal);
       stored++;
@@ -128,45 +110,12 @@ export async function storeVersions(part: DfsPart, body: AsyncIterable<Uint8Arra
     }
   };
 
-  /** The puts that have been started and not yet awaited, oldest first. */
-  const running: { readonly name: string; readonly bytes: number; readonly done: Promise<void> }[] = [];
-  let runningBytes = 0;
   try {
-    for await (const saved of savedVersions(backupParts(body, 'The body'), { invalid })) {
-      const { name } = saved.file;
-      const { bytes } = saved.facts;
-      if (!isRestorable(saved.facts)) throw invalid(name);
-      const isLarge = bytes > bufferedBytesMax;
-      const content = isLarge ? saved.content : await bufferContent(saved);
-
-      // If the previous version belongs to the same file, this put has to wait for it.
-      const last = running.at(-1);
-      const done = (last?.name === name ? last.done : Promise.resolve()).then(() => store({ ...saved, content }));
-      // Prevent an unhandled rejection. The error is thrown when `done` is awaited below.
-      done.catch(() => {});
-      running.push({ name, bytes, done });
-      runningBytes += bytes;
-
-      // Large content is streamed from the body, so it must be consumed before the next version can be read.
-      if (isLarge) await done;
-      while (running.length >= runningMax || runningBytes > runningBytesMax) {
-        await running[0]?.done;
-        runningBytes -= running.shift()?.bytes ?? 0;
-      }
-    }
-    for (const { done } of running) await done;
+    await handleConcurrently(savedVersions(backupParts(body, 'The body'), { invalid }), runningMax, store);
   } catch (cause) {
-    // Let the puts in flight finish before failing, so that a client that retries sees all that this request stored.
-    await Promise.allSettled(running.map(({ done }) => done));
     throw cause instanceof Discarded ? invalid('a discarded version') : cause;
   }
   return { stored, refused: [...refused] };
-}
-
-async function bufferContent({ content }: SavedVersion): Promise<readonly Uint8Array[]> {
-  const pieces: Uint8Array[] = [];
-  for await (const piece of content) pieces.push(piece);
-  return pieces;
 }
 
 /**
@@ -203,7 +152,7 @@ function streamOf(content: AsyncIterable<Uint8Array>): Readable {
  * different version id, or a multipart object is being restored in one piece. In those cases, the original id and the
  * lengths of the parts are added.
  */
-function attributesFor({ state }: DfsMeta, { file: { name }, facts, parts }: SavedVersion): string | undefined {
+export function attributesFor({ state }: DfsMeta, { file: { name }, facts, parts }: SavedVersion): string | undefined {
   const { id, attributes } = facts;
   const partBytes = parts.length === 0 ? facts.partBytes : undefined;
   const keepsId =

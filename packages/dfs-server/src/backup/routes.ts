@@ -49,7 +49,7 @@ export function backupRoutes(app: FastifyInstance, { part, transfers, config, cl
 
   servePerRequest(app, restoreApi, (_request, reply) => ({
     lookUpNames: (names) => readCurrent(part.group, clock, () => lookUpNames(part.meta, names)),
-    advance: (backup) => advance(part, clock, backup),
+    advance: (position) => advance(part, clock, position),
     findUnreadable: (versions) => findUnreadable({ part, clock, signal: endOf(reply) }, versions),
   }));
 

@@ -19,7 +19,7 @@ import type { GoneVersion } from '../replicas/gone.ts';
 
 /** Tells the user what to do about a version whose content no server has any more. */
 export const goneHint =
-  'Restore it from a backup with "grp dfs restore", or put the file again. Or give it up: "grp dfs rm --erase NAME" deletes all its versions.';
+  'Bring it from a backup with "grp dfs restore", which also completes a restore that had room only for the names. If no backup has it, put the file again, or delete all its versions with "grp dfs rm --erase NAME".';
 
 const name = anyText('name of the file in the store');
 

@@ -9,7 +9,7 @@
 import { createReadStream, lstatSync, realpathSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
-import { GrpError, type Logger } from '@grp/core';
+import { GrpError } from '@grp/core';
 import { problemOf, shellWord, systemErrorCode, isRecord } from '@grp/core/internal';
 import { decodeText } from '@grp/core/internal/text';
 import { nodeError } from '../errors.ts';
@@ -92,14 +92,10 @@ export interface DataDir {
  * @throws GrpError NODE_DATA_DIR_LOCKED, NODE_DATA_DIR_UNUSABLE, NODE_DATA_FORBIDDEN, DISK_SHARED, DISK_LINK_DANGLING,
  * DISK_NOT_MOUNTED
  */
-export async function openDataDir(
-  path: string,
-  contentFolders: readonly string[] = [],
-  logger?: Logger,
-): Promise<DataDir> {
+export async function openDataDir(path: string, contentFolders: readonly string[] = []): Promise<DataDir> {
   const folder = resolve(path);
   const { lockFolder } = await import('@grp/storage/internal/node');
-  const { checkMounts, claimVolumes, finishMoves } = await import('@grp/storage/internal/node');
+  const { claimVolumes, finishMoves, recordMounts, refuseMissingMounts } = await import('@grp/storage/internal/node');
   const unlock = await lockFolder(folder, 'lock').catch(unusable(folder));
 
   let unlockVolumes = async (): Promise<void> => {};
@@ -107,9 +103,10 @@ export async function openDataDir(
   try {
     // Refuse to start if a volume's disk is no longer mounted. Then lock the volumes too, because a copy of the data
     // directory has a separate lock but links to the same volumes.
-    await checkMounts(folder, await listVolumes(folder, contentFolders), logger);
+    await refuseMissingMounts(folder);
     const volumes = await listOwnVolumes(folder, contentFolders);
     unlockVolumes = await claimVolumes(folder, volumes);
+    await recordMounts(folder, await listVolumes(folder, contentFolders));
     await finishMoves(folder);
     return { folder, volumes, file: (name) => join(folder, name), release };
   } catch (cause) {

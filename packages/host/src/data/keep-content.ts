@@ -5,8 +5,10 @@
 // content is no longer referenced, and is deleted as garbage. `keepContent` preserves it beforehand.
 import { copyFile, link, lstat, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { parseRecord } from '@grp/core/internal';
 import { diskSpace, exists, isFolder, keptPlace, type Move, makeFolder, syncFolder } from '@grp/storage/internal/node';
 import { recoveryError } from '../raft/backup.ts';
+import { readOwnText, writeAtomically } from './data-dir.ts';
 import { listContent, storeRecordName } from './layout.ts';
 
 /** The fraction of the free space that copying must leave unused, for the log that is written afterwards. */
@@ -69,4 +71,26 @@ export async function renewStoreRecord(folder: string): Promise<void> {
   if (!(await exists(file))) return;
   await rm(file);
   await syncFolder(folder);
+}
+
+/** The value of `markedBy` in a store record that `releaseContent` has changed. */
+const releasedMark = 'restore';
+const recordBytesMax = 4_096;
+
+/**
+ * Allows a new, empty store to be created beside the content in `folder`. Unlike after `renewStoreRecord`, that store
+ * does not collect the content as garbage, because the record says that somebody else has marked it.
+ */
+export async function releaseContent(folder: string): Promise<void> {
+  const file = join(folder, storeRecordName);
+  const text = await readOwnText(file, recordBytesMax);
+  if (text === undefined) return;
+  await writeAtomically(file, `${JSON.stringify({ ...parseRecord(text), markedBy: releasedMark })}\n`);
+}
+
+/** Whether the content in `folder` belongs to a store, and neither a restore nor `set-aside` has released it. */
+export async function belongsToStore(folder: string): Promise<boolean> {
+  // A record that cannot be read still shows that there was a store.
+  const text = await readOwnText(join(folder, storeRecordName), recordBytesMax).catch(() => '');
+  return text !== undefined && parseRecord(text)?.['markedBy'] !== releasedMark;
 }

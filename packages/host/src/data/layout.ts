@@ -25,6 +25,11 @@ export function contentFoldersOf(roles: readonly RoleWithContent[]): readonly st
   );
 }
 
+/** Returns the path of a new directory for data that is set aside now. */
+export function setAsideFolder(dataDir: string): string {
+  return join(dataDir, 'set-aside', new Date().toISOString().replaceAll(':', '-'));
+}
+
 /** Returns the paths of the volumes in a data directory. @throws GrpError DISK_LINK_DANGLING */
 export async function listVolumes(dataDir: string, contentFolders: readonly string[]): Promise<readonly string[]> {
   const { isVolume } = await import('@grp/storage/internal/node');

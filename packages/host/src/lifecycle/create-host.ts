@@ -93,12 +93,11 @@ async function assembleOnce(given: HostOptions, parts: HostParts): Promise<Host>
   const opened: Opened = [];
   let host: OpenHost | undefined;
   try {
-    const dataDir =
-      given.dataDir === undefined
-        ? undefined
-        : await openDataDir(given.dataDir, contentFoldersOf(options.roles), options.logger);
+    const contentFolders = contentFoldersOf(options.roles);
+    const dataDir = given.dataDir === undefined ? undefined : await openDataDir(given.dataDir, contentFolders);
     if (dataDir !== undefined) {
       opened.push({ what: 'data directory', run: () => dataDir.release() });
+      await (await import('../data/restore-drafts.ts')).refuseInterruptedRestore(dataDir.folder, contentFolders);
       await (await import('../raft/identity.ts')).checkLabelOfFork(dataDir.folder, options.given.label);
     }
     const networks = await openNetworks(options, parts);

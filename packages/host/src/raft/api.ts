@@ -4,8 +4,10 @@
 // and `text` formats the response for a terminal. The work itself is done in raft-requests.ts.
 import { sanitizeText } from '@grp/core';
 import type { MembershipStep } from '@grp/raft';
+import { asDocument } from '../api/documents.ts';
 import { optional, text, timeoutMs, toggle } from '../api/fields.ts';
 import { get, post } from '../api/route.ts';
+import type { LastBackup } from './last-backup.ts';
 import type { RaftRequests, RaftStatusDocument } from './raft-requests.ts';
 
 const group = text("Raft group, such as chat, dfs-meta or kv (default: the node's first group)", 64);
@@ -17,6 +19,15 @@ const change = (raft: RaftRequests, { group: name, timeoutMs: ms }: ChangeInput,
 
 /** The default of `--timeout` for the commands that change a group's servers. */
 const changeMs = 10_000;
+
+/** With this route, `grp backup` reports a complete backup. It has no command of its own. */
+export const backupDoneRoute = post('/v1/raft/backup-done', {
+  summary: 'For `grp backup`: record that a backup is complete',
+  async answer(lastBackup: LastBackup) {
+    await lastBackup.record();
+    return asDocument('raft.backup-done', {});
+  },
+});
 
 /** The routes, by command name. A server that does not lead forwards a change of the servers to the leader. */
 export const raftApi = {

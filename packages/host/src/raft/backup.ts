@@ -90,7 +90,7 @@ export const recoveryError = defineErrors({
   RESTORE_FOLDER_TAKEN: {
     kind: 'conflict',
     message: '$folder already contains a log of the Raft group $group.',
-    hint: 'Use an empty --data-dir, because the backup becomes a new group. Nothing was changed.',
+    hint: 'Use an empty --data-dir, because the backup becomes a new group. If you are repeating an interrupted restore, that one is complete: start the node.',
   },
   RECOVERY_NO_SERVER: {
     kind: 'not-found',

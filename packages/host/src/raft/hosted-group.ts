@@ -19,7 +19,6 @@
 // The base class adds shortcuts to the server. This file uses `manager` (decides which group the server belongs to and
 // who votes, and knows the other servers' facts), `consistency` (tracks the format level, which says what features the
 // log may use), `wireName` (the group's name plus its lineage) and `isEmpty` (the server has no log and no group yet).
-import { existsSync } from 'node:fs';
 import type { Address } from '@grp/core';
 import { type NodeName, withResolvers, settlesWithin } from '@grp/core/internal';
 import type { RaftEvent, RaftNetwork, StateMachine } from '@grp/raft';
@@ -44,7 +43,6 @@ import {
 } from './group-readiness.ts';
 import { foreignServerWarning, slownessWarning } from './group-reports.ts';
 import { logFolder, markSealed, nodeFormat } from './identity.ts';
-import { restoreDrafts } from './new-groups.ts';
 import { askNode, type NodeRequest, type ServerFacts } from './rpc.ts';
 import { ownAddresses, ServerDirectory, type ServerAddresses } from './server-directory.ts';
 import { ServerShortcuts } from './server-shortcuts.ts';
@@ -305,21 +303,11 @@ export class HostedGroup extends ServerShortcuts {
         nodes: () => addressesOfRole(membership, 'raft'),
         ask: (to, question, timeoutMs) => this.ask(to, { ask: 'founding', group: this.name, question }, timeoutMs),
         contacts,
-        onEmpty: () => this.#warnOfInterruptedRestore(),
         begin: () => begin?.(self),
         onFatal: fail,
       },
       founderOptions(self, options),
     );
-  }
-
-  /** Logs each draft, which is a partly written log, that an interrupted `grp raft restore` has left behind. */
-  #warnOfInterruptedRestore(): void {
-    const { dataDir, logger } = this.#parts;
-    for (const draft of restoreDrafts(dataDir.folder, this.name).filter((path) => existsSync(path))) {
-      const hint = `A restore was interrupted, so this node starts without the data of the backup. To get it, stop all nodes, run "grp node set-aside" on each, and restore the backup again.`;
-      logger.log('warn', 'raft.restore-interrupted', { group: this.name, draft, hint });
-    }
   }
 
   #newServer(stateMachine: StateMachine): ManagedServer {

@@ -22,11 +22,12 @@ import type { RaftContext } from '../options/options.ts';
 import { encrypted } from '../network/encryption.ts';
 import { raftPort, type RoleStop } from '../network/ports.ts';
 import { tapStateMachine, type RecordedMessage, type Recorder } from '../data/record.ts';
-import { raftApi } from './api.ts';
+import { backupDoneRoute, raftApi } from './api.ts';
 import { recoveryError } from './backup.ts';
 import { followContacts, type Contacts } from './contacts.ts';
 import type { OpenOptions } from './group-options.ts';
 import { HostedGroup } from './hosted-group.ts';
+import { LastBackup } from './last-backup.ts';
 import { decodeRequest, type NodeRequest, type ServerFacts } from './rpc.ts';
 import { RaftRequests, raftStatus } from './raft-requests.ts';
 import { replicate, type ReplicatedMachine } from './replicate.ts';
@@ -42,6 +43,7 @@ export class RaftHost {
   readonly #contacts: Contacts;
   /** The memory that the states of all groups may use together. */
   readonly #budget: MemorySize;
+  readonly #lastBackup: LastBackup;
 
   constructor(context: RaftContext) {
     const { network, clock, logger, recorder, options, parts } = context;
@@ -53,6 +55,7 @@ export class RaftHost {
     this.#network = recorder === undefined ? new RaftNetwork(ports) : new RecordedNetwork(ports, recorder);
     this.#network.requests.answer = (request) => this.#respond(request);
     this.#contacts = followContacts(context);
+    this.#lastBackup = new LastBackup(context.dataDir, clock);
   }
 
   get groups(): readonly HostedGroup[] {
@@ -121,11 +124,13 @@ export class RaftHost {
   routes(app: Router): void {
     const requests = new RaftRequests(() => this.groups);
     serve(app, raftApi, requests);
+    serve(app, { backupDoneRoute }, this.#lastBackup);
     backupRoute(app, (name) => requests.find(name));
   }
 
   metrics(registry: Registry): void {
     addRaftMetrics(registry, () => this.groups.map(({ server }) => server), this.#network);
+    this.#lastBackup.metrics(registry);
   }
 
   /**

@@ -70,17 +70,33 @@ export async function checkBackup(file: string, onProgress: OnProgress = () => {
  * @throws GrpError RESTORE_FOLDER_TAKEN, NODE_DATA_DIR_LOCKED, and the errors of `readBackup`
  */
 export async function restoreGroup(options: RestoreOptions, roles: RecoveredRoles): Promise<RestoredGroup> {
-  const [restored] = await restoreGroups(options, [options], roles);
-  return restored as RestoredGroup;
+  const { groups } = await restoreGroups(options, [options], roles);
+  return groups[0] as RestoredGroup;
 }
 
-/** Like `restoreGroup`, but for several backups. Either all of their groups are restored, or none. */
+/** A group whose backup is not a snapshot, because its role has content. The role rebuilds both from the backup. */
+export interface RebuiltGroup {
+  readonly group: string;
+  /** The highest index that the backup is known to have used. */
+  readonly lastIndex: number;
+  /** The state, which `build` fills. */
+  readonly stateMachine: StateMachine;
+  /** Writes the content into the directory `draft`, and fills the state for a log that begins at `index`. */
+  readonly build: (draft: string, index: number) => Promise<void>;
+}
+
+/**
+ * Like `restoreGroup`, but for several backups. Either all of their groups are restored, or none. If the content of a
+ * `rebuilt` group replaces old content, `setAside` is the directory to which that has moved.
+ */
 export async function restoreGroups(
   node: Pick<RestoreOptions, 'dataDir' | 'name'>,
   backups: readonly Pick<RestoreOptions, 'file' | 'onProgress'>[],
   roles: RecoveredRoles,
-): Promise<readonly RestoredGroup[]> {
+  rebuilt: readonly RebuiltGroup[] = [],
+): Promise<{ readonly groups: readonly RestoredGroup[]; readonly setAside: string | undefined }> {
   const { indexAfterLoss } = await import('@grp/raft/internal');
+  const { SessionedStateMachine } = await import('@grp/raft/protocol');
   const backupFacts: RaftBackupFacts[] = [];
   const groups: NewGroup[] = [];
   // Read the header of every backup first, so that no directory is created if one of them is invalid.
@@ -94,10 +110,18 @@ export async function restoreGroups(
     // Clients may have seen later indexes than the backup has, so the new log skips ahead to avoid reusing them.
     groups.push({ group, position: { index: indexAfterLoss(index, systemClock().wallMs()), term }, content });
   }
+  // These come last, so that a damaged Raft group fails the restore before the long copy of the content.
+  for (const { group, lastIndex, stateMachine, build } of rebuilt) {
+    const index = indexAfterLoss(lastIndex, systemClock().wallMs());
+    const content = (async function* snapshot() {
+      yield* new SessionedStateMachine(stateMachine).snapshot();
+    })();
+    groups.push({ group, position: { index, term: 1 }, content, writeFiles: (draft) => build(draft, index) });
+  }
 
   refuseFolderOfProgram(node.dataDir);
-  const lineages = await writeNewGroups(node, groups, contentFoldersOf(roles));
-  return backupFacts.map((facts, at) => ({ ...facts, lineage: lineages[at] as string }));
+  const { lineages, setAside } = await writeNewGroups(node, groups, roles);
+  return { groups: backupFacts.map((facts, at) => ({ ...facts, lineage: lineages[at] as string })), setAside };
 }
 
 /**
@@ -137,8 +161,8 @@ export async function beginGroup({
   ...group
 }: NewGroup & Pick<RestoreOptions, 'dataDir' | 'name'>): Promise<string> {
   refuseFolderOfProgram(dataDir);
-  const [lineage] = await writeNewGroups({ dataDir, name }, [group]);
-  return lineage as string;
+  const { lineages } = await writeNewGroups({ dataDir, name }, [group]);
+  return lineages[0] as string;
 }
 
 /** What a stopped server still has of its group, and what a recovery from it would lose. */

@@ -26,7 +26,7 @@ import {
 } from '@grp/storage/internal/node';
 import { groupsIn, openDataDirAsOwner, type DataDir } from '../data/data-dir.ts';
 import { keepContent, renewStoreRecord } from '../data/keep-content.ts';
-import { contentFoldersOf, listContent, listGroups } from '../data/layout.ts';
+import { contentFoldersOf, listContent, listGroups, setAsideFolder } from '../data/layout.ts';
 import { recoveryError } from './backup.ts';
 import { logFolder } from './identity.ts';
 import { noServer, refuseFolderOfProgram, replicatedFacts, type RecoveredRoles } from './recovery.ts';
@@ -69,7 +69,7 @@ export async function setAside(
     for (const group of groups) parts.push(...(await partsOfGroup(logFolder(dataDir.folder, group))));
     await refuseUnmovable(dataDir, parts);
 
-    const folder = join(dataDir.folder, 'set-aside', new Date().toISOString().replaceAll(':', '-'));
+    const folder = setAsideFolder(dataDir.folder);
     for (const { name, own } of kept) await keepContent(dataDir.file(name), join(folder, name), own);
     for (const { name } of kept) await renewStoreRecord(dataDir.file(name));
     const moves: (readonly Move[])[] = [];

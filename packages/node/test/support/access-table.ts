@@ -31,6 +31,7 @@ export const apiRoutes = rows<Needed>({
   all: `POST /v1/node/stop, POST /v1/node/retire, POST /v1/node/forget, POST /v1/node/faults,
     GET /v1/swim/keys, POST /v1/swim/keys, POST /v1/swim/leave, POST /v1/swim/reset, POST /v1/swim/join,
     POST /v1/swim/tags, POST /v1/swim/event, POST /v1/swim/query, POST /v1/gms/mcast, POST /v1/gms/kill,
+    POST /v1/raft/backup-done,
     GET /v1/raft/backup, POST /v1/raft/add, POST /v1/raft/promote, POST /v1/raft/demote, POST /v1/raft/remove,
     POST /v1/raft/transfer, POST /v1/raft/verify, POST /v1/raft/snapshot, POST /v1/raft/map,
     GET /v1/tracker/policy, POST /v1/tracker/policy, POST /v1/tracker/kick, POST /v1/tracker/ban,

@@ -52,8 +52,6 @@ export interface FounderPorts {
    * also waits for lookups that a slow name server has not yet answered.
    */
   readonly contacts: { poll(): Promise<void>; lookedUp(): Promise<void> };
-  /** Called if the directory turns out to contain no identity. */
-  readonly onEmpty?: () => void;
   /** Lets the node choose the identity for an empty directory. If it returns undefined, the options decide. */
   readonly begin?: () => Promise<Identity | undefined> | undefined;
   /** Called if the founding fails in the background, after `start` has resolved. */
@@ -125,7 +123,7 @@ export class Founder {
    * @throws GrpError the errors of `ManagedServer.resume` and `ManagedServer.begin`
    */
   async start(): Promise<'resumed' | 'begun' | 'founding' | 'stopped'> {
-    const { server, folder, promises, contacts, onEmpty, begin, onFatal } = this.#ports;
+    const { server, folder, promises, contacts, begin, onFatal } = this.#ports;
     const { cluster, expect, bootstrap, neverVote } = this.#options;
     const wantsFounding = expect !== undefined && cluster.length === 0 && bootstrap !== false && neverVote !== true;
     const { exists: hasLooked, memory } = await promises.read();
@@ -138,7 +136,6 @@ export class Founder {
     if (await server.resume()) return 'resumed';
 
     this.#isEmpty = true;
-    onEmpty?.();
     // A stored promise still binds the node, even if the options have changed since.
     const isFounding = wantsFounding || memory !== undefined;
     // A node that may create a group has to know all its seeds first, because one of them may already have the group. A

@@ -417,16 +417,14 @@ async function startServer(
   folder: ServerFolder,
   options: CheckedOptions<unknown, unknown, unknown, unknown>,
 ): Promise<void> {
-  const { signal, logger } = options;
+  const { signal } = options;
   // A restored server first looks for other servers that were restored too, since only one of their groups may
   // continue. Wait for this, so that the first call either succeeds or reports that another group has won.
   if (await server.resume(signal)) return server.manager.awaitRestoredSearch();
 
   // A restore writes its log into a draft directory. If that is left over, the operator probably expects data here.
   const context = { draft: join(folder.path, draftName) };
-  if (existsSync(context.draft)) {
-    warnThrough(logger, 'raft.restore-interrupted', raftError('RAFT_RESTORE_INTERRUPTED', { context }));
-  }
+  if (existsSync(context.draft)) throw raftError('RAFT_RESTORE_INTERRUPTED', { context });
   return server.begin(firstVoter(options), { signal });
 }
 

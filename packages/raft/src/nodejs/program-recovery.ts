@@ -20,10 +20,11 @@ import { GrpError, jsonCodec, systemClock } from '@grp/core';
 import { checkOptions, guardedLogger, is, reporterOf, required, warnThrough } from '@grp/core/internal';
 import {
   backupParts,
-  checkMounts,
   claimVolumes,
   isVolume,
   readContent,
+  recordMounts,
+  refuseMissingMounts,
   firstPart,
   raftFactsIn,
   type RaftBackupFacts,
@@ -227,9 +228,10 @@ export async function lockedFolder(
   const release = (): Promise<void> => unlockLog().finally(unlock);
   try {
     const log = join(path, 'log');
-    await checkMounts(path, [log], logger);
+    await refuseMissingMounts(path);
     // A log behind a link or a mount point needs its own lock, because a copy of the directory may share that log.
     if (await isVolume(log)) unlockLog = await claimVolumes(path, [log]);
+    await recordMounts(path, [log]);
     await finishSwap(folder);
   } catch (cause) {
     await release();

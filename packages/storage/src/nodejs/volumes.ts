@@ -6,10 +6,10 @@
 //   the old files instead of deleting them), the files of `dfs` move to `dfs/grp.set-aside`, and the data directory
 //   gets a link to them. See `keptPlace`.
 // - Two data directories must not share a volume, as they would after a copy that preserves links. See `claimVolumes`.
-// - A server must not mistake an unmounted disk for an empty one. See `checkMounts`.
+// - A server must not mistake an unmounted disk for an empty one. See `refuseMissingMounts`.
 import { lstat, readdir, readFile, readlink, realpath, stat, symlink } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
-import { defineErrors, type Logger } from '@grp/core';
+import { defineErrors } from '@grp/core';
 import { parseRecord, systemErrorCode, unlessMissing } from '@grp/core/internal';
 import { isDiskFull } from './folder-lock.ts';
 import { lockByKernel } from './kernel-lock.ts';
@@ -190,38 +190,29 @@ async function readOwner(volume: string): Promise<string> {
 }
 
 /**
- * Compares the mount points in a data directory with those at its last start, and records the current ones. The caller
- * must hold the directory's lock.
- *
- * This prevents a server from starting an empty log when its disk is merely not mounted. It would acknowledge writes
- * there, and mounting the disk later would hide them. Suppose that `raft` was a mount point at the last start:
- * - If it is now a plain directory without data, the disk is missing, so this throws.
- * - If it is now a plain directory with data, the data was copied there, which is fine.
- * - If it is now an empty mount, this only logs a warning. The mount may be a new disk, but it may also be a
- *   container's volume whose disk is missing on the host.
- * @throws GrpError DISK_NOT_MOUNTED
+ * Records the mount points that have data, for `refuseMissingMounts` at the next start. Call it after `claimVolumes`,
+ * whose owner file counts as data. The caller must hold the directory's lock.
  */
-export async function checkMounts(dataDir: string, volumes: readonly string[], logger?: Logger): Promise<void> {
-  await refuseMissingMounts(dataDir);
+export async function recordMounts(dataDir: string, volumes: readonly string[]): Promise<void> {
   const file = join(dataDir, mountsName);
   const recorded = await readMounts(file);
   const mounts: string[] = [];
   for (const name of new Set([...recorded, ...volumes.map((volume) => relative(dataDir, volume))])) {
     const path = join(dataDir, name);
-    if (!(await isMounted(path))) continue;
-
-    mounts.push(name);
-    // Don't warn about a directory that this user cannot read, since it belongs to another program.
-    if (recorded.includes(name) && !(await hasData(path).catch(() => true))) {
-      const message = `The mount at ${path} was in use at the last start, and is empty now. Unless this is a new disk, stop the server and check the disk behind the mount. When that disk returns, it hides all writes from now on.`;
-      logger?.log('warn', 'node.mount-empty', { path, message });
-    }
+    if ((await isMounted(path)) && (await mayHaveData(path))) mounts.push(name);
   }
   if (mounts.join('\n') !== recorded.join('\n')) await replaceUnlessFull(file, `${JSON.stringify({ mounts })}\n`);
 }
 
 /**
- * Throws if a recorded mount is missing. This is the read-only part of `checkMounts`, and needs no lock.
+ * Throws if a mount point that had data at the last start has none now. This changes nothing, and needs no lock.
+ *
+ * It prevents a server from starting an empty log when its disk is merely not mounted. It would acknowledge writes
+ * there, and mounting the disk later would hide them. Suppose that `raft` was a mount point at the last start:
+ * - If it is now a plain directory without data, the disk is missing.
+ * - If it is now a plain directory with data, the data was copied there, which is fine.
+ * - If it is now an empty mount, it may be a container's volume whose disk is missing on the host. A new disk looks
+ *   the same, so the operator has to declare one by deleting the record.
  * @throws GrpError DISK_NOT_MOUNTED, DISK_LINK_DANGLING
  */
 export async function refuseMissingMounts(dataDir: string): Promise<void> {
@@ -229,9 +220,14 @@ export async function refuseMissingMounts(dataDir: string): Promise<void> {
   const missing: string[] = [];
   for (const name of await readMounts(file)) {
     const path = join(dataDir, name);
-    if (!(await isMounted(path)) && !(await hasData(path))) missing.push(path);
+    if (!(await ((await isMounted(path)) ? mayHaveData : hasData)(path))) missing.push(path);
   }
   if (missing.length > 0) throw volumeError('DISK_NOT_MOUNTED', { context: { paths: missing.join(', '), file } });
+}
+
+/** Like `hasData`, but also true for a mount that this user cannot read, since it may belong to another program. */
+function mayHaveData(mount: string): Promise<boolean> {
+  return hasData(mount).catch(() => true);
 }
 
 async function readMounts(file: string): Promise<readonly string[]> {
@@ -267,8 +263,8 @@ const volumeError = defineErrors({
   },
   DISK_NOT_MOUNTED: {
     kind: 'failure',
-    message: 'No disk is mounted at $paths, unlike at the last start, and there is no data.',
-    hint: 'Mount the disk. If it is lost permanently, mount an empty one, or delete the file $file.',
+    message: 'There is no data at $paths, where a disk with data was mounted at the last start.',
+    hint: 'Mount that disk; for a container, do so on its host. If the disk is lost permanently, declare a new one by deleting the file $file.',
   },
   DISK_SHARED: {
     kind: 'conflict',

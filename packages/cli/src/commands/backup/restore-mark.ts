@@ -1,15 +1,15 @@
 // Keeps `grp backup` from deleting a backup while it is being restored. The restore puts a marker file into the
 // backup's subdirectory (a "run", see directory.ts), and `prune` skips marked runs.
 //
-// A lock would not do, because it ends with its process. The mark has to last from `grp restore` until
-// `grp dfs restore` has finished, and from an interrupted command until the user repeats it.
+// A lock would not do, because it ends with its process. The mark has to last from an interrupted command until the
+// user repeats it, and from a `grp restore` that had no room for the files' content until `grp dfs restore` has it.
 import { existsSync } from 'node:fs';
 import { rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 export const manifestFile = 'backup.json';
 const markFile = 'restoring';
-/** A mark expires after a week. Otherwise, practice restores that skip the last step would fill the disk with runs. */
+/** A mark expires after a week. Otherwise, rehearsals that are never completed would fill the disk with runs. */
 const markMs = 7 * 86_400_000;
 
 /** Whether a restore of this run has begun within the last week, and has not finished. */
@@ -27,19 +27,27 @@ export async function markRestoring(run: string): Promise<void> {
 }
 
 /**
- * Marks a run, calls `restore`, and removes the mark if that succeeds. If the run was already marked, a later step
- * may still need it, so the mark is then removed only if `isLastStep` is true.
+ * What a successful command leaves to do:
+ * - `done`: everything is back, so the mark is removed.
+ * - `unfinished`: content is still missing, so the mark stays.
+ * - `unrelated`: the command has restored only some files. The mark stays only if it was there before.
  */
+export type RestoreState = 'done' | 'unfinished' | 'unrelated';
+
+/** Marks a run and calls `restore`. If that fails, the mark stays. Otherwise, `stateAfter` decides. */
 export async function whileRestoring<Result>(
   run: string,
   restore: () => Promise<Result>,
-  { isLastStep }: { readonly isLastStep: boolean },
+  stateAfter: (result: Result) => RestoreState,
 ): Promise<Result> {
   if (!existsSync(join(run, manifestFile))) return restore();
   const wasMarked = await isBeingRestored(run);
   await markRestoring(run);
 
   const result = await restore();
-  if (isLastStep || !wasMarked) await rm(join(run, markFile), { force: true }).catch(() => {});
+  const state = stateAfter(result);
+  if (state === 'done' || (state === 'unrelated' && !wasMarked)) {
+    await rm(join(run, markFile), { force: true }).catch(() => {});
+  }
   return result;
 }

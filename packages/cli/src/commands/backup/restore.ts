@@ -1,11 +1,11 @@
 // Checks a backup of a cluster, and restores it into the data directory of a new cluster's first node.
 //
 // A backup has one file, called a "part", for each Raft group, and one for the file store (`filesGroup`). `grp restore`
-// calls `checkCluster` or `restoreCluster`, and `grp backup` calls `checkCluster` on every backup that it writes. Only
-// the Raft groups are restored here. The stored files need a running cluster, so the user restores them afterwards with
-// `grp dfs restore`.
+// calls `checkCluster` or `restoreCluster`, and `grp backup` calls `checkCluster` on every backup that it writes.
 import { join } from 'node:path';
+import { GrpError } from '@grp/core';
 import { filesGroup } from '@grp/core/internal';
+import { loadOfflineRestore, type RestoredFiles } from '@grp/dfs-server/internal';
 import { listGroups } from '@grp/host/internal/raft';
 import { restoreGroups } from '@grp/host/internal/recovery';
 import { checkBackup, roleDefinitions } from '@grp/node/internal';
@@ -15,8 +15,8 @@ import { cliError } from '../../frame/errors.ts';
 import { transfer } from '../../frame/transfer.ts';
 import type { Backup } from './directory.ts';
 import { loadState, type SkipReason } from './load.ts';
-import { markRestoring, whileRestoring } from './restore-mark.ts';
-import { type SavedPart } from './runs.ts';
+import { whileRestoring, type RestoreState } from './restore-mark.ts';
+import { isSplit, type SavedPart } from './runs.ts';
 
 type OnProgress = (doneBytes: number) => void;
 
@@ -30,22 +30,24 @@ interface FirstNode {
  * Runs `read` with a progress bar. `read` reports the total number of bytes that it has read so far. After Ctrl-C, the
  * next report throws, which stops even a reader that takes no signal.
  */
-async function withProgress(
+async function withProgress<Result>(
   grp: GrpCommand,
   { group, bytes }: Pick<SavedPart, 'group' | 'bytes'>,
-  read: (onProgress: OnProgress, signal: AbortSignal) => Promise<unknown>,
-): Promise<void> {
-  const leftover = () => ['nothing was changed', 'Run the command again.'] as const;
+  read: (onProgress: OnProgress, signal: AbortSignal) => Promise<Result>,
+  afterInterruption: string,
+): Promise<Result> {
+  const leftover = () => [afterInterruption, 'Run the command again.'] as const;
   const label = group === filesGroup ? 'files' : group;
-  await transfer(grp, { label, total: bytes, leftover }, async ({ signal, progress }) => {
+  const { result } = await transfer(grp, { label, total: bytes, leftover }, ({ signal, progress }) => {
     let seen = 0;
     const onProgress: OnProgress = (done) => {
       signal.throwIfAborted();
       progress.add(done - seen);
       seen = done;
     };
-    await read(onProgress, signal);
+    return read(onProgress, signal);
   });
+  return result;
 }
 
 /** A group whose checksums are correct, but whose state could not be test-loaded on this host. */
@@ -65,10 +67,10 @@ export async function checkCluster(
 ): Promise<readonly NotLoaded[]> {
   const notLoaded: NotLoaded[] = [];
   for (const part of parts) {
-    await withProgress(grp, part, async (onProgress, signal) => {
-      const reason = await checkPart(join(path, part.file), part, onProgress, signal);
-      if (reason !== undefined) notLoaded.push({ group: part.group, reason });
-    });
+    const check = (onProgress: OnProgress, signal: AbortSignal) =>
+      checkPart(join(path, part.file), part, onProgress, signal);
+    const reason = await withProgress(grp, part, check, 'nothing was changed');
+    if (reason !== undefined) notLoaded.push({ group: part.group, reason });
   }
   return notLoaded;
 }
@@ -93,35 +95,73 @@ async function checkPart(
   return loadState(file, { bytes, signal });
 }
 
+/** The result of `restoreCluster`. */
+export interface Restored {
+  /** Undefined if the files were not among the restored parts. */
+  readonly files: RestoredFiles | undefined;
+  /** The directory to which content that was already in the data directory has moved, if there was any. */
+  readonly setAside: string | undefined;
+}
+
 /**
- * Writes the Raft groups of a backup into a data directory, as new groups whose only server is `node`. Either all
- * groups are restored, or none.
+ * Writes parts of a backup into a data directory, as new groups whose only server is `node`. Either all of these groups
+ * are restored, or none. Damage to the files does not fail the restore, but is part of the result.
  * @throws GrpError RESTORE_DIRECTORY_TAKEN if the directory already has a group, and the errors of `restoreGroup`
  */
-export async function restoreCluster(grp: GrpCommand, { path, parts }: Backup, node: FirstNode): Promise<void> {
+export async function restoreCluster(
+  grp: GrpCommand,
+  backup: Backup,
+  parts: readonly SavedPart[],
+  node: FirstNode,
+): Promise<Restored> {
   const { dataDir } = node;
   const found = await listGroups(dataDir);
   if (found.length > 0) throw cliError('RESTORE_DIRECTORY_TAKEN', { context: { dataDir, groups: found.join(', ') } });
 
-  const groups = parts.filter(({ group }) => group !== filesGroup);
-  // The "restoring" mark prevents a later `grp backup` from deleting this backup. If the backup includes the file
-  // store, the mark must outlast this command, until `grp dfs restore` has read the files.
-  const isLastStep = groups.length === parts.length;
-  if (!isLastStep) await markRestoring(path);
-  if (groups.length > 0) await whileRestoring(path, () => writeGroups(grp, path, groups, node), { isLastStep });
+  const stateAfter = ({ files }: Restored): RestoreState => {
+    if (files === undefined) return backup.parts.some(isFiles) ? 'unfinished' : 'done';
+    // If the files had hosts of their own, they may be restored there next.
+    const awaitsOtherHost = isSplit(backup) && parts.length === backup.parts.length;
+    return files.hasContent && files.skippedBuckets.length === 0 && !awaitsOtherHost ? 'done' : 'unfinished';
+  };
+  return whileRestoring(backup.path, () => writeParts(grp, backup.path, parts, node), stateAfter);
 }
 
-/** Restores the groups, with a single progress bar for all of them. */
-async function writeGroups(grp: GrpCommand, path: string, groups: readonly SavedPart[], node: FirstNode) {
-  const bytesOf = (parts: readonly SavedPart[]): number => parts.reduce((sum, { bytes }) => sum + bytes, 0);
-  const all = { group: groups.map(({ group }) => group).join(', '), bytes: bytesOf(groups) };
+function isFiles({ group }: SavedPart): boolean {
+  return group === filesGroup;
+}
+
+/** Restores the parts, with a single progress bar for all of them. */
+async function writeParts(grp: GrpCommand, path: string, parts: readonly SavedPart[], node: FirstNode) {
+  const groups = parts.filter((part) => !isFiles(part));
+  const filesPart = parts.find(isFiles);
+  const bytesOf = (some: readonly SavedPart[]): number => some.reduce((sum, { bytes }) => sum + bytes, 0);
+  const label = parts.map((part) => (isFiles(part) ? 'files' : part.group)).join(', ');
   const roles = roleDefinitions.map((definition) => ({ definition }));
 
-  await withProgress(grp, all, (onProgress) => {
-    const backups = groups.map(({ file }, at) => ({
-      file: join(path, file),
-      onProgress: (done: number) => onProgress(bytesOf(groups.slice(0, at)) + done),
-    }));
-    return restoreGroups(node, backups, roles);
+  // The start of every part is read before the rest of any, so each part has its own count.
+  const doneBytes = new Map<SavedPart, number>();
+  const write = async (onProgress: OnProgress): Promise<Restored> => {
+    const progressOf = (part: SavedPart): OnProgress => {
+      return (done) => onProgress([...doneBytes.set(part, done).values()].reduce((sum, bytes) => sum + bytes));
+    };
+    const backups = groups.map((part) => ({ file: join(path, part.file), onProgress: progressOf(part) }));
+    const files = filesPart && (await openFiles(path, filesPart, progressOf(filesPart)));
+    const { setAside } = await restoreGroups(node, backups, roles, files && [files.group]);
+    return { files: files?.report, setAside };
+  };
+  return withProgress(grp, { group: label, bytes: bytesOf(parts) }, write, 'the backup is not restored');
+}
+
+async function openFiles(path: string, { file, bytes }: SavedPart, onProgress: OnProgress) {
+  const { openOfflineRestore } = await loadOfflineRestore();
+  return openOfflineRestore(join(path, file), bytes, onProgress).catch((cause: unknown) => {
+    if (!(cause instanceof GrpError) || !cause.code.includes('BACKUP')) throw cause;
+    const hint = `${cause.hint} To restore this backup without its files, name the other roles in --role.`;
+    throw cliError('BACKUP_INVALID', {
+      context: { path, problem: `the start of ${file} cannot be read` },
+      hint,
+      cause,
+    });
   });
 }

@@ -77,6 +77,11 @@ export function groupText(group: string): string {
   return group === filesGroup ? 'the files' : `the Raft group ${group}`;
 }
 
+/** Whether the saved cluster ran its groups on different nodes, so that no node had all of them. */
+export function isSplit({ nodes, parts }: Manifest): boolean {
+  return nodes.length > 0 && !nodes.some(({ groups }) => parts.every(({ group }) => groups.includes(group)));
+}
+
 /**
  * Returns the run that no other run lists in its `follows`. If there are several, as with manifests that lack that
  * field, the one with the latest time in its name wins.

@@ -3,7 +3,8 @@
 // 2. Download each group, and finally the file store, into a temporary subdirectory. Each file is called a "part".
 // 3. Check that the parts are intact and can be loaded (restore.ts).
 // 4. Write the manifest and give the subdirectory its final name. It is now a finished "run" (directory.ts).
-// 5. Delete the older runs that are no longer needed (runs.ts).
+// 5. If the backup is complete, tell the nodes, which report its time as a metric.
+// 6. With `--keep`, delete the older runs that are no longer needed (runs.ts).
 //
 // The file store is saved under the name of its Raft group, `filesGroup`. A part's "origin" is the id of its group,
 // which tells backups of different clusters apart. The "asked" nodes are those in `--node` that responded in step 1.
@@ -14,6 +15,7 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GrpError } from '@grp/core';
 import { defined, filesGroup } from '@grp/core/internal';
+import { backupDoneRoute } from '@grp/host/api';
 import { checkedBackup, raftFactsOf } from '@grp/node/internal';
 import { unreachable } from '../../client/failure.ts';
 import { firstResponse } from '../../client/group-client.ts';
@@ -29,6 +31,8 @@ import { coverageOf, groupStatus, survey, type AskedNode } from './survey.ts';
 
 /** The server is given this fraction of the timeout. It therefore gives up before the client does, and can say why. */
 const serverShare = 0.9;
+/** How long the command waits for the nodes to record that its backup is complete. */
+const doneTimeoutMs = 5_000;
 
 /** The message and the hint to show after Ctrl-C. */
 const leftover = () => ['no backup was written', 'Earlier backups are unchanged. Run the command again.'] as const;
@@ -157,7 +161,7 @@ async function earlierNodes(dir: string, asked: readonly AskedNode[]): Promise<r
 interface ClusterBackup {
   readonly clients: readonly NodeClient[];
   readonly dir: string;
-  /** How many complete runs of this cluster to keep, including the new one. */
+  /** How many complete runs of this cluster to keep, including the new one. `Infinity` deletes none. */
   readonly keep: number;
   readonly timeoutMs: number;
   readonly onPart: (part: SavedPart) => void;
@@ -215,6 +219,13 @@ export async function saveCluster(
       notes: [],
       nodes,
     });
+    if (backup.missing.length === 0) {
+      // The backup is good even if a node does not take note. A node of 0.9.0 does not have this route.
+      const holders = asked.filter((node) => node.groups.length > 0);
+      await Promise.allSettled(
+        holders.map(({ client }) => client.ask(backupDoneRoute, {}, { timeoutMs: doneTimeoutMs })),
+      );
+    }
     return { ...backup, leftOut, notLoaded, others: await prune(dir, backup, keep, onDeleted) };
   } finally {
     await draft.close();

@@ -5,7 +5,7 @@
 import { groupBy } from '@grp/core/internal';
 import { Discarded, type RestoreLookup, type SavedVersion } from '@grp/dfs/internal';
 import { computeSha256 } from './backup.ts';
-import { findUnreadable, someAtOnce, storeReplica, type Target } from './restore-target.ts';
+import { findUnreadable, someAtOnce, storeReplicas, type Target } from './restore-target.ts';
 
 /** A version in the store. */
 export type StoredVersion = RestoreLookup['files'][number][number];
@@ -32,6 +32,9 @@ interface Repairing {
   readonly signal: AbortSignal;
   readonly dryRun?: boolean | undefined;
 }
+
+/** The most versions that one request repairs. */
+const repairsPerRequest = 256;
 
 /** Creates the index for `claim`. Deletion markers are left out, because they have no content to repair. */
 export function unclaimedOf(stored: readonly StoredVersion[]): Unclaimed {
@@ -70,23 +73,31 @@ export async function repairUnreadable(repairing: Repairing, pairs: readonly Pai
   const versions = pairs.map(({ saved, stored }) => ({ ...stored, name: saved.file.name }));
   const indexes = await findUnreadable(target, versions, signal);
   const unreadable = pairs.filter((_, index) => indexes.includes(index));
-  await someAtOnce(unreadable, async (pair) => {
-    const named = { name: pair.saved.file.name, version: pair.stored.version };
-    const problem = await repair(repairing, pair);
-    if (problem === undefined) tally.repaired.push(named);
-    else tally.unreadable.push({ ...named, problem });
-  });
+  for (let from = 0; from < unreadable.length; from += repairsPerRequest) {
+    const batch = unreadable.slice(from, from + repairsPerRequest);
+    // The node does not say which version of a batch has failed, so a failed batch is repeated one version at a time.
+    // That is possible because only small versions, whose content is in memory, share a batch.
+    const isRepaired = batch.length > 1 && (await repair(repairing, batch)) === undefined;
+    await someAtOnce(batch, async (pair) => {
+      const named = { name: pair.saved.file.name, version: pair.stored.version };
+      const problem = isRepaired ? undefined : await repair(repairing, [pair]);
+      if (problem === undefined) tally.repaired.push(named);
+      else tally.unreadable.push({ ...named, problem });
+    });
+  }
   return unreadable;
 }
 
 /**
- * Uploads the content from the backup as a replica. Returns undefined on success, and otherwise why the version is
+ * Uploads the content from the backup as replicas. Returns undefined on success, and otherwise why a version is
  * still unreadable. A dry run only checks that the backup has all of the content.
  */
-async function repair({ target, signal, dryRun }: Repairing, { saved, stored }: Pair): Promise<string | undefined> {
+async function repair({ target, signal, dryRun }: Repairing, pairs: readonly Pair[]): Promise<string | undefined> {
+  const versions = pairs.map(({ saved, stored }) => ({ ...saved, facts: { ...saved.facts, version: stored.version } }));
   try {
-    if (dryRun === true) return void (await computeSha256(saved.content));
-    return await storeReplica(target, { ...saved, facts: { ...saved.facts, version: stored.version } }, signal);
+    if (dryRun !== true) return await storeReplicas(target, versions, signal);
+    for (const { content } of versions) await computeSha256(content);
+    return undefined;
   } catch (cause) {
     if (cause instanceof Discarded) return 'The backup does not have its content either.';
     throw cause;

@@ -4,12 +4,13 @@ import { dirname } from 'node:path';
 import { sanitizeText } from '@grp/core';
 import { plural } from '@grp/core/internal';
 import type { Corruption, MissingVersion } from '@grp/dfs/internal';
+import type { RestoredFiles } from '@grp/dfs-server/internal';
 import { bytesText } from '@grp/host/api';
 import type { GrpCommand } from '../../frame/base.ts';
 import { invocation } from '../../frame/errors.ts';
 import { document } from '../../frame/output.ts';
 import { transfer } from '../../frame/transfer.ts';
-import { whileRestoring } from '../backup/restore-mark.ts';
+import { whileRestoring, type RestoreState } from '../backup/restore-mark.ts';
 import { checkStoreBackup } from './backup.ts';
 import { bucketPrefix, isWhole, keyPrefix, mayHideBuckets, restoreStore, type StoreRestoreOptions } from './restore.ts';
 
@@ -35,6 +36,21 @@ function gapLine(gap: Corruption['gaps'][number]): string {
     ? ' Check the S3 keys and buckets: files in no bucket are open to all users.'
     : '';
   return `CORRUPT at byte ${gap.at}: the backup has lost any files between ${from} and ${to}, with their names.${buckets}`;
+}
+
+/** Lists what a restore has found corrupt in a backup, and what it has left out as a result. */
+export function damageLines(report: Pick<RestoredFiles, 'corrupt' | 'gaps' | 'skippedBuckets'>): readonly string[] {
+  return [
+    ...report.corrupt.map(
+      ({ name, version }) =>
+        `CORRUPT ${shown(name)}: version ${version} is corrupt in the backup. Use another backup for it.`,
+    ),
+    ...report.gaps.map(gapLine),
+    ...report.skippedBuckets.map(
+      (name) =>
+        `Left out the objects of the bucket ${shown(name)}, because all users could read them without it. Create the bucket, and run "${invocation()} dfs restore".`,
+    ),
+  ];
 }
 
 /** Implements `--check`, which verifies a backup without contacting a store. */
@@ -77,10 +93,12 @@ export async function restoreFiles(
       }),
     );
   // If the file is part of a backup of the whole cluster, `whileRestoring` marks that backup so that `grp backup` does
-  // not delete it. Restoring all files is the last step of restoring a cluster, so it clears the mark even if an
-  // earlier command has set it.
-  const isLastStep = isWhole(options.choice);
-  const { result: report } = await (dryRun ? restore() : whileRestoring(dirname(file), restore, { isLastStep }));
+  // not delete it. Once all content is back, it clears the mark even if an earlier command has set it.
+  const stateAfter = ({ result }: Awaited<ReturnType<typeof restore>>): RestoreState => {
+    if (!isWhole(options.choice)) return 'unrelated';
+    return result.unreadable.length + result.skippedBuckets.length > 0 ? 'unfinished' : 'done';
+  };
+  const { result: report } = await (dryRun ? restore() : whileRestoring(dirname(file), restore, stateAfter));
 
   const { conflicts, missing, unmatched, unreadable, corrupt, gaps, skippedBuckets } = report;
   if ([conflicts, missing, unmatched, unreadable, corrupt, gaps, skippedBuckets].some(({ length }) => length > 0)) {
@@ -126,15 +144,7 @@ function reportText(
     ...report.unreadable.map(
       ({ name, version, problem }) => `UNREADABLE ${shown(name)}, version ${version}: ${shown(problem)}`,
     ),
-    ...report.corrupt.map(
-      ({ name, version }) =>
-        `CORRUPT ${shown(name)}: version ${version} is corrupt in the backup. Use another backup for it.`,
-    ),
-    ...report.gaps.map(gapLine),
-    ...report.skippedBuckets.map(
-      (name) =>
-        `Left out the objects of the bucket ${shown(name)}, because all users could read them without it. Create the bucket, and restore again.`,
-    ),
+    ...damageLines(report),
     ...unmatched.map((typed) => `MISSING ${shown(typed)}: the backup has no such file, prefix or bucket.`),
   ]
     .filter(Boolean)

@@ -87,7 +87,7 @@ export interface Numbers {
  * Asks the store to move the position of its metadata log beyond `position`. New versions get their numbers from that
  * position. Without this step, a new store at position 10 that gets version 500 from a backup would later assign the
  * number 500 again.
- * @param at when the backup was taken. A new store also skips the numbers that may have been assigned since then.
+ * @param at when the backup was taken, from which a node of 0.9.0 estimates the numbers that were assigned since then
  */
 export async function advance({ client }: Target, position: number, at: string): Promise<Numbers> {
   return client.ask(restoreApi.position, { position, atMs: Math.max(0, Date.parse(at) || 0) });
@@ -125,11 +125,11 @@ export async function findUnreadable(
 }
 
 /**
- * Uploads content as a replica of the existing version that has the same name and number. Returns the reason if the
- * node could not store it.
+ * Uploads content as replicas of the existing versions that have the same names and numbers. If the node could not
+ * store one of them, it stops, and this returns the reason.
  */
-export async function storeReplica({ client }: Target, saved: SavedVersion, signal: AbortSignal) {
-  return (await upload<{ readonly problem?: string }>(client, '/v1/dfs/restore-replicas', [saved], signal)).problem;
+export async function storeReplicas({ client }: Target, versions: readonly SavedVersion[], signal: AbortSignal) {
+  return (await upload<{ readonly problem?: string }>(client, '/v1/dfs/restore-replicas', versions, signal)).problem;
 }
 
 /** Sends versions to the route `path`, as one stream in the backup format. */

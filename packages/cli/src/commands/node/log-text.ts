@@ -96,7 +96,6 @@ export const warningTexts: Readonly<Record<string, string>> = {
   'raft.query-failed': 'A query to the Raft server $id has failed: $problem',
   'raft.removed': 'This server was removed from $group.',
   'raft.replicas-differ': 'The replicas of $group differ: $problem',
-  'raft.restore-interrupted': '$draft has an unfinished restore of $group.',
   'raft.slow-follower': 'The server $follower of $group is slow.',
   'raft.slow-leader': 'This server was too slow to lead $group.',
   'raft.superseded': 'The data of $group is outdated: $reason',

@@ -72,7 +72,7 @@ export async function putReplica(
 }
 
 /** Regroups the content into pieces of exactly `frameBytes`. Only the last piece may be shorter. */
-async function* readFrames(content: Content): AsyncGenerator<Uint8Array> {
+export async function* readFrames(content: Content): AsyncGenerator<Uint8Array> {
   let held: Uint8Array[] = [];
   let room = frameBytes;
   for await (let piece of content) {
