@@ -85,7 +85,7 @@ export interface DeliveredMark {
   readonly orderHash: string;
 }
 
-/** The result of `multicast`, after this member has delivered the message. */
+/** The result of `multicast`, which says where the message is in the order of the group. */
 export interface Receipt {
   readonly sequence: number;
   readonly view: number;
@@ -169,7 +169,7 @@ export interface GroupVerification {
   readonly digests: Readonly<Record<string, string | null>>;
 }
 
-/** How long a multicast waits for its delivery. `join`, `leave` and `verify` also accept these options. */
+/** How long a multicast waits for its receipt. `join`, `leave` and `verify` also accept these options. */
 export interface MulticastOptions {
   /** Stops waiting. The message may still be delivered, because it cannot be taken back. */
   readonly signal?: AbortSignal;
@@ -181,8 +181,8 @@ export interface MulticastOptions {
 export interface JoinOptions extends MulticastOptions {
   /**
    * Allows this member to create the group if it finds no existing member. The new group accepts no messages until it
-   * has this many members. If two groups with the same name meet, one of them ends. Without `expect`, a member with
-   * seeds never creates a group, and a member without seeds creates it immediately.
+   * has this many members. Without `expect`, a new member with seeds never creates a group, and one without seeds
+   * creates it immediately. In either case, if two groups with the same name meet, one of them ends.
    */
   readonly expect?: number | undefined;
   /**
@@ -221,17 +221,18 @@ export interface Group<Message = Uint8Array> {
    */
   join(seeds?: readonly string[], options?: JoinOptions): Promise<View>;
   /**
-   * Sends a message to all members, including this one. Resolves when this member has delivered it. Between the events
-   * `excluded` and `view`, it rejects with GMS_NOT_JOINED, because the rejoin may replace the state that the message is
-   * based on.
+   * Sends a message to all members, including this one. Resolves when this member has delivered it, and a majority of
+   * the view has it or the next view includes it. The message then survives the loss of any minority. Between the events
+   * `excluded` and `view`, the call rejects with GMS_NOT_JOINED, because the rejoin may replace the state that the
+   * message is based on.
    * @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_BUSY (the queue is full), GMS_TIMEOUT,
    * GMS_TOO_FEW (a new group first waits ten seconds for its `expect` members), GMS_OUTCOME_UNKNOWN (this member lost
-   * the majority, was excluded or was closed before it learned whether the message was delivered)
+   * the majority, was excluded or was closed before it learned that a majority has the message)
    */
   multicast(payload: Message, options?: MulticastOptions): Promise<Receipt>;
   /**
-   * Like `multicast`, but does not create a promise, which is cheaper at high rates. Returns false, and does not send
-   * the message, if the queue is full. In a new group, an accepted message stays in the queue until the group has its
+   * Like `multicast`, but gives no receipt, which is cheaper at high rates. Returns false, and does not send the
+   * message, if the queue is full. In a new group, an accepted message stays in the queue until the group has its
    * `expect` members and starts to order messages, however long that takes.
    * @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_CLOSED, GMS_TOO_FEW (a new group accepts
    * posts for ten seconds while it waits for its `expect` members)
@@ -318,7 +319,10 @@ export interface GroupOptions {
    * the failure detector is never wrong.
    */
   readonly quorum?: QuorumRule | undefined;
-  /** Transfers the application's state to new members. Without it, this member has no state to give or receive. */
+  /**
+   * Transfers the application's state to new members. Without it, this member has no state to give or receive. With it,
+   * the member needs every message: if one finds no listener or reader, the member leaves with GMS_STATE_INCOMPLETE.
+   */
   readonly state?: StateTransfer | undefined;
   /**
    * Set this if no two nodes share a name. A new member then replaces an unresponsive member of the same name, even at
@@ -407,8 +411,8 @@ export interface OpenedGroup<Message = Uint8Array> extends GroupHandle<Message>,
    */
   verify(options?: MulticastOptions): Promise<GroupVerification>;
   /**
-   * Resolves when this member has ended. The value is the error if GMS_STATE_REFUSED or GMS_BUG has ended it, and
-   * otherwise `undefined`.
+   * Resolves when this member has ended. The value is the error if GMS_STATE_REFUSED, GMS_STATE_INCOMPLETE or GMS_BUG
+   * has ended it, and otherwise `undefined`.
    */
   readonly closed: Closable['closed'];
   /** Leaves the group and closes the member, at the end of a block with `await using`. */

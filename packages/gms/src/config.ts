@@ -28,7 +28,10 @@ export const gmsConfig = defineConfig(
     paceBytes: setting(262_144, 'bytes', [4_096, 256 * mebibyte]),
     /** A member acknowledges messages immediately once this many received bytes are unacknowledged. */
     ackBytes: setting(32_768, 'bytes', [1, 16 * mebibyte]),
-    /** How long a member may delay an acknowledgement, so that one of its own messages can carry it. */
+    /**
+     * How long a member may delay an acknowledgement, so that one of its own messages can carry it. There is no delay in
+     * a view in which calls of multicast() need the acknowledgements.
+     */
     ackDelayMs: setting(20, 'ms', [0, 1_000]),
     /**
      * How long the leader may delay the announcement that messages are stable (all members have received them), so that
@@ -61,7 +64,7 @@ export const gmsConfig = defineConfig(
      * for at least 3 s, before they try to replace it.
      */
     slowExcludeMs: setting(10_000, 'ms', [200, 3_600_000]),
-    /** How long a joining member waits before it asks the next seed. */
+    /** How long a joining member waits before it asks the seeds again. */
     joinRetryMs: setting(300, 'ms', [10, 60_000]),
     /**
      * The default timeout of join(). It must be long enough for a change of leader and for the transfer of the state.
@@ -72,7 +75,7 @@ export const gmsConfig = defineConfig(
      * for. If these members came from an older group, this gives that group time to notice that it has lost them.
      */
     openDelayMs: setting(6_000, 'ms', [0, 600_000]),
-    /** How often a member that joined with the option expect looks for another group of the same name. */
+    /** How often a member looks for another group of the same name. */
     meetMs: setting(1_000, 'ms', [20, 600_000]),
     /**
      * After a majority has crashed and only some of its nodes have restarted, how long the survivors wait for the
@@ -125,7 +128,7 @@ export const gmsConfig = defineConfig(
      * How long a member keeps its link to a former member, so that the former member can still learn of its exclusion.
      */
     forgetMs: setting(15_000, 'ms', [100, 3_600_000]),
-    /** How many calls of multicast() may wait for their delivery concurrently. Further calls reject with GMS_BUSY. */
+    /** How many calls of multicast() may wait for their receipts concurrently. Further calls reject with GMS_BUSY. */
     pendingMax: setting(65_536, 'multicasts', [1, 16 * mebibyte]),
   },
   [

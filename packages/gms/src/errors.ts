@@ -4,7 +4,7 @@ import { defineErrors } from '@grp/core';
 
 /** The general advice for a join that gets no response. protocol/status.ts also uses it in more specific hints. */
 export const joinHint =
-  'Check that one of these nodes is running and in the group, and that UDP packets reach it. A seed that is bound to a loopback address cannot be reached from other hosts. A group whose majority has crashed takes members back only if all of them join with the option expect.';
+  'Check that one of these nodes is running and in the group, and that UDP packets reach it. A seed that is bound to a loopback address cannot be reached from other hosts.';
 
 export const gmsError = defineErrors({
   GMS_PAYLOAD_TOO_LARGE: {
@@ -61,6 +61,11 @@ export const gmsError = defineErrors({
     kind: 'failure',
     message: 'The state of the multicast group could not be restored: $reason',
     hint: 'The group continues without this member. Its version may not understand the state of the others.',
+  },
+  GMS_STATE_NEEDS_CODEC: {
+    kind: 'usage',
+    message: 'No new member can get the state of this member, because it would not arrive unchanged. $reason',
+    hint: 'Capture plain data with each object in one place, or give valueState a codec on all members. With the functions of node:v8, codec: { encode: serialize, decode: deserialize } keeps dates and shared objects, but not classes.',
   },
   GMS_TRANSFER_UNFINISHED: {
     kind: 'failure',

@@ -15,7 +15,8 @@
 //
 // To send a message, `multicast` or `post` appends it to the machine's send queue, where it gets a request number that
 // counts this member's messages. The machine's next step sends the queue to the leader. The message comes back,
-// ordered, in a `deliver` effect, and its request number identifies the `multicast` to resolve.
+// ordered, in a `deliver` effect, and its request number identifies the call of `multicast`. That call resolves
+// with the effect `secured`, once a majority has the message.
 //
 // Terms used here:
 // - A view is a numbered list of members. A member's rank is its index in the list, and rank 0 is the leader.
@@ -195,8 +196,6 @@ class GroupNode implements LocalGroup<unknown> {
   #welcome: Welcome | undefined;
   /** Whether the application has set the option `state`, with which it captures and restores its state. */
   readonly #hasState: boolean;
-  /** Whether `#onUnheard` has already given its warning. */
-  #hasReportedUnheard = false;
   /**
    * `bytes` is how much of the state the current transfer has received, and `bytesMax` is the most that any transfer of
    * this join has received. Only a new maximum is progress, so a transfer that keeps restarting still causes a warning.
@@ -217,7 +216,7 @@ class GroupNode implements LocalGroup<unknown> {
   /** Why this member has dropped out of its view. Pending multicasts get it as the reason of GMS_OUTCOME_UNKNOWN. */
   #exclusionReason = defaultExclusionReason;
   #isClosed = false;
-  /** Set if a failed restore or a bug ends this member. `closed` resolves with this error. */
+  /** Set if a failed restore, a missed message or a bug ends this member. `closed` resolves with this error. */
   #failure: GrpError | undefined;
   #view: View | undefined;
   /** Whether this member, as the leader, has sent something to all others since its last delivery. */
@@ -571,6 +570,8 @@ class GroupNode implements LocalGroup<unknown> {
         return this.#fanOut(effect.to, encode(effect.message));
       case 'deliver':
         return this.#deliver(effect.batch);
+      case 'secured':
+        return this.#receipts.secured(effect.sequence);
       case 'free':
         return this.#free(effect.frames);
       case 'view': {
@@ -619,6 +620,7 @@ class GroupNode implements LocalGroup<unknown> {
         this.#stalls.progress();
         return this.#view && this.#listeners.emit({ type: 'unblocked', view: this.#view });
       case 'excluded':
+        this.#receipts.rejectDelivered(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: this.#exclusionReason } }));
         return this.#listeners.emit({ type: 'excluded', view: effect.view });
       case 'yielded': {
         // This group was "fenced": it has lost against another group of the same name or, with `quorum: 'none'`,
@@ -743,7 +745,7 @@ class GroupNode implements LocalGroup<unknown> {
     }
   }
 
-  /** Resolves this member's multicasts that are in the batch, and passes its messages to the application. */
+  /** Notes the positions of this member's multicasts in the batch, and passes its messages to the application. */
   #deliver(batch: Batch): void {
     // The leader sends messages to the others before its own application sees them. Without `flush`, the links would
     // send them only at the end of this turn of the event loop, and the process might crash before that.
@@ -761,23 +763,30 @@ class GroupNode implements LocalGroup<unknown> {
       }
     }
 
-    const wantsMessages = this.#listeners.wantsMessages;
+    const { batches, wantsMessages } = this.#listeners;
+    const hasBatchListener = batches.listenerCount > 0;
     this.#mayReadLater = false;
-    const { batches } = this.#listeners;
-    if (batches.listenerCount > 0) batches.emit(deliveredBatch(batch));
-    else if (!wantsMessages && this.#hasState) this.#onUnheard();
+    if (hasBatchListener) batches.emit(deliveredBatch(batch));
     if (this.#mayReadLater) this.#retainedFrames.add(batch.message.frame);
-    if (wantsMessages) eachDelivery(batch, (delivery) => this.#emitMessage(delivery));
+    if (!wantsMessages) return hasBatchListener ? undefined : this.#onUnheard();
+    eachDelivery(batch, (delivery) => {
+      // A listener may remove itself in the middle of the batch.
+      if (hasBatchListener || this.#listeners.wantsMessages) this.#emitMessage(delivery);
+      else this.#onUnheard();
+    });
   }
 
   /**
-   * Handles messages that were delivered while the application had no listener or reader, so its state may lack them.
-   * Warns once, and makes new members prefer the state of another member.
+   * Handles a message that the application has no listener or reader for. Its state, if it has one, now differs from
+   * that of the others, so this member gives it to nobody and leaves. That is no error if it was ending anyway.
    */
   #onUnheard(): void {
-    this.#machine.noteUnheard();
-    if (!this.#hasReportedUnheard) this.#warn(incompleteState('unheard'));
-    this.#hasReportedUnheard = true;
+    if (!this.#hasState) return;
+    this.#listeners.isStateIncomplete = true;
+    if (this.#failure !== undefined || this.#joining.isLeaving || this.#ending.isBegun) return;
+    this.#failure = incompleteState('unheard');
+    this.#report(this.#failure);
+    this.leave().catch(() => {}); // `closed` has the error
   }
 
   #emitMessage({ sequence, view, sender, payload: bytes }: Delivery): void {

@@ -74,15 +74,12 @@ describe('values', () => {
     },
   );
 
-  test.each([
-    [Uint8Array.of(7), Uint8Array.of(7)],
-    [Object.create({ inherited: 1 }) as object, {}],
-  ])('a new member gets %o as %o, and has the same digest', async (value, arrived) => {
-    const states: Record<string, unknown> = { a: value };
+  test('a new member has the same digest for a typed array', async () => {
+    const states: Record<string, unknown> = { a: Uint8Array.of(7) };
     const stateOf = (own: string) => valueState({ capture: () => states[own], restore: (all) => (states[own] = all) });
     const { world, errors } = open(['a', 'b'], (own) => ({ state: stateOf(own) }));
     await joinAll(world);
-    expect([states['b'], errors]).toEqual([arrived, []]);
+    expect([states['b'], errors]).toEqual([Uint8Array.of(7), []]);
     const digestOf = (own: string) => (stateOf(own) as Required<DigestedState>)[stateDigest]();
     expect(await digestOf('b')).toBe(await digestOf('a'));
   });
@@ -93,14 +90,33 @@ describe('values', () => {
     expect(await digestOf(Uint8Array.of(7))).toBe(await digestOf({ 0: 7 }));
   });
 
-  test('a state that cannot be encoded is reported, and reaches no new member', async () => {
+  const milk = { name: 'milk' };
+  const indexed = { items: [milk], byName: new Map([['milk', milk]]), since: new Date(0) };
+
+  test.each<[string, unknown]>([
+    ['an error', new Error('no data')],
+    ['an object in two places', [milk, milk]],
+    ['a date', { since: new Date(0) }],
+    ['a hole', [1, undefined]],
+    ['a function', { fail }],
+    ['an inherited field', Object.create({ inherited: 1 })],
+  ])('a state with %s reaches no new member, and its owner is told to give a codec', async (_, value) => {
     let restored: unknown;
-    const state = valueState<unknown>({ capture: () => new Error('no data'), restore: (all) => (restored = all) });
+    const state = valueState<unknown>({ capture: () => value, restore: (all) => (restored = all) });
     const { world, node, errors } = open(['a', 'b'], () => ({ state }));
     await outcome(world, node('a').join());
     await outcome(world, node('b').join([addressOf(world, 'a')], { timeoutMs: 1_000 }));
     expect(restored).toBeUndefined();
-    expect(errors).toMatchObject([{ cause: { code: 'VALUE_NOT_JSON' } }]);
+    expect(errors).toMatchObject([{ code: 'GMS_STATE_NEEDS_CODEC', hint: expect.stringContaining('node:v8') }]);
+  });
+
+  test('the codec that the hint names keeps shared objects and dates', async () => {
+    let restored: typeof indexed | undefined;
+    const codec = { encode: serialize, decode: deserialize };
+    const state = valueState({ capture: () => indexed, restore: (all) => (restored = all), codec });
+    await joinAll(open(['a', 'b'], () => ({ state })).world);
+    expect(restored).toEqual(indexed);
+    expect(restored?.items[0]).toBe(restored?.byName.get('milk'));
   });
 
   test('expect may be given as digits', async () => {

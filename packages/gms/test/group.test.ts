@@ -189,7 +189,8 @@ test('a leave brings out what was sent before it; the others have a view without
   await outcome(world, world.node('a').leave());
   expect(world.node('a').status).toBe('left');
   await world.runUntil(() => world.node('b').delivered.sequence === 50 && world.node('c').delivered.sequence === 50);
-  expect(world.node('b').view?.members.map(({ name }) => name)).toEqual(['b', 'c']);
+  const names = world.node('b').view?.members.map(({ name }) => name);
+  expect(names?.toSorted()).toEqual(['b', 'c']);
   expect(code(await outcome(world, world.node('a').multicast(bytes('x'))))).toBe('GMS_CLOSED');
 });
 

@@ -8,7 +8,8 @@ function checkingFollower() {
   const counted = { receivedBytes: 500_000, acknowledgedBytes: 0, at: 0 };
   const check: LeaderCheck = { pingedAt: 0, wasQuick: true, onTime: 0, counted, traffic: [], probe: undefined };
   const table = { size: 3, leader: { address: 'a:1' } };
-  const group = { now: 1_000, table, own: {}, leave: { stage: 'none' }, speed: { leaderCheck: check }, effects: [] };
+  const fixed = { table, leave: { stage: 'none' }, founding: { expect: 1, nodes: 1 }, opening: {} };
+  const group = { ...fixed, now: 1_000, own: {}, speed: { leaderCheck: check }, effects: [] };
   return { group: group as unknown as GroupState, check };
 }
 

@@ -73,11 +73,7 @@ async function membersWhoseMessagesAreLost(seed: number, delivery: DeliveryLevel
 }
 
 describe('after a majority has crashed and was restarted', () => {
-  test('the group has everything that was acknowledged, if delivery is safe', async () => {
-    for (let seed = 1; seed <= 3; seed++) expect(await membersWhoseMessagesAreLost(seed, 'safe')).toEqual([]);
-  });
-
-  test('only a crashed member can have acknowledged a message that is lost, if delivery is agreed', async () => {
-    for (let seed = 1; seed <= 3; seed++) expect(await membersWhoseMessagesAreLost(seed, 'agreed')).toEqual(['a']);
+  test.each(['agreed', 'safe'] as const)('the group has all that was acknowledged, with %s', async (delivery) => {
+    for (let seed = 1; seed <= 3; seed++) expect(await membersWhoseMessagesAreLost(seed, delivery)).toEqual([]);
   });
 });

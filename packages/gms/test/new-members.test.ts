@@ -57,30 +57,34 @@ describe('a new member', () => {
     expect(group.warnings).toEqual([]);
   });
 
-  test('is warned once if it listens too late', async () => {
-    const { world, node, listen, warnings } = openLists(['a', 'b']);
+  test('leaves with an error if it listens too late, and the other continues', async () => {
+    const { world, node, lists, listen, errors } = openLists(['a', 'b']);
     listen('a');
     await joinAll(world);
-    for (const item of [1, 2]) await outcome(world, node('b').multicast(item));
-    expect(warnings).toEqual([expect.stringContaining('no listener and no reader')]);
+    for (const item of [1, 2]) await outcome(world, node('a').multicast(item));
+    expect(await outcome(world, node('b').closed)).toMatchObject({ code: 'GMS_STATE_INCOMPLETE' });
+    expect(errors).toMatchObject([{ hint: expect.stringContaining('before join()') }]);
+    await outcome(world, node('a').multicast(3));
+    expect(lists['a']).toEqual([1, 2, 3]);
   });
 
-  test.each(['b', 'c', 'd'])('prefers any other donor to %s, which has missed messages', async (deaf) => {
-    const { world, node, lists, listen, join } = openLists(['a', 'b', 'c', 'd', 'e', 'f', 'g']);
-    listen(...world.names.filter((name) => name !== deaf));
-    for (const name of ['a', 'b', 'c', 'd']) await outcome(world, join(name));
-    await outcome(world, node('a').multicast('milk'));
-    await world.run(100);
-    await outcome(world, Promise.all(['e', 'f', 'g'].map((name) => join(name))));
-    expect([lists['e'], lists['f'], lists['g']]).toEqual([['milk'], ['milk'], ['milk']]);
+  test('leaves if its listener is removed in the middle of a batch', async () => {
+    const { world, node, listen } = openLists(['a', 'b']);
+    listen('a');
+    const cancel = node('b').on('message', () => cancel());
+    await joinAll(world);
+    for (const item of [1, 2]) node('a').post(item);
+    expect(await outcome(world, node('b').closed)).toMatchObject({ code: 'GMS_STATE_INCOMPLETE' });
   });
 
-  test('joins although all members have missed messages', async () => {
-    const { world, node, join } = openLists(['a', 'b', 'c']);
-    for (const name of ['a', 'b']) await outcome(world, join(name));
-    await outcome(world, node('a').multicast('milk'));
-    await world.run(100);
-    expect(await outcome(world, join('c', 1_000))).toMatchObject({ members: { length: 3 } });
+  test('needs no listener without a state, or once it has begun to leave', async () => {
+    const { world, node, listen, errors, whileSending } = openLists(['a', 'b', 'sender']);
+    listen('a');
+    const cancel = node('b').on('message', () => {});
+    await joinAll(world);
+    cancel();
+    await whileSending(node('b').leave());
+    expect([await node('b').closed, node('sender').status, errors]).toEqual([undefined, 'joined', []]);
   });
 
   test('whose restore hangs is warned once, and its error names the donor', async () => {
@@ -172,6 +176,7 @@ describe('without expect, after a crash of the majority', () => {
     for (const name of crashed) world.crash(name, 'host');
     await world.run(20_000);
     for (const name of crashed) world.restart(name);
+    listen(...crashed);
     const joins = crashed.map((name) => node(name).join([addressOf(world, survivor)], { timeoutMs: 8_000 }));
     return { ...group, joined: await outcome(world, Promise.all(joins)) };
   }
@@ -183,25 +188,9 @@ describe('without expect, after a crash of the majority', () => {
     expect(await outcome(world, node(survivor).multicast('tea'))).toMatchObject({ sequence: 2 });
   });
 
-  test('the survivor of a pair names the seed and the option, if the creator returns without a seed', async () => {
-    const { world, node, join } = openLists(['a', 'b']);
-    await joinAll(world);
-    world.crash('a', 'host');
-    await world.run(20_000);
-    world.restart('a');
-    await outcome(world, join('a'));
-    await world.run(20_000);
-    const hint = expect.stringMatching(`do not respond \\(a\\).* seed ${addressOf(world, 'b')}.* option expect`);
-    await expect(node('b').multicast('tea')).rejects.toMatchObject({ code: 'GMS_NO_QUORUM', hint });
-  });
-
-  test('a larger group stays blocked, and both sides name the option', async () => {
-    const { world, node, joined, warnings } = await restartAllBut('a', ['a', 'b', 'c']);
-    const hint = expect.stringContaining('option expect');
-    expect(joined).toMatchObject({ code: 'GMS_JOIN_TIMEOUT', hint });
-    await expect(node('a').multicast('tea')).rejects.toMatchObject({ code: 'GMS_NO_QUORUM', hint });
-    const join = expect.stringContaining(`waits for a member at ${addressOf(world, 'a')}`);
-    expect(warnings).toEqual([expect.stringContaining('do not respond (b, c)'), join, join]);
+  test('a larger group continues with the state of the survivor', async () => {
+    const { lists } = await restartAllBut('a', ['a', 'b', 'c']);
+    expect(lists).toEqual({ a: ['milk'], b: ['milk'], c: ['milk'] });
   });
 });
 

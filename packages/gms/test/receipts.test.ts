@@ -19,9 +19,11 @@ test('the memory of a sender does not grow while it always has a multicast pendi
   for (let number = 1; number <= count; number++) {
     last = receipts.wait(number);
     receipts.delivered(number - 1, 1, number - 1, 1);
+    receipts.secured(number - 1);
   }
   expect((heapBytes() - before) / count).toBeLessThan(2); // a slot of a list has 8 bytes
 
   receipts.delivered(count, 1, count, 1);
+  receipts.secured(count);
   expect(await last).toEqual({ sequence: count, view: 1 });
 });

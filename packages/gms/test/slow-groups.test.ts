@@ -1,7 +1,6 @@
-import type { Address } from '@grp/core';
 import { expect, test } from 'vitest';
 import { Lists } from './support/lists.ts';
-import { Ring } from './support/ring.ts';
+import { addressOf, Ring } from './support/ring.ts';
 import { wholeRing } from './support/small.ts';
 
 test('a candidate does not flood a slow leader through the other members', () => {
@@ -66,7 +65,7 @@ test('a transfer starts again if the link to the donor is reset', () => {
   ring.loses = (_, { kind }) => kind === 'state-chunk' && ++chunkCount === 3;
   ring.start('n2', ['n1']);
   ring.runUntil(() => chunkCount >= 3, 1_000);
-  ring.send('n2', { type: 'reset', peer: 'n1' as Address });
+  ring.send('n2', { type: 'reset', peer: addressOf('n1') });
   ring.runFor(1_000);
   expect(ring.peer('n2').state).toEqual(ring.peer('n1').state);
 });

@@ -32,7 +32,11 @@ function open(names: readonly string[], options: (name: string) => GroupOptions 
   return { world, node, errors, count, listen, verify };
 }
 
-const valuesOf = ({ digests }: GroupVerification) => Object.values(digests);
+/** The digests in the order of the members' names. */
+const valuesOf = ({ digests }: GroupVerification) =>
+  Object.keys(digests)
+    .toSorted()
+    .map((id) => digests[id]);
 const digest = expect.stringMatching(/^[0-9a-f]{8}$/) as string;
 const seeds = Array.from({ length: scaled(12) }, (_, at) => at + 1);
 

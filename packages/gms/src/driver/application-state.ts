@@ -12,7 +12,7 @@
 //
 // This file also has `valueState`, which builds the two callbacks for a state that is a single value. A `valueState`
 // also calculates its own digest, the hash by which `group.verify()` compares the members' states.
-import { jsonCodec, type Codec, type Cancel, type GrpError, type Check, type Report } from '@grp/core';
+import { jsonCodec, type Codec, type Cancel, GrpError, type Check, type Report } from '@grp/core';
 import {
   causeText,
   callbackError,
@@ -40,7 +40,11 @@ export interface ValueState<State> {
   capture(): State;
   /** Called before the first delivery, with the state that another member has captured. It may return a promise. */
   restore(state: State): unknown;
-  /** Encodes the state. The default is JSON, extended to preserve a `Map`, a `Set`, a `bigint` and a typed array. */
+  /**
+   * Encodes the state. The default is JSON, extended to preserve a `Map`, a `Set`, a `bigint` and a typed array. If the
+   * default would change the state, for example a `Date` or an object that is in two places, no new member gets it, and
+   * `onError` receives GMS_STATE_NEEDS_CODEC.
+   */
   readonly codec?: Codec;
 }
 
@@ -95,10 +99,8 @@ const stateCodec: Codec = {
   encode(value) {
     try {
       return encodeState(value).bytes;
-    } catch {
-      // The older format accepts some values that the current format rejects, and warns if it changes them. That is
-      // better than failing, because a group has no log from which a new member could rebuild the state.
-      return encodeOlderState(value).bytes;
+    } catch (cause) {
+      throw gmsError('GMS_STATE_NEEDS_CODEC', { context: { reason: causeText(cause) }, cause });
     }
   },
   decode: (bytes) => decodeState(bytes).state,
@@ -131,7 +133,7 @@ export interface TransferPorts {
   readonly report: Report;
   /**
    * Tracks the listeners and readers. `whenRead` calls back when the readers have processed the messages delivered so
-   * far. `isStateIncomplete` is set if the only reader has lost messages, so that the state must not be given away.
+   * far. `isStateIncomplete` is set if the application has missed messages, so that the state must not be given away.
    */
   readonly listeners: Listeners;
 }
@@ -265,8 +267,8 @@ const gaps = {
     advice: 'It gives the state to no new member. Restart it, and read faster or raise bufferMax.',
   },
   unheard: {
-    reason: 'it has delivered some while it had no listener and no reader',
-    advice: 'Begin to listen before join(), or right after it resolves.',
+    reason: 'one arrived while it had no listener and no reader',
+    advice: 'It leaves the group. Add the listener before join(), and keep it until you call leave().',
   },
   partial: {
     reason: 'its transfer broke off, and no member with the state is left',
@@ -283,6 +285,7 @@ export function incompleteState(gap: keyof typeof gaps): GrpError {
 }
 
 export function captureError(cause: unknown): GrpError {
+  if (cause instanceof GrpError && cause.code === 'GMS_STATE_NEEDS_CODEC') return cause;
   return callbackError('Capturing the state', cause);
 }
 

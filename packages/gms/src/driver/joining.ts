@@ -22,6 +22,7 @@ import type { GmsConfig } from '../config.ts';
 import type { Founding, Input, JoinFailure } from '../protocol/state.ts';
 import { gmsError } from '../errors.ts';
 import type { JoinDelay } from '../protocol/status.ts';
+import { plainFounding } from '../views/founding.ts';
 
 interface JoiningOptions {
   readonly clock: Clock;
@@ -47,12 +48,7 @@ interface Deadline {
 /** The addresses that a joining member contacts, and the conditions under which it may create the group itself. */
 export interface JoinPlan {
   readonly seeds: readonly Address[];
-  /**
-   * Set if the join has the option `expect`, the number of members that a new group needs. `nodes` estimates how many
-   * nodes exist. `joinOnly` forbids creating the group, unless a peer in `foundWith` is also looking for the group and
-   * lists this member in return, directly or through others.
-   */
-  readonly founding: Founding | undefined;
+  readonly founding: Founding;
 }
 
 /**
@@ -177,7 +173,7 @@ export class Joining {
 
     const planOrPromise = lookUp(({ seeds, founding }) => {
       if (seeds.every((seed) => seed === network.links.self)) return;
-      apply({ seeds, founding: founding && { ...founding, joinOnly: true, foundWith: undefined } });
+      apply({ seeds, founding: { ...founding, joinOnly: true, foundWith: undefined } });
     });
     // Avoid `await` if the plan is already there, so that the join starts synchronously.
     apply('seeds' in planOrPromise ? planOrPromise : await planOrPromise);
@@ -191,10 +187,11 @@ export class Joining {
     const { resolve, links } = this.#options.network;
     // `unknownCount` is the number of seeds that have no address, or none yet. Each is assumed to be one more node.
     const planOf = (addresses: readonly Address[], unknownCount: number): JoinPlan => {
+      if (expect === undefined) return { seeds: addresses, founding: plainFounding(links.self, addresses) };
       const nodes = nodesOption ?? unknownCount + countNodes(links.self, addresses, new Set(seeds).size - unknownCount);
       // oxlint-disable-next-line typescript/no-unnecessary-type-conversion -- the checks accept numeric strings
       const founding = { expect: Number(expect), nodes: Number(nodes), joinOnly, foundWith };
-      return { seeds: addresses, founding: expect === undefined ? undefined : founding };
+      return { seeds: addresses, founding };
     };
     if (resolve === undefined || seeds.length === 0) return () => planOf(seeds as readonly Address[], 0);
 

@@ -71,8 +71,8 @@ interface Stop {
 export class Listeners {
   /**
    * Set when the only reader is a `for await` loop that does not tolerate losses, and it loses messages that no
-   * listener received. The application's state then lacks these messages, and must not be given to new members. A
-   * successful restore clears the flag.
+   * listener received. group.ts also sets it if a message finds no listener or reader at all. The application's state
+   * then lacks these messages, and must not be given to new members. A successful restore clears the flag.
    */
   isStateIncomplete = false;
   /** The listeners of `onBatch()`, which receive many messages in one call. */

@@ -1,7 +1,8 @@
-// Holds the promises of `multicast()` calls until this member delivers their messages. `GroupNode` (group.ts) registers
-// each call with `wait`, and reports the deliveries.
+// Holds the promises of `multicast()` calls. `GroupNode` (group.ts) registers each call with `wait`. A call then takes
+// two steps: this member delivers the message, which gives it a position, and the message is "secured", which means
+// that it survives the loss of any minority (multicast/majority.ts). Only the second step resolves the call.
 //
-// A member numbers its outgoing messages ("requests") consecutively, and they are delivered in that order. So the
+// A member numbers its outgoing messages ("requests") consecutively, and they take both steps in that order. So the
 // promises form a queue that is settled from the front. The numbers in it can have gaps, because `post()` uses a
 // request number without waiting for a receipt.
 import type { Cancel, Clock, GrpError } from '@grp/core';
@@ -10,6 +11,8 @@ import { gmsError } from '../errors.ts';
 
 interface Pending {
   readonly number: number;
+  /** Set once this member has delivered the message. */
+  receipt: Receipt | undefined;
   readonly resolve: (receipt: Receipt) => void;
   readonly reject: (cause: unknown) => void;
   readonly cleanUp: () => void;
@@ -20,6 +23,8 @@ export class Receipts {
   /** The queue, which starts at `#head`. A call that has settled or given up leaves an undefined slot. */
   #pending: (Pending | undefined)[] = [];
   #head = 0;
+  /** The index from which the messages are not delivered yet. It is never below `#head`. */
+  #undelivered = 0;
   /** The number of calls that are still waiting. */
   count = 0;
 
@@ -27,7 +32,7 @@ export class Receipts {
     this.#clock = clock;
   }
 
-  /** Resolves when this member delivers request `number`. A timeout or an abort ends the wait, but not the send. */
+  /** Resolves when request `number` is delivered and secured. A timeout or an abort ends the wait, but not the send. */
   wait(number: number, { signal, timeoutMs }: MulticastOptions = {}): Promise<Receipt> {
     return new Promise((resolve, reject) => {
       let cancelTimer: Cancel = () => {};
@@ -37,7 +42,7 @@ export class Receipts {
         cancelTimer();
         signal?.removeEventListener('abort', onAbort);
       };
-      this.#pending.push({ number, resolve, reject, cleanUp });
+      this.#pending.push({ number, receipt: undefined, resolve, reject, cleanUp });
       this.count++;
       signal?.addEventListener('abort', onAbort, { once: true });
       if (timeoutMs !== undefined) {
@@ -50,15 +55,34 @@ export class Receipts {
 
   /**
    * Called when `count` of this member's requests, starting with number `first`, have been delivered. The first of them
-   * has the position `sequence` in the group's order. An older request that is still waiting was delivered while this
-   * member was out of the group, so its position is unknown and its call is rejected.
+   * has the position `sequence` in the group's order. An older request that is still undelivered was delivered while
+   * this member was out of the group, so its position is unknown and its call is rejected.
    */
   delivered(first: number, count: number, sequence: number, view: number): void {
-    for (let entry = this.#peek(); entry !== undefined && entry.number < first + count; entry = this.#peek()) {
-      this.#take(entry);
-      if (entry.number >= first) entry.resolve({ sequence: sequence + entry.number - first, view });
-      else entry.reject(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: 'it was delivered while it was away' } }));
+    for (; this.#undelivered < this.#pending.length; this.#undelivered++) {
+      const entry = this.#pending[this.#undelivered];
+      if (entry === undefined) continue;
+      if (entry.number >= first + count) return;
+      if (entry.number >= first) entry.receipt = { sequence: sequence + entry.number - first, view };
+      else {
+        this.#take(entry, this.#undelivered);
+        entry.reject(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: 'it was delivered while it was away' } }));
+      }
     }
+  }
+
+  /** Resolves the calls whose messages were delivered at positions up to `sequence`. */
+  secured(sequence: number): void {
+    for (let entry = this.#peek(); entry?.receipt !== undefined; entry = this.#peek()) {
+      if (entry.receipt.sequence > sequence) return;
+      this.#take(entry, this.#head);
+      entry.resolve(entry.receipt);
+    }
+  }
+
+  /** Rejects the calls that are delivered but not secured. After an exclusion, their positions mean nothing. */
+  rejectDelivered(cause: GrpError): void {
+    this.#rejectWhile(({ receipt }) => receipt !== undefined, cause);
   }
 
   /**
@@ -66,29 +90,35 @@ export class Receipts {
    * include them, but their positions in the order are unknown.
    */
   covered(next: number, cause: GrpError): void {
-    for (let entry = this.#peek(); entry !== undefined && entry.number < next; entry = this.#peek()) {
-      this.#take(entry);
-      entry.reject(cause);
-    }
+    this.#rejectWhile(({ number }) => number < next, cause);
   }
 
   rejectAll(cause: GrpError): void {
     this.covered(Infinity, cause);
   }
 
-  /** Returns the oldest call that is still waiting. */
+  #rejectWhile(applies: (entry: Pending) => boolean, cause: GrpError): void {
+    for (let entry = this.#peek(); entry !== undefined && applies(entry); entry = this.#peek()) {
+      this.#take(entry, this.#head);
+      entry.reject(cause);
+    }
+  }
+
+  /** Moves `#head` to the oldest call that is still waiting, and returns that call. */
   #peek(): Pending | undefined {
     while (this.#head < this.#pending.length && this.#pending[this.#head] === undefined) this.#head++;
+    this.#undelivered = Math.max(this.#undelivered, this.#head);
     // Compact once half of the array is unused. Under constant load, the queue never becomes empty.
     if (this.#head * 2 > this.#pending.length) {
       this.#pending = this.#pending.slice(this.#head);
+      this.#undelivered -= this.#head;
       this.#head = 0;
     }
     return this.#pending[this.#head];
   }
 
-  #take(entry: Pending): void {
-    this.#pending[this.#head++] = undefined;
+  #take(entry: Pending, index: number): void {
+    this.#pending[index] = undefined;
     this.count--;
     entry.cleanUp();
   }
@@ -97,9 +127,7 @@ export class Receipts {
     const index = this.#pending.findIndex((entry) => entry?.number === number);
     const entry = this.#pending[index];
     if (entry === undefined) return;
-    this.#pending[index] = undefined;
-    this.count--;
-    entry.cleanUp();
+    this.#take(entry, index);
     entry.reject(cause);
   }
 }

@@ -9,6 +9,7 @@
 //
 // With the delivery level `agreed`, a member delivers the message after step 3. With `safe`, it waits for step 4. After
 // a loss, a member asks for missing frames with `need`, and the leader asks for missing requests with `resend`.
+// majority.ts uses the same acknowledgements to find out when a sender's call of `multicast()` may resolve.
 //
 // A member's "rank" is its index in the view, and the leader has rank 0. While the members agree on the next view
 // (views/flush.ts), `group.blockedAt` is set, and no new messages are ordered or delivered. They also agree on the
@@ -36,6 +37,15 @@ import {
   type StableMessage,
 } from '../protocol/frames.ts';
 import type { Batch } from './log.ts';
+import {
+  announceSecured,
+  awaitMajority,
+  learnSecured,
+  reportSecured,
+  resetMajority,
+  stableMessage,
+  wantsReceipts,
+} from './majority.ts';
 import { firstChange, type ViewTable } from '../views/view-table.ts';
 import { requestMessage } from './send-queue.ts';
 import { Pace, Sequencer } from './sequencer.ts';
@@ -85,12 +95,17 @@ export function onOrdered(group: GroupState, from: Address, message: OrderedMess
   if (group.blockedAt === undefined) learnStable(group, message.stable);
 }
 
-export function onAck(group: GroupState, rank: number, { received }: AckMessage): void {
-  noteAck(group, rank, received);
+export function onAck(group: GroupState, rank: number, message: AckMessage): void {
+  noteAck(group, rank, message.received);
+  if (message.wantsReceipts && group.table?.isLeader) group.majority.senders.add(rank);
 }
 
 /** Handles the leader's `stable` message. It also names the leader's last message, which reveals a lost final frame. */
-export function onStable(group: GroupState, from: Address, { stable, last }: StableMessage): void {
+export function onStable(group: GroupState, from: Address, { stable, last, secured }: StableMessage): void {
+  if (secured !== undefined) {
+    group.majority.isUrgent = true;
+    learnSecured(group, secured);
+  }
   if (group.blockedAt !== undefined) return;
   learnStable(group, stable);
   if (last > group.log.received) need(group, from);
@@ -126,11 +141,13 @@ export function orderAndDeliver(group: GroupState): void {
   if (group.table !== undefined && group.blockedAt === undefined) {
     updateStable(group);
     release(group); // first, because `order` stops when the log is full
+    requestReceipts(group, group.table);
     // A group is open when it has enough members to accept messages.
     const { isOpen } = group.opening;
     if (group.isSettled && isOpen) sendOwn(group, group.table);
     if (multicast.sequencer !== undefined && isOpen) order(group, group.table, multicast.sequencer);
   }
+  if (group.table !== undefined) announceSecured(group, group.table);
   deliverToMarks(group);
   deliver(group);
   if (group.table !== undefined && group.blockedAt === undefined) acknowledge(group, group.table);
@@ -179,6 +196,7 @@ export function deliver(group: GroupState, upTo = Infinity): void {
     log.counts.install(install.table.proposal.members, group.config.goneMax);
     emit(group, { type: 'view', change: install.change });
   }
+  reportSecured(group);
   release(group);
 }
 
@@ -189,6 +207,7 @@ export function deliver(group: GroupState, upTo = Infinity): void {
 export function queueView(group: GroupState, table: ViewTable, change: ViewChange): void {
   const { multicast } = group;
   multicast.installs.push({ table, change });
+  resetMajority(group, table);
   multicast.marks = [];
   multicast.sequencer = table.isLeader ? new Sequencer(table, group.options.frameBytes) : undefined;
   multicast.pace = new Pace(group.config.paceBytes);
@@ -211,11 +230,35 @@ export function queueView(group: GroupState, table: ViewTable, change: ViewChang
  * installed the view, and which messages it has.
  */
 export function confirmView(group: GroupState, table: ViewTable, broughtBy: Address | undefined): void {
-  const { log } = group;
-  const message: AckMessage = { kind: 'ack', ...table.stamp, received: log.received };
+  const message = ackMessage(group, table);
   const to = new Set([table.leader.address, ...(broughtBy === undefined ? [] : [broughtBy])]);
   for (const peer of to) if (peer !== group.self.address) emit(group, { type: 'send', to: peer, message });
-  group.multicast.ackedAt = log.received;
+  group.multicast.ackedAt = message.received;
+}
+
+/**
+ * Builds an `ack`. It omits the messages that have arrived since a view change began. This member's promise did not
+ * list them, so the next view may drop them, and they must not count towards a majority.
+ */
+function ackMessage(group: GroupState, table: ViewTable): AckMessage {
+  const message = { kind: 'ack', ...table.stamp, received: group.blockedAt ?? group.log.received } as const;
+  return wantsReceipts(group, table) ? { ...message, wantsReceipts: true } : message;
+}
+
+/**
+ * Once in each view, a sender that needs acknowledgements tells the leader, and the leader tells the followers. This
+ * runs before the messages are sent, so that the first of them is already acknowledged without delay.
+ */
+function requestReceipts(group: GroupState, table: ViewTable): void {
+  const { majority } = group;
+  if (!majority.hasAsked && wantsReceipts(group, table)) {
+    majority.hasAsked = true;
+    if (table.isLeader) majority.senders.add(table.selfRank);
+    else confirmView(group, table, undefined);
+  }
+  if (majority.isUrgent || majority.senders.size === 0) return;
+  majority.isUrgent = true;
+  sendStable(group, table);
 }
 
 /**
@@ -299,7 +342,7 @@ function order(group: GroupState, table: ViewTable, sequencer: Sequencer): void 
     const message = sequencer.next(log.received + 1, log.stable);
     if (message === undefined) break;
     if (table.others.length > 0) emit(group, { type: 'fan-out', to: table.others, message });
-    appendToLog(group, table, message);
+    awaitMajority(group, appendToLog(group, table, message));
     if (table.others.length > 0) multicast.pace.sent(log.received, message.frame.length);
     multicast.hasOrdered = true;
   }
@@ -316,7 +359,7 @@ function order(group: GroupState, table: ViewTable, sequencer: Sequencer): void 
 }
 
 /** Appends a frame to the log, and tells the send queue which of this member's own messages are now ordered. */
-function appendToLog(group: GroupState, table: ViewTable, message: OrderedMessage): void {
+function appendToLog(group: GroupState, table: ViewTable, message: OrderedMessage): Batch {
   const { log, own } = group;
   const batch: Batch = log.append(table, message);
   for (const { rank, first } of batch.segments) {
@@ -324,6 +367,7 @@ function appendToLog(group: GroupState, table: ViewTable, message: OrderedMessag
     own.ordered(first, batch.last);
     group.progress.unorderedSince = undefined;
   }
+  return batch;
 }
 
 /** Records that a member has all messages up to `received`. Only the leader makes use of this. */
@@ -352,7 +396,7 @@ function learnStable(group: GroupState, stable: number): void {
  * Reports progress: a follower acknowledges what it has received, and the leader announces what is stable. With `safe`,
  * deliveries wait for these reports, so they are sent immediately. With `agreed`, they are delayed, because the next
  * `request` or `ordered` frame can carry the same information. But a follower stops delaying its `ack` once `ackBytes`
- * are unacknowledged.
+ * are unacknowledged, or if senders wait for a majority.
  */
 function acknowledge(group: GroupState, table: ViewTable): void {
   const { log, options, config, deadlines, now, multicast } = group;
@@ -362,7 +406,7 @@ function acknowledge(group: GroupState, table: ViewTable): void {
     if (isSafe) sendStable(group, table);
     else if (deadlines.get('stable') === undefined) deadlines.set('stable', now + config.stableDelayMs);
   } else if (log.received > multicast.ackedAt) {
-    if (isSafe || multicast.unackedBytes >= config.ackBytes) sendAck(group, table);
+    if (isSafe || group.majority.isUrgent || multicast.unackedBytes >= config.ackBytes) sendAck(group, table);
     else if (deadlines.get('ack') === undefined) deadlines.set('ack', now + config.ackDelayMs);
   }
 }
@@ -370,8 +414,7 @@ function acknowledge(group: GroupState, table: ViewTable): void {
 function sendAck(group: GroupState, table: ViewTable): void {
   const { log } = group;
   if (table.isLeader || log.received <= group.multicast.ackedAt) return;
-  const message: AckMessage = { kind: 'ack', ...table.stamp, received: log.received };
-  emit(group, { type: 'send', to: table.leader.address, message });
+  emit(group, { type: 'send', to: table.leader.address, message: ackMessage(group, table) });
   noteAckSent(group);
 }
 
@@ -387,7 +430,7 @@ function sendStable(group: GroupState, table: ViewTable): void {
   const { log, deadlines } = group;
   deadlines.delete('stable');
   group.multicast.announcedStable = log.stable;
-  const message: StableMessage = { kind: 'stable', ...table.stamp, stable: log.stable, last: log.received };
+  const message = stableMessage(group, table);
   if (table.others.length > 0) emit(group, { type: 'fan-out', to: table.others, message });
 }
 

@@ -18,8 +18,9 @@
 //
 // The lineage identifies the group, and the epoch is the id of the view. A rank is an index in the view's member list.
 //
-// `ack` and `stable` consist of a header only. A `request` is a header and one body. An `ordered` frame is a header and
-// one segment for each request, so the leader can copy the bodies without parsing them.
+// An `ack` is only a header, whose count is 1 for `wantsReceipts`. A `stable` message is a header, which `secured` (6)
+// may follow. Members of 0.9.0 ignore both fields. A `request` is a header and one body. An `ordered` frame is a header
+// and one segment for each request, so the leader can copy the bodies without parsing them.
 
 /** Identifies the group and the view in which a message was sent. Every message carries a stamp. */
 export interface Stamp {
@@ -56,6 +57,8 @@ export interface OrderedMessage extends Stamp {
 export interface AckMessage extends Stamp {
   readonly kind: 'ack';
   readonly received: number;
+  /** The sender wants to be told when a majority has its messages (multicast/majority.ts). */
+  readonly wantsReceipts?: true;
 }
 
 /**
@@ -66,6 +69,8 @@ export interface StableMessage extends Stamp {
   readonly kind: 'stable';
   readonly stable: number;
   readonly last: number;
+  /** A majority has the messages up to this one. Only set if a member of the view wants to know that. */
+  readonly secured?: number;
 }
 
 export type HotMessage = RequestMessage | OrderedMessage | AckMessage | StableMessage;
@@ -76,6 +81,7 @@ export const tags = { request: 0x21, ordered: 0x22, ack: 0x23, stable: 0x24, con
 const frameVersion = 1;
 
 export const headerBytes = 24;
+const securedBytes = 6;
 export const segmentHeaderBytes = 14;
 /** Senders leave this much room when they batch payloads, so that a request's body fits into one `ordered` frame. */
 export const overheadBytes = headerBytes + segmentHeaderBytes;
@@ -147,9 +153,10 @@ export function decodeHot(bytes: Uint8Array): HotMessage | undefined {
       if (b < 1 || !hasValidSegments(bytes, count)) return undefined;
       return { kind: 'ordered', lineage, epoch, stable: a, first: b, count, frame: bytes };
     case tags.ack:
-      return { kind: 'ack', lineage, epoch, received: a };
+      return { kind: 'ack', lineage, epoch, received: a, ...(count === 1 && { wantsReceipts: true }) };
     case tags.stable:
-      return { kind: 'stable', lineage, epoch, stable: a, last: b };
+      if (bytes.length < headerBytes + securedBytes) return { kind: 'stable', lineage, epoch, stable: a, last: b };
+      return { kind: 'stable', lineage, epoch, stable: a, last: b, secured: uint48(bytes, headerBytes) };
     default:
       return undefined;
   }
@@ -158,15 +165,20 @@ export function decodeHot(bytes: Uint8Array): HotMessage | undefined {
 /** Encodes a hot-path message. `request` and `ordered` messages already contain their encoded frame. */
 export function encodeHot(message: HotMessage): Uint8Array {
   if (message.kind === 'request' || message.kind === 'ordered') return message.frame;
-  const { lineage, epoch } = message;
+  return message.kind === 'ack' ? encodeAck(message) : encodeStable(message);
+}
+
+function encodeAck({ lineage, epoch, received, wantsReceipts }: AckMessage): Uint8Array {
   const bytes = new Uint8Array(headerBytes);
-  const [a, b] = numbersOf(message);
-  writeHeader(bytes, { tag: tags[message.kind], count: 0, lineage, epoch, a, b });
+  writeHeader(bytes, { tag: tags.ack, count: wantsReceipts ? 1 : 0, lineage, epoch, a: received, b: 0 });
   return bytes;
 }
 
-function numbersOf(message: AckMessage | StableMessage): [number, number] {
-  return message.kind === 'ack' ? [message.received, 0] : [message.stable, message.last];
+function encodeStable({ lineage, epoch, stable, last, secured }: StableMessage): Uint8Array {
+  const bytes = new Uint8Array(secured === undefined ? headerBytes : headerBytes + securedBytes);
+  writeHeader(bytes, { tag: tags.stable, count: 0, lineage, epoch, a: stable, b: last });
+  if (secured !== undefined) setUint48(bytes, headerBytes, secured);
+  return bytes;
 }
 
 /**

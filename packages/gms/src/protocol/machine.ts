@@ -12,7 +12,7 @@
 // A "view" is a numbered list of members. A member's "rank" is its index in the list, and rank 0 is the leader. Every
 // message carries the id of its sender's view (`epoch`), and a hash that identifies the group (`lineage`). A member's
 // life goes like this:
-// - It asks to join. If it finds no group and is a "candidate", it may create ("found") one.
+// - It asks to join. If it finds no group, its options may allow it to create ("found") one.
 // - The members agree on a view that contains it. Such an agreement is a "flush", and `group.blockedAt` is set during
 //   it. `group.table` is the current view, and is undefined while this node is in none.
 // - It gets the application's state from another member, its "donor", for which that transfer is a "donation". It is
@@ -53,6 +53,7 @@ import {
   onReject,
   onRetry,
   onSync,
+  propose,
   proposeIfDue,
 } from '../views/flush.ts';
 import { onOutdatedDeadline } from '../transfer/kept-state.ts';
@@ -117,6 +118,7 @@ import {
   takeEarly,
   watchQueue,
 } from '../multicast/multicast.ts';
+import { isMajoritySilent } from '../multicast/majority.ts';
 import type { ViewTable } from '../views/view-table.ts';
 import { onExcluded, onOvertakeDeadline, overtakeRivals, recheckRivals, sendExcluded } from '../views/sides.ts';
 import {
@@ -322,17 +324,6 @@ export class GroupMachine implements Machine<Input, Effect> {
     return this.#group.meeting.departed.get(id) === 'dead';
   }
 
-  /**
-   * Records that a message was delivered while the application had no listener. Its state may lack that message, so new
-   * members should preferably get the state from another member.
-   */
-  noteUnheard(): void {
-    // Once this set exists, this member refuses a new member's first request for the state, so that the new member
-    // tries the others. The set records who was refused, so that the second request is served. In a view of two, nobody
-    // is refused, because there is no other donor.
-    this.#group.donor.turnedAway ??= new Set();
-  }
-
   /** Counts a received message that could not be used. */
   noteDropped(why: string): void {
     drop(this.#group, why);
@@ -347,10 +338,12 @@ export class GroupMachine implements Machine<Input, Effect> {
   }
 
   /**
-   * Records that a queued message comes from `multicast()` rather than `post()`. If the expected members of a new group
-   * do not arrive in time, such messages are discarded, whereas posted messages stay queued.
+   * Records that a queued message comes from `multicast()` rather than `post()`, so that its sender needs the effect
+   * `secured`. If the expected members of a new group do not arrive in time, such messages are discarded, whereas
+   * posted messages stay queued.
    */
   noteMulticast(number: number): void {
+    this.#group.majority.hasMulticast = true;
     if (this.isAwaitingFounders) this.#group.opening.waitingMulticasts.add(number);
   }
 
@@ -622,6 +615,7 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
       return onMulticastDeadline(group, key);
     case 'heartbeat': // periodic, at the leader
       watchFollowers(group);
+      if (isMajoritySilent(group)) propose(group, 'no majority acknowledges');
       return onMulticastDeadline(group, key);
     case 'leader': // a follower with unordered messages checks whether the leader is too slow
       return checkLeader(group);

@@ -236,7 +236,7 @@ export const controlBody = union({
       delivery: delivery(4),
       /** Whether a member has passed this message on, so that it does not come from the node itself. */
       isForwarded: bool(5),
-      /** Whether the node would create the group if it finds none. */
+      /** Whether the node takes part in choosing who creates the group. Only nodes of 0.9.0 may leave it out. */
       isCandidate: optional(bool(6)),
       /** Whether this candidate leaves it to another one to create the group. It still counts towards `expect`. */
       isJoinOnly: optional(bool(7)),
@@ -253,10 +253,7 @@ export const controlBody = union({
        * Set if the candidate still has the state of an earlier group. The newest state decides who creates the group.
        */
       position: optional(nested(10, statePosition)),
-      /**
-       * Says that the sender answers `propose` with a `join` that carries the proposer's view. Every node does so, but
-       * members of 0.9.0 take any request without this field for a confirmation, unless it comes from a candidate.
-       */
+      /** Only nodes of 0.9.0 that are not candidates send this field. It is ignored. */
       namesViews: optional(bool(11)),
     }),
   ],

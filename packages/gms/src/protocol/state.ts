@@ -73,8 +73,8 @@ export class GroupState {
    * are not delivered until the next view is decided.
    */
   blockedAt: number | undefined;
-  /** Set if this member may create the group, and looks for other groups of the same name. */
-  founding: Founding | undefined;
+  /** When this member may create the group. Each join sets it. */
+  founding: Founding = { expect: 1, nodes: 1 };
   /** When the group was created, by this member's clock. */
   foundedAt: Millis = 0;
   /** If this member has created the group with a kept state that includes messages, the `since` of that state. */
@@ -93,6 +93,7 @@ export class GroupState {
   /** The id of the view that this member last lost, or of the view that excluded it. 0 if it has never lost a view. */
   lastEpoch = 0;
   readonly multicast: MulticastState;
+  readonly majority = new MajorityState();
   readonly early = new EarlyState();
   readonly membership = new MembershipState();
   readonly flush = new FlushState();
@@ -215,6 +216,11 @@ export interface Founding {
    * member, directly or through others. Otherwise, those nodes would wait for each other forever.
    */
   readonly foundWith?: readonly Address[] | undefined;
+  /**
+   * Set if the join has no option `expect`. After an exclusion, this member then does not create the group while any
+   * address is silent, because the majority may be running there.
+   */
+  readonly waitsForAll?: boolean | undefined;
 }
 
 /** The data for ordering, acknowledging and delivering messages within a view (multicast.ts). */
@@ -256,6 +262,26 @@ class MulticastState {
   constructor(pace: Pace) {
     this.pace = pace;
   }
+}
+
+/** Tracks which messages are secured, meaning that they survive the loss of any minority (majority.ts). */
+class MajorityState {
+  /** Whether the application has ever called `multicast()`. Unlike the other fields, this outlasts a view. */
+  hasMulticast = false;
+  /** Whether this member has sent the leader an `ack` with `wantsReceipts`. */
+  hasAsked = false;
+  /** Whether a member of the view waits for acknowledgements, so that the followers must not delay them. */
+  isUrgent = false;
+  /** The last message that is known to be secured. */
+  secured = 0;
+  /** The last message that was reported to the driver as secured. */
+  reported = 0;
+  /** At the leader, the ranks of the members that want to know when their messages are secured. */
+  readonly senders = new Set<number>();
+  /** At the leader, by the rank of such a sender, the range of sequence numbers that has its unsecured messages. */
+  readonly awaited = new Map<number, { readonly first: number; readonly last: number }>();
+  /** While `awaited` has entries, when the wait began or `secured` last rose. */
+  waitingSince: Millis = 0;
 }
 
 /**
@@ -379,8 +405,6 @@ class SearchState {
   former: readonly Address[] = [];
   /** The position in the round robin over the known addresses. */
   turn = 0;
-  /** How many refusals have come from nodes that are not in the group. */
-  notMembers = 0;
   /** Other nodes that look for the group and may create it. */
   readonly candidates = new Map<Address, Candidate>();
   /** Addresses that have responded that they are not members. */
@@ -588,8 +612,6 @@ class DonorState {
   /** Requests for the state that have not been started yet. At most `stateDonationsMax` donations run at a time. */
   requests: { readonly from: Address; readonly transfer: number }[] = [];
   nextId = 1;
-  /** Set while the local state may lack messages. Holds the new members that were refused once for that reason. */
-  turnedAway: Set<Address> | undefined;
 }
 
 /** A transfer of the state to one new member. */
@@ -646,10 +668,10 @@ export type Input =
   | { readonly type: 'trust'; readonly member: NodeId }
   /** The application has declared these members dead. */
   | { readonly type: 'down'; readonly members: readonly NodeId[] }
-  /** Joins through the seeds. Creates a group if there are no seeds or, with `founding`, if no member is found. */
-  | { readonly type: 'join'; readonly seeds: readonly Address[]; readonly founding?: Founding | undefined }
+  /** Joins through the seeds. If no member is found, `founding` says whether this node creates the group. */
+  | { readonly type: 'join'; readonly seeds: readonly Address[]; readonly founding: Founding }
   /** Replaces the arguments of `join`, because a lookup has found further seeds. */
-  | { readonly type: 'seeds'; readonly seeds: readonly Address[]; readonly founding?: Founding | undefined }
+  | { readonly type: 'seeds'; readonly seeds: readonly Address[]; readonly founding: Founding }
   /** Cancels the join. If the group has already added this member, the member leaves. */
   | { readonly type: 'cancel-join' }
   /** Addresses where members of this or another group of the same name may be. */
@@ -687,6 +709,8 @@ export type Effect =
   | { readonly type: 'free'; readonly frames: readonly Uint8Array[] }
   | { readonly type: 'view'; readonly change: ViewChange }
   | { readonly type: 'stable'; readonly sequence: number }
+  /** The messages up to this one are delivered here, and survive the loss of any minority. */
+  | { readonly type: 'secured'; readonly sequence: number }
   /**
    * Messages are held up: by a view change (`flush`), by the loss of the majority (`minority`), by a full send queue
    * (`flow`), or because the group is not open (`too-few`).

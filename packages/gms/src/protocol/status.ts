@@ -14,14 +14,12 @@
 // - A "flush" is a view change. `blockedAt` is set while one is in progress.
 // - `own` queues this member's outgoing messages, and is "drained" once the leader has ordered them all. `log` holds
 //   the ordered messages.
-// - `founding` is set if the node joins with the option `expect`, which lets it create the group if it finds none.
 import type { Millis } from '@grp/core';
 import type { Stall } from '@grp/core/internal';
 import type { GroupStatus } from '../api.ts';
 import { joinHint } from '../errors.ts';
 import { knownAddresses, missingMembers, whyJoining } from '../views/founding.ts';
 import type { ViewTable } from '../views/view-table.ts';
-import { mayRecover } from '../views/meeting.ts';
 import { isOut, coordinatorOf } from '../views/membership.ts';
 import { slowest } from '../multicast/multicast.ts';
 import type { GroupState } from './state.ts';
@@ -115,7 +113,7 @@ function downAdvice(group: GroupState): string {
 function describeLostMajority(group: GroupState): string {
   const problem = `${describeLostMembers(group)}, and the group needs a majority: ${remedyOf(group)}`;
   // If the lost members can simply be restarted on any host, there is no need to mention `group.down()`.
-  const isRestartEnough = group.options.hasUniqueNames && mayRecover(group) && group.adviseDown === undefined;
+  const isRestartEnough = group.options.hasUniqueNames && group.adviseDown === undefined;
   return isRestartEnough ? problem : `${problem}. ${downAdvice(group)}`;
 }
 
@@ -126,15 +124,9 @@ function describeLostMembers(group: GroupState): string {
 }
 
 /** Says what an operator can do so that a group that has lost its majority continues. */
-function remedyOf(group: GroupState): string {
-  if (!mayRecover(group)) {
-    return 'repair the network, or restart all members, because crashed ones can return only with the option expect';
-  }
-  const { options, founding, self } = group;
-  const restart = 'repair the network, or start them again';
-  if (options.hasUniqueNames) return `${restart} with the same names, on any host`;
-  if (founding !== undefined) return `${restart} at the same addresses`;
-  return `repair the network, or start the other member again at the same address, with the seed ${self.address}. Without a seed, it creates a second group, unless both members use the option expect`;
+function remedyOf({ options }: GroupState): string {
+  const where = options.hasUniqueNames ? 'with the same names, on any host' : 'at the same addresses';
+  return `repair the network, or start them again ${where}`;
 }
 
 /** Says which members do not respond, and how the group can continue. This is the hint of GMS_NO_QUORUM. */
@@ -171,9 +163,9 @@ export interface JoinDelay {
 }
 
 export function joinDelayOf(group: GroupState): JoinDelay {
-  const { table, founding } = group;
+  const { table, phase } = group;
   const step = table === undefined ? 'accepted this member' : 'completed the transfer of the state';
-  const stall = table === undefined && founding === undefined ? undefined : stallOf(group);
+  const stall = phase === 'idle' ? undefined : stallOf(group);
   // `search.foreign` has the addresses that have responded for a group with a different name.
   const foreign = table === undefined ? formatList([...group.search.foreign]) : '';
   if (foreign !== '') return { step, hint: `The group at ${foreign} has another name. ${joinHint}` };
@@ -188,8 +180,8 @@ function searchStall(group: GroupState): Wait | undefined {
   // A node that only waits until it may create the group is not stalled.
   if (decision?.action === 'wait' && decision.until !== undefined) return undefined;
   const addresses = formatList(knownAddresses(group)) || 'any address';
-  if (group.founding !== undefined) return { waitsFor: `members at ${addresses}: ${whyJoining(group)}` };
-  return { waitsFor: `a member at ${addresses} to add it`, hint: joinHint };
+  const waitsFor = `members at ${addresses}: ${whyJoining(group)}`;
+  return decision === undefined ? { waitsFor, hint: joinHint } : { waitsFor };
 }
 
 /** Describes the wait of a member that is in a view. */

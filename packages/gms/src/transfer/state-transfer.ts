@@ -277,12 +277,8 @@ export function stopTransfer(group: GroupState): void {
   group.deadlines.delete('donor');
 }
 
-/**
- * Cleans up after a successful transfer. The new state replaces one that may have lacked messages, so this member no
- * longer has a reason to turn requests away (see `turnAway`).
- */
+/** Cleans up after a successful transfer. */
 export function endTransfer(group: GroupState): void {
-  group.donor.turnedAway = undefined;
   resetIncoming(group);
   group.deadlines.delete('donor');
 }
@@ -388,24 +384,9 @@ export function onStateRequest(group: GroupState, from: Address, message: Reques
     giveWayToKept(group, from, message);
     return send(group, from, { kind: 'state-refused', transfer, isFinal: true, hasNone: true });
   }
-  if (group.isSettled && donor.requests.length < group.config.membersMax && !turnAway(group, from)) {
+  if (group.isSettled && donor.requests.length < group.config.membersMax) {
     donor.requests.push({ from, transfer });
   } else send(group, from, { kind: 'state-refused', transfer, isFinal: false });
-}
-
-/**
- * Returns whether to refuse a request because the local state may lack messages. That is so once a message was
- * delivered while the application had no listener. machine.ts then creates the set `turnedAway`, which is otherwise
- * undefined.
- *
- * Each asker is refused once, so that it tries the other members, and is served if it comes back. In a view of two,
- * there is nobody else to try.
- */
-function turnAway({ donor: { turnedAway }, table }: GroupState, asker: Address): boolean {
-  if (turnedAway === undefined || table?.rankAt(asker) === undefined || table.size <= 2) return false;
-  if (turnedAway.delete(asker)) return false;
-  turnedAway.add(asker);
-  return true;
 }
 
 /** The receiver allows `bytes` more bytes to be sent or, with `isAbandoned`, cancels its request and its transfer. */
@@ -462,7 +443,6 @@ export function startDonations(group: GroupState): void {
 export function keepDonations(group: GroupState, table: ViewTable | undefined): void {
   const { donor } = group;
   donor.requests = donor.requests.filter(({ from }) => table?.rankAt(from) !== undefined);
-  for (const asker of donor.turnedAway ?? []) if (table?.rankAt(asker) === undefined) donor.turnedAway?.delete(asker);
   for (const { id, to } of Array.from(donor.donations.values())) {
     if (!table?.isOldMember(table.rankAt(to))) endDonation(group, id);
   }

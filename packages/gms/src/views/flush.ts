@@ -593,16 +593,17 @@ function nextProposal(
  * Returns the cut, which is normally the proposer's last message, because it has fetched all that the others have. A
  * leaving proposer that has dropped its backlog uses the last message of the others instead, but at least `log.stable`,
  * up to which all members have the messages. Messages that only the proposer has are then lost, as they would be in a
- * crash.
+ * crash. That takes promises from half of the view, because otherwise a message that a majority has could be lost.
  */
 function cutFor(
-  { log, self, leave }: GroupState,
+  { log, self, leave, options }: GroupState,
   table: ViewTable,
   members: readonly ProposedMember[],
   promises: Proposing['promises'],
 ): number {
   if (leave.stage !== 'backlog-dropped' || members.some(({ id }) => id === self.id)) return log.received;
   const others = [...promises].filter(([rank]) => rank !== table.selfRank);
+  if (options.quorum === 'majority' && others.length * 2 < table.size) return log.received;
   return Math.max(log.stable, ...others.map(([, { received }]) => received));
 }
 

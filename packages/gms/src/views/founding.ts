@@ -1,10 +1,9 @@
 // How a node finds its group or creates ("founds") one, and when a group accepts messages. The file has four parts:
 //
 // 1. The search. A joining node sends `join` to the addresses that it knows, in turn, until a view adds it. Repeated
-//    requests do no harm. A node that joins with the option `expect` (`group.founding` is set) is a "candidate": if it
-//    finds no group, it may create one. Candidates learn of each other from their requests, and the same rule tells
-//    each of them which one creates the group. A "join-only" candidate counts towards `expect`, but leaves the
-//    creation to others.
+//    requests do no harm. Such a node is a "candidate": if it finds no group, it may create one. Candidates learn of
+//    each other from their requests, and the same rule tells each of them which one creates the group. A "join-only"
+//    candidate counts towards `expect`, but leaves the creation to others.
 // 2. The addresses that a member remembers, so that meeting.ts can look for other groups of the same name.
 // 3. Limits on the messages that pile up for peers that never respond.
 // 4. Opening. With `expect`, a group accepts messages ("is open") only while it has enough members.
@@ -22,12 +21,10 @@ import type { ControlBody, JoinRefusal, StatePosition } from '../protocol/messag
 import type { Stamp } from '../protocol/frames.ts';
 import type { ViewTable } from './view-table.ts';
 import { hashText } from '../multicast/order-hash.ts';
-import { drop, emit, tryRepeat, send, type GroupState } from '../protocol/state.ts';
+import { drop, emit, tryRepeat, send, type Founding, type GroupState } from '../protocol/state.ts';
 
 type JoinMessage = Extract<ControlBody, { kind: 'join' }>;
 
-/** The delay before asking the next address, if the last one has responded that it is not in the group. */
-const hurryMs = 20;
 /** How many addresses a candidate asks at a time. */
 const asksMax = 16;
 /**
@@ -69,6 +66,11 @@ const sendsMax = 32;
 /** The most peers for which unanswered messages are counted. */
 const peersMax = 1_024;
 
+/** The rules for a join without the option `expect`: only a node that knows no other address creates the group. */
+export function plainFounding(self: Address, seeds: readonly Address[]): Founding {
+  return { expect: 1, nodes: 1, joinOnly: seeds.some((seed) => seed !== self), waitsForAll: true };
+}
+
 /** Describes what a joining node is waiting for, for status and error messages. */
 export function whyJoining(group: GroupState): string {
   const decision = group.search.decision;
@@ -102,17 +104,17 @@ export function askForGroup(group: GroupState): boolean {
   const all = knownAddresses(group);
   deadlines.set('join', now + config.joinRetryMs);
   for (const to of nextToAsk(group, all)) askToJoin(group, to);
-  return founding !== undefined && !isJoinOnly(group) && mayFound(group, all, founding.expect);
+  return !isJoinOnly(group) && mayFound(group, founding.expect);
 }
 
 /**
  * Returns the addresses for this round: the coordinator, if the group has named one recently, and the next known
- * addresses in round-robin order. A node that is not a candidate takes only one of those per round.
+ * addresses in round-robin order.
  */
-function nextToAsk({ search, now, founding, self }: GroupState, all: readonly Address[]): ReadonlySet<Address> {
+function nextToAsk({ search, now, self }: GroupState, all: readonly Address[]): ReadonlySet<Address> {
   const coordinator = now - search.groupHeardAt < respondingMs ? search.coordinator : undefined;
   const candidateCount = coordinator === undefined ? asksMax : furtherAsksMax;
-  const length = Math.min(all.length, founding === undefined ? 1 : candidateCount);
+  const length = Math.min(all.length, candidateCount);
   const inTurn = Array.from({ length }, () => all[search.turn++ % all.length] as Address);
   return new Set(coordinator === undefined || coordinator === self.address ? inTurn : [coordinator, ...inTurn]);
 }
@@ -137,13 +139,8 @@ export function askToJoin(group: GroupState, to: Address, view?: Stamp): void {
     isForwarded: false,
     ...defined({ label: options.label }),
   } as const;
-  // Zeros mean that the request names no view. `namesViews` announces that this node does name the view when it
-  // confirms (see messages.ts).
+  // Zeros mean that the request names no view.
   const { lineage, epoch } = view ?? { lineage: 0, epoch: 0 };
-  if (founding === undefined) {
-    return emit(group, { type: 'send', to, message: { ...join, namesViews: true, lineage, epoch } });
-  }
-
   noteSending(group, to);
   const message = {
     ...join,
@@ -203,30 +200,28 @@ export function onGroupFound(group: GroupState, from: Address, coordinator: Addr
 /** Handles a refused join request. Returns the reason if the refusal is final, or undefined to keep searching. */
 export function onRefusal(group: GroupState, from: Address, reason: JoinRefusal): JoinRefusal | undefined {
   if (reason !== 'not-a-member' && reason !== 'other-group') return reason;
-  const { deadlines, now, founding, search } = group;
+  const { search } = group;
   noteHeard(group, from);
   if (search.responded.size < candidatesMax) search.responded.add(from);
 
   // A stale seed address may now belong to another group, so give up only if that is true of every known address.
   if (reason === 'other-group' && search.responded.has(from)) search.foreign.add(from);
   else search.foreign.delete(from);
-  if (reason === 'other-group' && knownAddresses(group).every((address) => search.foreign.has(address))) return reason;
-
-  if (founding !== undefined) return undefined;
-  // The sender may still be joining itself, so try the next address early. After each full pass over the addresses,
-  // keep the normal retry interval.
-  const addressCount = new Set([...search.former, ...search.seeds]).size;
-  if (++search.notMembers % Math.max(1, addressCount) !== 0) deadlines.set('join', now + hurryMs);
-  return undefined;
+  const areAllForeign = knownAddresses(group).every((address) => search.foreign.has(address));
+  return reason === 'other-group' && areAllForeign ? reason : undefined;
 }
 
 /**
  * Whether this node must leave it to others to create the group. The option `joinOnly` has two exceptions. A former
  * member may create the group again, because it has the state. So may nodes that list each other in a cycle (see
  * `listersOf`), because each of them would otherwise wait for the next for ever.
+ *
+ * With `waitsForAll`, a former member creates the group only if it has kept its state and every address has responded.
  */
-function isJoinOnly({ founding, lastEpoch, search, self }: GroupState): boolean {
-  if (founding?.joinOnly !== true || lastEpoch > 0) return false;
+function isJoinOnly(group: GroupState): boolean {
+  const { founding, lastEpoch, search, self, kept } = group;
+  if (founding.waitsForAll === true) return kept === undefined || silentAddresses(group).length > 0;
+  if (founding.joinOnly !== true || lastEpoch > 0) return false;
   const own = hashText(self.id);
   return ![...search.candidates.values()].some(({ listedBy }) => listedBy.includes(own));
 }
@@ -253,7 +248,6 @@ function forgetSilentCandidates({ now, config, search }: GroupState): void {
 function startSearch(group: GroupState, since: Millis): void {
   const { search } = group;
   search.turn = 0;
-  search.notMembers = 0;
   search.since = since;
   search.groupHeardAt = -Infinity;
   search.decision = undefined;
@@ -273,22 +267,27 @@ export function knownAddresses(group: GroupState): Address[] {
   return [...all].filter((address) => address !== group.self.address);
 }
 
+/** Returns the known addresses that have not shown that they are outside the group. */
+function silentAddresses(group: GroupState): Address[] {
+  const { responded, candidates } = group.search;
+  return knownAddresses(group).filter((address) => !responded.has(address) && !candidates.has(address));
+}
+
 /**
  * Returns whether this node should create the group now, and records the decision for `whyJoining`. `decideFounding`
  * says whether the time has come, and `chooseFounder` says which candidate does it.
  */
-function mayFound(group: GroupState, known: readonly Address[], expect: number): boolean {
+function mayFound(group: GroupState, expect: number): boolean {
   const { now, self, search } = group;
   search.decision = undefined;
   if (now - search.groupHeardAt < groupSilenceMs) return false;
-  const isSilent = (address: Address): boolean => !search.responded.has(address) && !search.candidates.has(address);
   const candidates = [...search.candidates.values()];
   search.decision = decideFounding({
     self: self.name,
     // `decideFounding` skips candidates with this node's name, but a join-only one must still count towards `expect`.
     candidates: candidates.map((one) => (one.isJoinOnly ? { ...one, name: '' } : one)),
     expect,
-    unanswered: known.filter(isSilent).length,
+    unanswered: silentAddresses(group).length,
     searchingSince: search.since,
     now,
   });
@@ -333,7 +332,7 @@ export function announceDead(group: GroupState, id: NodeId): void {
  * any negotiation with another group.
  */
 export function rememberMembers(group: GroupState, table: ViewTable, before: ViewTable | undefined): void {
-  const { founding, deadlines, now, meeting } = group;
+  const { deadlines, now, meeting } = group;
   for (const [rank, { id }] of before?.view.members.entries() ?? []) {
     if (table.proposal.leavers?.ranks.includes(rank)) forgetMember(group, id, 'left');
   }
@@ -353,7 +352,7 @@ export function rememberMembers(group: GroupState, table: ViewTable, before: Vie
   meeting.tiedSince = undefined;
   meeting.committedUntil = -Infinity;
   // The `meet` deadline makes meeting.ts look for other groups of the same name.
-  if (founding !== undefined && deadlines.get('meet') === undefined) deadlines.set('meet', now);
+  if (deadlines.get('meet') === undefined) deadlines.set('meet', now);
 }
 
 // Peers that never respond. Links retransmit a message until it arrives, so their queues have to be dropped explicitly.
@@ -453,7 +452,7 @@ export function updateOpening(group: GroupState, table: ViewTable, joinedCount: 
   const { deadlines, now, config, founding, opening } = group;
   opening.largest = Math.max(opening.largest, table.size);
   if (missingMembers(group) === 0) deadlines.delete('founders');
-  if (founding === undefined || founding.expect === 1) return openGroup(group);
+  if (founding.expect === 1) return openGroup(group);
   if (missingMembers(group) > 0) {
     deadlines.delete('open');
     opening.isOpen = false;
@@ -494,7 +493,6 @@ function reportOpening(group: GroupState): void {
 /** Returns how many members the group needs to be open: `expect` at first, and possibly fewer once it has opened. */
 export function neededMembers(group: GroupState): number {
   const { founding, opening } = group;
-  if (founding === undefined) return 1;
   const { expect, nodes } = founding;
   return opening.hasOpened ? membersNeeded(expect, Math.max(nodes, opening.largest)) : expect;
 }

@@ -72,6 +72,7 @@ import {
 } from './membership.ts';
 import type { ControlBody, GroupMessage, PresenceBody, Proposal } from '../protocol/messages.ts';
 import { beginDeliveries, clearEarly, confirmView, deliver, queueView, stopMulticast } from '../multicast/multicast.ts';
+import { learnSecured, reportSecured } from '../multicast/majority.ts';
 import { RequestCounts, Log } from '../multicast/log.ts';
 import { changeBetween, firstChange, ViewTable } from './view-table.ts';
 import { hashText } from '../multicast/order-hash.ts';
@@ -154,20 +155,20 @@ function mustDecline({ own, search }: GroupState, epoch: number, nextRequest: nu
 
 /**
  * Starts a join. A node that knows no other address creates the group immediately, unless its options make it wait for
- * others. `founding` is set if the join has the option `expect`. Without it, a node with seeds never creates a group.
+ * others.
  */
-export function joinGroup(group: GroupState, seeds: readonly Address[], founding: Founding | undefined): void {
+export function joinGroup(group: GroupState, seeds: readonly Address[], founding: Founding): void {
   if (group.phase === 'joining' && group.search.isCancelled) endSearch(group);
   if (group.phase !== 'idle') return;
   group.founding = founding;
   learnContacts(group, seeds);
   const knowsNobody = seeds.every((seed) => seed === group.self.address);
-  if (knowsNobody && (founding?.expect ?? 1) === 1 && founding?.joinOnly !== true) return foundGroup(group);
+  if (knowsNobody && founding.expect === 1 && founding.joinOnly !== true) return foundGroup(group);
   beginSearch(group, seeds);
 }
 
 /** Replaces the arguments of `joinGroup` as the lookup of the seeds proceeds. The node may be a member by now. */
-export function updateSeeds(group: GroupState, seeds: readonly Address[], founding: Founding | undefined): void {
+export function updateSeeds(group: GroupState, seeds: readonly Address[], founding: Founding): void {
   const { table, search, now } = group;
   group.founding = founding;
   learnContacts(group, seeds);
@@ -425,6 +426,9 @@ function forgetCovered(group: GroupState, next: number): void {
 
 /** Handles a decided view without this member. For a leaver, it confirms the leave. Otherwise, it is an exclusion. */
 function onRemoved(group: GroupState, table: ViewTable, proposal: Proposal, broughtBy: Address | undefined): void {
+  // The next view includes the messages up to the cut, so their calls resolve although this member does not continue.
+  learnSecured(group, proposal.cut);
+  reportSecured(group);
   if (!isLeaving(group)) return acceptExclusion(group, proposal.epoch);
   const { log } = group;
   // This member's messages up to the cut have reached the others, so they must not be reported as unsent.

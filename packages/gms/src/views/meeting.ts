@@ -1,9 +1,10 @@
 // Merges groups of the same name, and continues a group that has lost its majority (the second part of the file).
 //
-// With the join option `expect`, nodes that cannot reach each other may each create a group. When two such groups meet,
-// only the stronger one (`compareGroups` in history.ts) continues. The weaker one ends, and its members join the other
-// and take its state. Each group is represented by its coordinator, which is its first member that is not suspected.
-// They negotiate with `presence` messages, which have one of three purposes:
+// A first member that restarts without seeds creates a second group, and so may nodes with the join option `expect`
+// that cannot reach each other. When two such groups meet, only the stronger one (`compareGroups` in history.ts)
+// continues. The weaker one ends, and its members join the other and take its state. Each group is represented by its
+// coordinator, which is its first member that is not suspected. They negotiate with `presence` messages, which have one
+// of three purposes:
 //
 //   tell     any member → nodes outside its view   this group exists; sent every `meetMs`
 //   offer    weaker coordinator → stronger         this group is ready to end
@@ -12,10 +13,9 @@
 // The handshake prevents two groups from each ending in favour of the other: a coordinator with an open offer accepts
 // none, and one that has just accepted makes none. See "Two groups of one name" in PROTOCOL.md.
 //
-// `table` is the current view, and `founding` is set if this node has joined with `expect`. A "lineage" is a hash that
-// tells apart groups of the same name. A member is "out" if it is suspected, marked as failed or declared dead. A
-// "kept" state is one that the application still holds from an earlier view. In `presence`, the field `leader` is the
-// address of the sender's coordinator.
+// `table` is the current view. A "lineage" is a hash that tells apart groups of the same name. A member is "out" if it
+// is suspected, marked as failed or declared dead. A "kept" state is one that the application still holds from an
+// earlier view. In `presence`, the field `leader` is the address of the sender's coordinator.
 import type { Address, Millis } from '@grp/core';
 import { defined } from '@grp/core/internal';
 import { keptPosition, noteHeard, noteSending, onGroupFound } from './founding.ts';
@@ -64,8 +64,8 @@ function outsiders(group: GroupState, table: ViewTable): Address[] {
 
 /** Tells a node outside the view that this group exists. Rate-limited for each address. */
 export function notifyOutsider(group: GroupState, to: Address): void {
-  const { table, founding } = group;
-  if (table !== undefined && founding !== undefined && tryRepeat(group, `presence ${to}`)) {
+  const { table } = group;
+  if (table !== undefined && tryRepeat(group, `presence ${to}`)) {
     sendPresence(group, table, to, 'tell');
   }
 }
@@ -78,9 +78,9 @@ export function notifyOutsider(group: GroupState, to: Address): void {
  * the state, and that group wins when the two meet.
  */
 export function onPresenceOutside(group: GroupState, from: Address, message: Presence): void {
-  const { kept, founding, options, search, now } = group;
+  const { kept, options, search, now } = group;
   if (search.isCancelled || message.group !== options.group) return;
-  if (kept === undefined || founding === undefined) return onGroupFound(group, from, message.leader);
+  if (kept === undefined) return onGroupFound(group, from, message.leader);
 
   const history = (keptPosition(group)?.sequence ?? 0) > 0 ? 'messages' : 'empty';
   // `stateAgeMs` is set only by a group that was created with an earlier group's state, and so not from scratch.
@@ -95,9 +95,9 @@ export function onPresenceOutside(group: GroupState, from: Address, message: Pre
 
 /** Handles `presence` from another group while this node is a member. */
 export function onPresence(group: GroupState, from: Address, message: Presence): void {
-  const { table, options, founding } = group;
+  const { table, options } = group;
   noteHeard(group, from);
-  if (table === undefined || founding === undefined) return;
+  if (table === undefined) return;
   if (message.group !== options.group || message.delivery !== options.delivery) return;
   // The sender is in another group, so a member of this view at its address, or with its id, may be gone.
   detectRestart(group, table, message.member);
@@ -218,7 +218,7 @@ function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose:
  */
 export function continueAfterLoss(group: GroupState): void {
   const { table, isSettled, now, config, deadlines, meeting } = group;
-  if (table === undefined || !mayRecover(group) || !isSettled || !group.flush.isMinority) {
+  if (table === undefined || !isSettled || !group.flush.isMinority) {
     meeting.lostSince = undefined;
     meeting.passedAt = undefined;
     return;
@@ -261,17 +261,8 @@ function passRecovery(group: GroupState, table: ViewTable): boolean {
  */
 export function onRecover(group: GroupState): void {
   const { table, flush, meeting } = group;
-  if (table === undefined || !flush.isMinority || !mayRecover(group)) return;
+  if (table === undefined || !flush.isMinority) return;
   const hasComeBack = meeting.passedAt !== undefined;
   if (hasComeBack || hasState(group)) continueAlone(group);
   else if (tryRepeat(group, 'recover', group.config.flushTimeoutMs)) passRecovery(group, table);
-}
-
-/**
- * Whether recovery is safe. The lost members may have decided a view without this member, and that view may still be
- * running. With `expect`, the two groups would meet and merge. Without it they would not, so only a view of two may
- * recover: the other member cannot have decided a view unless this member has accepted it.
- */
-export function mayRecover({ founding, table, flush }: GroupState): boolean {
-  return founding !== undefined || (table?.size === 2 && flush.accepted === undefined);
 }

@@ -17,8 +17,7 @@
 //
 // `table` is the current view. Its number is the "epoch", and a "rank" is an index into its members. A "lineage" is a
 // hash that tells apart groups of the same name, and a view's "stamp" is its lineage and epoch. `propose` is the
-// message that starts a flush. A "candidate" is a node that joins with the option `expect`, and may create the group if
-// it finds none.
+// message that starts a flush.
 import type { Address, NodeId } from '@grp/core';
 import type { GroupMember, QuorumRule } from '../api.ts';
 import { noteHeard, noteSending } from './founding.ts';

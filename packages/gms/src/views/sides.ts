@@ -30,7 +30,7 @@ export function sendExcluded(group: GroupState, table: ViewTable, to: Address): 
 }
 
 export function onExcluded(group: GroupState, from: Address, message: Excluded): void {
-  const { table, options, self, founding, meeting, config } = group;
+  const { table, options, self, meeting, config } = group;
   onDepartureMessage(group, from, message);
   if (table === undefined || message.lineage !== table.stamp.lineage) return;
 
@@ -39,7 +39,7 @@ export function onExcluded(group: GroupState, from: Address, message: Excluded):
   // With a majority rule, only a member of this view that has moved on to a later view can report an exclusion.
   if (options.quorum === 'majority' && (rank === undefined || !isLater)) return;
   // `survivor` means that the whole group has ended, and gives the address of the group to join instead.
-  if (message.survivor !== undefined && founding !== undefined && isLater) {
+  if (message.survivor !== undefined && isLater) {
     return switchGroup(group, table, message.survivor);
   }
   if (message.leader === self.id) return;

@@ -56,6 +56,8 @@ const messages: Readonly<Record<string, GroupMessage>> = {
     label: '',
   },
   'state-refused without a state': { kind: 'state-refused', ...stamp, transfer: 1, isFinal: true, hasNone: true },
+  'ack that wants receipts': { kind: 'ack', ...stamp, received: 5, wantsReceipts: true },
+  'stable with the majority': { kind: 'stable', ...stamp, stable: 5, last: 9, secured: 8 },
 };
 const cases: Readonly<Record<string, Case>> = Object.fromEntries(
   Object.entries(messages).map(([name, value]) => [name, { value, write: () => encode(value), read: decode }]),

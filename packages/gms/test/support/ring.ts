@@ -8,6 +8,7 @@ import type { Effect, Founding, Input } from '../../src/protocol/state.ts';
 import { GroupMachine } from '../../src/protocol/machine.ts';
 import { decode, encode, type GroupMessage } from '../../src/protocol/messages.ts';
 import { eachPayload } from '../../src/protocol/frames.ts';
+import { plainFounding } from '../../src/views/founding.ts';
 import { digest, earliest } from './helpers.ts';
 
 export interface RingOptions {
@@ -41,6 +42,15 @@ interface Peer {
   restoring: { transfer: number; text: string } | undefined;
   stateEvent: GroupEvent | undefined;
   captures: Map<number, string>;
+  /** Its own messages that it has delivered, and that are not secured yet. */
+  unsecured: { message: string; sequence: number }[];
+}
+
+/** A name without a port gets this one, because some messages carry only valid addresses. */
+const port = ':9';
+
+export function addressOf(name: string): Address {
+  return (name.includes(':') ? name : name + port) as Address;
 }
 
 const text = new TextEncoder();
@@ -88,7 +98,7 @@ export class Ring {
   start(name: string, seeds: readonly string[], founding?: Founding): void {
     const run = (this.#runs.get(name) ?? 0) + 1;
     this.#runs.set(name, run);
-    const member = { id: this.idOf(name), name, address: name as Address };
+    const member = { id: this.idOf(name), name, address: addressOf(name) };
     const { delivery = 'agreed', quorum = 'majority', frameBytes = 300 } = this.#options;
     const machine = new GroupMachine({
       self: member,
@@ -110,18 +120,22 @@ export class Ring {
       restoring: undefined,
       stateEvent: undefined,
       captures: new Map(),
+      unsecured: [],
     });
     this.events.push({ type: 'start', at: this.now, node: member.id });
-    this.push(name, { type: 'join', seeds: seeds as readonly Address[], ...(founding && { founding }) });
+    const addresses = seeds.map(addressOf);
+    this.push(name, { type: 'join', seeds: addresses, founding: founding ?? plainFounding(member.address, addresses) });
   }
 
-  post(name: string): boolean {
+  /** With `wantsReceipt`, the message is sent as by `multicast`. */
+  post(name: string, { wantsReceipt = false } = {}): boolean {
     const peer = this.peer(name);
     const message = `${peer.member.id}:${++this.#serial}`;
     const { status } = peer.machine;
     if (status !== 'joined' && status !== 'blocked') return false;
     const number = peer.machine.post(text.encode(message.padEnd(10 + below(this.random, 60))));
     if (number === undefined) return false;
+    if (wantsReceipt) peer.machine.noteMulticast(number);
     this.events.push({ type: 'send', at: this.now, node: peer.member.id, message });
     this.push(name, { type: 'flush' });
     return true;
@@ -170,8 +184,8 @@ export class Ring {
   /** The links between two begin anew: what is under way is lost, and both are told. */
   resetLinks(a: string, b: string): void {
     for (const pair of [`${a}>${b}`, `${b}>${a}`]) this.#flights.get(pair)?.splice(0);
-    this.send(a, { type: 'reset', peer: b as Address });
-    this.send(b, { type: 'reset', peer: a as Address });
+    this.send(a, { type: 'reset', peer: addressOf(b) });
+    this.send(b, { type: 'reset', peer: addressOf(a) });
   }
 
   heal(): void {
@@ -248,11 +262,18 @@ export class Ring {
             const view = batch.table.view.id;
             const soFar = digest(peer.state);
             this.events.push({ type: 'deliver', at, node: member.id, message, sender, view, sequence, digest: soFar });
+            if (sender === member.id) peer.unsecured.push({ message, sequence });
             sequence++;
           });
         }
         return;
       }
+      case 'secured':
+        for (const own of peer.unsecured) {
+          if (own.sequence <= effect.sequence) this.events.push({ type: 'receipt', at, node: member.id, ...own });
+        }
+        peer.unsecured = peer.unsecured.filter(({ sequence }) => sequence > effect.sequence);
+        return;
       case 'view': {
         const { id, members } = effect.change.view;
         const ids = members.map((one) => one.id);
@@ -267,6 +288,7 @@ export class Ring {
         return;
       }
       case 'excluded':
+        peer.unsecured = [];
         this.events.push({ type: 'exclude', at, node: member.id });
         return;
       case 'state':
@@ -326,7 +348,8 @@ export class Ring {
     }
   }
 
-  #send(peer: Peer, to: string, message: GroupMessage, effect: Effect): void {
+  #send(peer: Peer, address: Address, message: GroupMessage, effect: Effect): void {
+    const to = address.endsWith(port) ? address.slice(0, -port.length) : address;
     if (this.peers.get(peer.name) !== peer) return;
     if (this.crashAt(peer.name, effect)) {
       this.crash(peer.name);
@@ -361,7 +384,7 @@ export class Ring {
     if (peer === undefined || peer.run !== flight.toRun) return;
     const message = decode(flight.bytes);
     if (message === undefined) throw new Error('what is encoded can be decoded');
-    this.push(flight.to, { type: 'message', from: flight.from as Address, message });
+    this.push(flight.to, { type: 'message', from: addressOf(flight.from), message });
   }
 
   #nextWake(): { readonly at: number; readonly peer: Peer } | undefined {

@@ -42,13 +42,16 @@ export function storm(options: StormOptions): { readonly ring: Ring; readonly vi
     );
   }
   ring.runUntil(() => ring.isWhole() && ring.peers.size === nodeCount, 20_000);
+  // The seed's lowest bits say which members call `multicast` instead of `post`.
+  const post = (name: string): boolean =>
+    ring.post(name, { wantsReceipt: (options.seed >> names.indexOf(name)) % 2 === 1 });
   let crashIn = Infinity;
   ring.crashAt = () => --crashIn === 0 && maySpare(ring);
 
   for (let step = 0; step < steps; step++) {
     for (let count = below(random, 6); count > 0; count--) {
       const name = ring.anyone();
-      if (name !== undefined && !ring.peer(name).isPaused) ring.post(name);
+      if (name !== undefined && !ring.peer(name).isPaused) post(name);
     }
     if (chance(random, 0.25)) strike(ring, names, pick(random, kinds) as StormKind, (sends) => (crashIn = sends));
     ring.runFor(below(random, 30));
@@ -70,7 +73,7 @@ export function storm(options: StormOptions): { readonly ring: Ring; readonly vi
     }
   }
   for (let step = 0; step < 10; step++) {
-    for (const name of Array.from(ring.peers.keys())) ring.post(name);
+    for (const name of Array.from(ring.peers.keys())) post(name);
     ring.runFor(20);
   }
   ring.runFor(2_000); // a leave that was under way comes to its end
