@@ -100,7 +100,7 @@ export interface World<App> {
   readonly names: readonly string[];
   /**
    * Returns the node's app, which is the value that its start function returned.
-   * @throws GrpError SIM_NODE_UNKNOWN, or SIM_NODE_NOT_RUNNING if the node has crashed or has no app yet
+   * @throws GrpError SIM_NODE_UNKNOWN, or SIM_NODE_NOT_RUNNING if the node has crashed or is still starting
    */
   node(name: string): App;
   /**
@@ -219,8 +219,8 @@ interface Machine<App> {
   proc: SimProcess | undefined;
   /** The `Host` object that was given to `proc`. This is not a network port. */
   port: Host | undefined;
-  /** The value that `start` returned. It is reset to undefined when the process crashes or a new one starts. */
-  app: App | undefined;
+  /** Holds the value that `start` returned. It is reset to undefined when the process crashes or a new one starts. */
+  started: { readonly app: App } | undefined;
 }
 
 /** Whether the process is alive. Unlike the state `running`, this includes a paused process. */
@@ -275,7 +275,7 @@ class SimWorld<App> implements World<App> {
     const host = this.#network.addHost(name);
     const settings = { ...defaultDiskSettings, ...this.#options.disk };
     const disk = new SimDisk({ engine, owner: host, random: engine.random.fork(`disk:${name}`), settings });
-    const notStarted = { cpuMs: 0, incarnation: 0, proc: undefined, port: undefined, app: undefined };
+    const notStarted = { cpuMs: 0, incarnation: 0, proc: undefined, port: undefined, started: undefined };
     const machine: Machine<App> = { name, host, clock: new HostClock(), disk, start, ...notStarted };
     this.#machines.set(name, machine);
     return machine;
@@ -283,7 +283,7 @@ class SimWorld<App> implements World<App> {
 
   node(name: string): App {
     const machine = this.#machine(name);
-    if (isAlive(machine) && machine.app !== undefined) return machine.app;
+    if (isAlive(machine) && machine.started !== undefined) return machine.started.app;
     const state = isAlive(machine) ? 'still starting' : 'crashed';
     throw simError('SIM_NODE_NOT_RUNNING', { context: { name, state } });
   }
@@ -312,8 +312,9 @@ class SimWorld<App> implements World<App> {
       if (this.#isInCondition) return false;
       warnOfNothingChecked('world.everyNode', 'no node is running');
     }
-    for (const { app, name } of alive) {
-      if (app === undefined || !callNow('The condition of world.everyNode', () => holds(app, name))) return false;
+    for (const { started, name } of alive) {
+      if (started === undefined) return false;
+      if (!callNow('The condition of world.everyNode', () => holds(started.app, name))) return false;
     }
     return true;
   }
@@ -327,7 +328,7 @@ class SimWorld<App> implements World<App> {
     if (isAlive(machine) || losesPower) this.#trace(kind === 'host' ? 'host-crash' : 'crash', machine);
     if (kind === 'host') host.up = false;
     proc?.end(kind);
-    machine.app = undefined;
+    machine.started = undefined;
     // End the process first, which abandons its disk operations in flight, and only then discard unsynced data.
     if (losesPower) disk.losePower();
   }
@@ -505,7 +506,7 @@ class SimWorld<App> implements World<App> {
     proc.cpuMs = machine.cpuMs;
     machine.host.up = true;
     machine.proc = proc;
-    machine.app = undefined;
+    machine.started = undefined;
     this.#trace('start', machine, proc.incarnation);
     machine.port = this.#createHost(machine, proc);
 
@@ -519,7 +520,7 @@ class SimWorld<App> implements World<App> {
     }
     engine.running = undefined;
     if (!isPromise(app)) {
-      machine.app = app;
+      machine.started = { app };
       return;
     }
 
@@ -530,7 +531,7 @@ class SimWorld<App> implements World<App> {
     const fail = this.#runner.watchStart(machine.name);
     app.then(
       (startedApp) => {
-        if (proc === machine.proc) machine.app = startedApp;
+        if (proc === machine.proc) machine.started = { app: startedApp };
       },
       (cause: unknown) => {
         if (proc.alive) fail(cause);
@@ -576,7 +577,7 @@ class SimWorld<App> implements World<App> {
         if (!proc.alive) return;
         engine.trace.text('exit', engine.now, host, reason);
         proc.end('process');
-        machine.app = undefined;
+        machine.started = undefined;
       },
       buggify: this.#options.buggify === true ? this.#createBuggify(machine, proc) : () => false,
     };

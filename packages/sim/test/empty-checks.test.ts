@@ -77,6 +77,13 @@ test('a run of 0 ms is valid, and so is an action for a time in the past', async
   expect([one.now, action.mock.calls.length]).toEqual([0, 1]);
 });
 
+test('everyNode asks a node whose start returns nothing, but not one that is still starting', () => {
+  const one = createWorld<unknown>({ seed: 1, nodes: ['a'], start() {} });
+  expect([one.everyNode(() => true), one.everyNode(() => false)]).toEqual([true, false]);
+  one.addNode('b', () => new Promise(() => {}));
+  expect(one.everyNode(() => true)).toBe(false);
+});
+
 test('liveness fails without a node', async () => {
   const ended = world();
   const isHealthy = (): boolean => ended.everyNode(() => true);
