@@ -175,17 +175,18 @@ function writeTags(writer: Writer, tags: Readonly<Record<string, string>>): void
 }
 
 /**
- * Decodes the tags in a member's metadata. Returns no tags for empty metadata, and `Malformed` for metadata that is not
- * in Serf's format. The result has no prototype, so a tag named `__proto__` is harmless.
+ * Decodes the tags in a member's metadata. Returns no tags for empty metadata, and undefined for metadata that is not
+ * in Serf's format, because a `Malformed` would look like a tag named `malformed`. The result has no prototype, so a
+ * tag named `__proto__` is harmless.
  */
-export function decodeTags(meta: Uint8Array): Record<string, string> | Malformed {
+export function decodeTags(meta: Uint8Array): Record<string, string> | undefined {
   checkBytes('decodeTags', 'the argument', meta);
   if (meta.length === 0) return emptyTags();
-  if (meta[0] !== tagMark) return malformed('unknown-type');
+  if (meta[0] !== tagMark) return undefined;
   const reader = new msgpack.Reader(meta, 1, meta.length);
   const tags = readTags(reader);
   reader.finish();
-  return reader.problem === undefined ? tags : malformed(reader.problem);
+  return reader.problem === undefined ? tags : undefined;
 }
 
 function readTags(reader: msgpack.Reader): Record<string, string> {

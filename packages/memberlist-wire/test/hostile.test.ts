@@ -155,10 +155,15 @@ function decodeOne(bytes: Uint8Array, transport: 'tcp' | 'udp', wrapping: Wrappi
   return true;
 }
 
+test('invalid metadata cannot be confused with a tag', () => {
+  expect([decodeTags(fromHex('01')), decodeTags(fromHex('ff81a1'))]).toEqual([undefined, undefined]);
+  expect(decodeTags(fromHex('ff81a96d616c666f726d6564a178'))).toEqual({ malformed: 'x' });
+});
+
 test('hostile names reach no prototype', () => {
   const meta = fromHex('ff82a95f5f70726f746f5f5fa178ab636f6e7374727563746f72a179');
   const tags = decodeTags(meta);
-  expect(Object.keys(tags)).toEqual(['__proto__', 'constructor']);
+  expect(Object.keys(tags ?? {})).toEqual(['__proto__', 'constructor']);
   expect(Object.getPrototypeOf(tags)).toBeNull();
   expect(({} as Record<string, unknown>)['x']).toBeUndefined();
   expect((decodeTags(fromHex('ff80')) as Record<string, unknown>)['constructor']).toBeUndefined();

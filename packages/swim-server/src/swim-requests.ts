@@ -4,7 +4,7 @@
 // The return types of these methods define the API's responses, so changing a field here changes what clients receive.
 import { httpError, isoTime, payloadFields, type NodeEventBody } from '@grp/host/api';
 import { asDocument, isSeed, keyFingerprint, parseKey } from '@grp/host/internal';
-import type { KeyReport, Member, QueryOptions, Swim, SwimEvent, Tags } from '@grp/swim';
+import type { KeyChangeError, KeyReport, Member, QueryOptions, Swim, SwimEvent, Tags } from '@grp/swim';
 
 /** Response of `GET /v1/swim/members`. */
 export type MembersDocument = ReturnType<SwimRequests['members']>;
@@ -87,7 +87,7 @@ export class SwimRequests {
   async #keyReport(change: Parameters<SwimRequests['keys']>[0]): Promise<KeyReport> {
     if (change === undefined) return this.swim.keys.list();
     const key = parseKey(change.key);
-    if (key !== undefined) return this.swim.keys[change.action](key);
+    if (key !== undefined) return this.swim.keys[change.action](key).catch(reportOf);
     throw httpError('NODE_BODY_INVALID', { context: { problem: 'key must be base64 or hex of 16, 24 or 32 bytes' } });
   }
 
@@ -96,6 +96,13 @@ export class SwimRequests {
     const replies = responses.map(({ from, payload }) => ({ from, ...payloadFields(payload) }));
     return asDocument('swim.query', { acknowledgements, responses: replies });
   }
+}
+
+/** Over HTTP, a change that some members have missed is a normal response, which lists these members. */
+function reportOf(cause: unknown): KeyReport {
+  const { report } = cause as Partial<KeyChangeError>;
+  if (report === undefined) throw cause;
+  return report;
 }
 
 /** The fields of a member in events and lists. */

@@ -121,6 +121,16 @@ test('tags are set and deleted one by one; set wins over delete', async () => {
   expect((await api.get('/v1/swim/tags')).json().tags).toEqual({ dc: 'b', rack: '2' });
 });
 
+test('keys: a change that members have missed responds with its report, and another error stays one', async () => {
+  const api = testApi();
+  const report = { answered: 2, members: 3, keys: {}, errors: {}, silent: ['cid'] };
+  const install = () => api.post('/v1/swim/keys', { action: 'install', key: key.toString('base64') });
+  api.swim.keys.install = () => Promise.reject(Object.assign(new Error('missed'), { report }));
+  expect((await install()).json()).toEqual({ schema: 'grp.swim.keys/1', ...report });
+  api.swim.keys.install = () => Promise.reject(new Error('other'));
+  expect((await install()).statusCode).toBe(500);
+});
+
 test('keys: list, and install, use, remove by base64 or hex', async () => {
   const api = testApi();
   api.swim.keyReport = { answered: 2, members: 3, keys: { [key.toString('base64')]: 2 }, errors: { cid: 'no answer' } };

@@ -17,6 +17,6 @@ console.log('eve is not:', (refused as { code: string }).code, ann.health().drop
 const next = randomBytes(32);
 await bob.keys.install(next);
 await bob.keys.use(next);
-const { answered, members, errors } = await bob.keys.remove(key);
-console.log(`rotated on ${answered} of ${members}`, errors);
+const { answered, members } = await bob.keys.remove(key);
+console.log(`rotated on ${answered} of ${members}`);
 await Promise.all([ann, bob, eve].map((swim) => swim.close()));

@@ -145,6 +145,11 @@ export interface KeyReport {
   readonly silent?: readonly string[];
 }
 
+/** The error SWIM_KEY_CHANGE_FAILED. Its `report` says which members have failed or stayed silent. */
+export interface KeyChangeError extends Error {
+  readonly report: KeyReport;
+}
+
 /** The round-trip time to a member. */
 export interface RttReport {
   readonly name: string;
@@ -211,10 +216,11 @@ export interface Swim {
   query(name: string, options?: QueryOptions): Promise<QueryResult>;
   /**
    * Manages the encryption keys of all members. To rotate a key, `install` the new one, `use` it for encrypting, and
-   * then `remove` the old one.
+   * then `remove` the old one. Each of these steps rejects with a {@link KeyChangeError} if a live member fails or does
+   * not respond, and can then be repeated. `list` resolves with the responses that it gets.
    *
    * `remove` first asks all members. If one of them does not respond, still encrypts with the key, or is a node whose
-   * key file lists it, no member removes the key, and `errors` names those members.
+   * key file lists it, no member removes the key.
    */
   readonly keys: {
     list(): Promise<KeyReport>;

@@ -152,7 +152,7 @@ export interface SwimPorts {
   readonly keyring?: Keyring | undefined;
   /**
    * Called before a key is removed from the keyring. To keep the key, for example because a restart would load it
-   * again, reject with an error. `keys.remove` then reports its message in `errors`.
+   * again, reject with an error. `keys.remove` then fails, and quotes its message.
    */
   readonly beforeKeyRemoval?: ((key: Uint8Array) => Promise<void>) | undefined;
   /** Looks up the addresses of seeds in DNS. Without it, seeds must be IP addresses with ports. */

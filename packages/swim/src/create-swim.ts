@@ -75,6 +75,7 @@ import type { Effect, Input, Removal } from './protocol/effects.ts';
 import { swimError } from './errors.ts';
 import { isBackgroundJoin, joinStall, LastingJoins } from './driver/joiner.ts';
 import { SwimMachine } from './protocol/machine.ts';
+import { requireAllMembers } from './driver/key-change.ts';
 import { checkJoined, Requests, resolveLiteral } from './driver/requests.ts';
 import { userEventBytes } from './serf/events.ts';
 import { filterProblem } from './serf/filters.ts';
@@ -361,9 +362,13 @@ export class SwimNode implements OpenedSwim {
       if (this.#ports.keyring === undefined) throw swimError('SWIM_NO_KEYRING');
       if (action !== 'list') checkValue(call, 'the key', key, keyCheck);
       const timedOut = (timeoutMs: number): Error => swimError('SWIM_TIMEOUT', { context: { timeoutMs } });
-      return within(checkOptions(call, options, waitChecks), { clock: this.#ports.clock, timedOut }, (signal) => {
+      return within(checkOptions(call, options, waitChecks), { clock: this.#ports.clock, timedOut }, async (signal) => {
         const bytes = key === undefined ? undefined : keyBytes(key);
-        return action === 'remove' ? this.#removeKey(bytes, signal) : this.#requests.manageKeys(action, bytes);
+        const report = await (action === 'remove'
+          ? this.#removeKey(bytes, signal)
+          : this.#requests.manageKeys(action, bytes));
+        if (action !== 'list') requireAllMembers(action, report);
+        return report;
       });
     });
   }

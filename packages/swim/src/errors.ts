@@ -40,6 +40,11 @@ export const swimError = defineErrors({
     message: 'Not all members responded within $timeoutMs ms.',
     hint: 'Some of them may have made the change. List the keys to see which.',
   },
+  SWIM_KEY_CHANGE_FAILED: {
+    kind: 'failure',
+    message: 'Not all members have confirmed the step "$action" of the key rotation ($details).',
+    hint: 'Repeat this step until it succeeds. If you go on to the next step, members can be locked out.',
+  },
   SWIM_BUG: {
     kind: 'violated',
     message: 'This member has stopped because of a bug in grp: $reason.',

@@ -9,7 +9,7 @@ import { createSwim } from '../src/index.ts';
 const { folder, run, read } = examples('swim');
 const outputs: Readonly<Record<string, string>> = {
   'embed.ts': ['ann: join bob', 'bob: join ann', "[ 'bob is alive', 'ann is alive' ]", 'ann: leave bob', ''].join('\n'),
-  'sealed.ts': ['bob is in: true', 'eve is not: SWIM_JOIN_FAILED 1', 'rotated on 2 of 2 {}', ''].join('\n'),
+  'sealed.ts': ['bob is in: true', 'eve is not: SWIM_JOIN_FAILED 1', 'rotated on 2 of 2', ''].join('\n'),
 };
 
 test('every example is run here', async () => {

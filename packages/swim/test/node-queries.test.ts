@@ -1,5 +1,6 @@
 import { decodeSerf, encodeSerf } from '@grp/memberlist-wire';
 import { describe, expect, test } from 'vitest';
+import type { KeyChangeError, KeyReport } from '../src/api.ts';
 import type { QueryResult } from '../src/index.ts';
 import { Cluster, type ClusterOptions } from './support/cluster.ts';
 
@@ -131,6 +132,16 @@ describe('queries', () => {
 });
 
 describe('keys', () => {
+  /** Returns the report of a step that must fail. */
+  const failure = (request: Promise<KeyReport>): Promise<KeyReport> =>
+    request.then(
+      () => expect.unreachable('the step has succeeded'),
+      (error: KeyChangeError) => {
+        expect(error).toMatchObject({ code: 'SWIM_KEY_CHANGE_FAILED' });
+        return error.report;
+      },
+    );
+
   test('without a keyring there are none to manage', async () => {
     const swim = cluster().node('n1');
     const { keys } = swim;
@@ -150,14 +161,14 @@ describe('keys', () => {
     expect(await report(keys.install(key(8)))).toEqual({ answered: 3, members: 3, keys: {}, errors: {} });
     expect((await report(keys.list())).keys).toEqual({ [base64(key(7))]: 3, [base64(key(8))]: 3 });
     const inUse = 'The primary key cannot be removed.';
-    expect((await report(keys.remove(key(7)))).errors).toEqual({ n1: inUse, n2: inUse, n3: inUse });
+    expect((await report(failure(keys.remove(key(7))))).errors).toEqual({ n1: inUse, n2: inUse, n3: inUse });
     await report(keys.use(key(8)));
     expect((await report(keys.remove(key(7)))).errors).toEqual({});
     expect((await report(keys.list())).keys).toEqual({ [base64(key(8))]: 3 });
     await all.world.run(20_000);
     expect(all.isWhole()).toBe(true);
     expect(all.eventsOf('suspect', 'down')).toEqual([]);
-    expect((await report(keys.install(new Uint8Array(5)))).errors['n2']).toContain('5');
+    expect((await report(failure(keys.install(new Uint8Array(5))))).errors['n2']).toContain('5');
   });
 
   /** Three members that have the keys 7 and 8, and encrypt with 8. `holders` counts those that have the key 7. */
@@ -174,6 +185,19 @@ describe('keys', () => {
     return { all, keys, report, holders };
   }
 
+  test.each(['install', 'use'] as const)('%s fails if a live member is silent, but list does not', async (step) => {
+    const { all, keys, report } = await rotating();
+    all.world.pause('n3');
+    const partial = { answered: 2, members: 3, silent: ['n3'] };
+    expect(await report(Promise.all([failure(keys[step](key(7))), keys.list()]))).toMatchObject([partial, partial]);
+  });
+
+  test('use fails if the members lack the key', async () => {
+    const { keys, report } = await rotating();
+    const error = await report(keys.use(key(9)).catch((cause: unknown) => cause));
+    expect(error).toMatchObject({ message: expect.stringMatching(/"use" .*3 of 3 responded; n\d: /) });
+  });
+
   test('are removed from no member while one objects', async () => {
     const stored = new Set(['n3']);
     const { keys, report, holders } = await rotating(({ name }) => ({
@@ -182,7 +206,7 @@ describe('keys', () => {
       },
     }));
     const done = { answered: 3, members: 3, keys: {}, errors: {} };
-    expect(await report(keys.remove(key(7)))).toEqual({ ...done, errors: { n3: 'It is stored.' } });
+    expect(await report(failure(keys.remove(key(7))))).toEqual({ ...done, errors: { n3: 'It is stored.' } });
     expect(await holders()).toBe(3);
     expect(await report(keys.remove(key(9)))).toEqual(done);
     stored.clear();
@@ -194,7 +218,7 @@ describe('keys', () => {
     const { all, keys, report, holders } = await rotating();
     const payload = encodeSerf({ type: 'key-request', key: key(7) });
     await report(all.node('n1').query('_serf_use-key', { payload, names: ['n2'] }));
-    expect((await report(keys.remove(key(7)))).errors).toEqual({ n2: 'The primary key cannot be removed.' });
+    expect((await report(failure(keys.remove(key(7))))).errors).toEqual({ n2: 'The primary key cannot be removed.' });
     expect(await holders()).toBe(3);
   });
 
@@ -211,7 +235,7 @@ describe('keys', () => {
   test('stay while a live member is silent, and are removed once it is down', async () => {
     const { all, keys, report, holders } = await rotating();
     all.world.pause('n3');
-    const refused = await report(keys.remove(key(7)));
+    const refused = await report(failure(keys.remove(key(7))));
     expect(refused).toMatchObject({ silent: ['n3'], errors: { n3: expect.stringContaining('did not respond') } });
     expect(await holders()).toBe(2);
     expect(await report(keys.remove(key(7)))).toEqual({ answered: 2, members: 2, keys: {}, errors: {} });

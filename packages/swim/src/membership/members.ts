@@ -109,12 +109,7 @@ export function readMeta(meta: Uint8Array): Meta {
 }
 
 function decodeMeta(meta: Uint8Array): Meta {
-  const decoded = decodeTags(meta);
-  // A decoding error looks like a tag named `malformed`. If the start tag is there too, it really is a tag.
-  if ('malformed' in decoded && typeof decoded.malformed === 'string' && !(startTag in decoded)) {
-    return { tags: {}, startedAt: undefined };
-  }
-  const { [startTag]: stamp, ...tags } = decoded as Record<string, string>;
+  const { [startTag]: stamp, ...tags } = decodeTags(meta) ?? {};
   const startedAt = stamp === undefined ? undefined : Number.parseInt(stamp, 36);
   return { tags, startedAt: Number.isSafeInteger(startedAt) ? startedAt : undefined };
 }

@@ -124,7 +124,7 @@ async function listedPorts(base: HostPort, { timeoutMs, ...wrapping }: Probing):
       const advertised = tryParseAddress(self?.address ?? '');
       if (self === undefined || advertised === undefined) return undefined;
       // A member's tag `ports` has the ports of its other roles, such as `http:7953,raft:7950`.
-      const tag = (decodeTags(self.meta) as Readonly<Record<string, string>>)['ports'];
+      const tag = decodeTags(self.meta)?.['ports'];
       return probedRoles.flatMap((role) => {
         const port = role === 'swim' ? advertised.port : portOfRole(tag, role);
         return port === undefined ? [] : { role, host: advertised.host, port, isListed: true };
