@@ -303,6 +303,8 @@ export function setView(group: GroupState, event?: ViewEvent): void {
     group.ordering.setView({ number, members: members.map(({ id }) => ({ id, address: addressOf(id) })) });
   } catch (cause) {
     shared.logger.log('warn', 'messenger.view', { group: group.group, number, cause: String(cause) });
+    // The user can do nothing about a view number that was used before, so the log line is enough.
+    if ((cause as { readonly code?: unknown }).code === 'ORDERING_VIEW_REUSED') return;
     reportProblem(group, 'MESSENGER_VIEW', causeText(cause));
   }
 }

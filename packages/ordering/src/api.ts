@@ -232,8 +232,8 @@ export interface Ordering {
    * and then emit the event `view`. If another view is set in the meantime, they start over with that view.
    *
    * A view is ignored unless its number is higher than all earlier ones. If a recent number is used again with
-   * different members, the member also gives the warning ORDERING_VIEW_REUSED.
-   * @throws GrpError ORDERING_VIEW_INVALID, ORDERING_CLOSED
+   * different members, the call throws.
+   * @throws GrpError ORDERING_VIEW_INVALID, ORDERING_VIEW_REUSED, ORDERING_CLOSED
    */
   setView(view: OrderingViewInput): void;
   on<Name extends keyof OrderingEvents>(event: Name, listener: (value: OrderingEvents[Name]) => void): Cancel;

@@ -43,12 +43,11 @@ test.each<[string, Record<string, string>, Partial<OrderingOptions>]>([
   for (const name of ['a', 'c']) expect(warnings[name]).toEqual([expect.stringContaining(text)]);
 });
 
-test('a used number gives a warning only with other members', async () => {
+test('a used number is refused only with other members', () => {
   const { warnings, setView } = trio();
   for (const number of [1, 2, 1, 2]) setView('a', 'a', number);
   expect(warnings['a']).toEqual([]);
-  setView('a', 'ab', 1);
-  expect(warnings['a']).toEqual([expect.stringContaining('The view 1 was ignored')]);
+  expect(() => setView('a', 'ab', 1)).toThrow(expect.objectContaining({ code: 'ORDERING_VIEW_REUSED' }));
 });
 
 test.each<[Partial<OrderingOptions>, string, string]>([

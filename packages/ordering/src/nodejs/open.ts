@@ -99,7 +99,7 @@ export interface OpenedOrdering<Message = unknown>
   /**
    * Starts the change to a new view, like `Ordering.setView`, but also accepts host names. Resolves when they have been
    * looked up and the change has begun. The event `view` follows when the view is installed.
-   * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, ORDERING_VIEW_INVALID, ORDERING_CLOSED, ORDERING_TIMEOUT
+   * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, ORDERING_TIMEOUT, and the errors of `Ordering.setView`
    */
   setView(
     view: { readonly number: number; readonly members: readonly OpenedOrderingMember[] },
