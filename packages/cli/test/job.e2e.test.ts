@@ -112,9 +112,31 @@ test.runIf(isLong)(
   },
 );
 
-test('no retry runs on the rest of an input that could not be saved', async () => {
-  const line = `head -c 1000000 /dev/zero | { export TMPDIR=missing; job unsaved --retries 1 --retry-pause 0s -- wc -c; }`;
-  await expect(crontab(line)).rejects.toMatchObject({ stdout: '' });
+test('a retry gets the whole of an input that begins late, and that is still arriving', async () => {
+  const dump = `{ until [ -e dump.1 ]; do sleep 0.1; done; seq 100000; until [ -e dump.2 ]; do sleep 0.1; done; seq 7; }`;
+  const load = `sh -c 'touch dump.$GRP_JOB_ATTEMPT; [ -e dump.2 ] && exec wc -l; head -n 50000 > /dev/null; exit 1'`;
+  expect((await crontab(`${dump} | job dump --retries 1 --retry-pause 0s -- ${load}`)).trim()).toBe('100007');
+});
+
+test('a command can open /dev/stdin after a short input has ended', async () => {
+  expect(await crontab(`echo short | job short --retries 1 -- sh -c 'sleep 0.5; cat /dev/stdin'`)).toBe('short\n');
+});
+
+test.each([
+  ['silent', ''],
+  ['talking', 'echo first;'],
+])('a %s input that never closes does not hang a job with retries', async (name, first) => {
+  const input = `{ ${first} until [ -e ${name}.over ]; do sleep 0.1; done; }`;
+  const job = `job ${name} --retries 1 --retry-pause 0s -- sh -c '[ $GRP_JOB_ATTEMPT = 2 ]'`;
+  expect(await crontab(`${input} | { ${job}; echo $?; touch ${name}.over; }`)).toBe('0\n');
+});
+
+test('an input that cannot be saved serves the first attempt, but no retry runs on the rest of it', async () => {
+  const line = (name: string, command: string): string =>
+    `head -c 1000000 /dev/zero | { export TMPDIR=missing; job ${name} --retries 1 --retry-pause 0s -- ${command}; }`;
+  expect((await crontab(line('unneeded', 'wc -c'))).trim()).toBe('1000000');
+  const failsOnce = `sh -c '[ $GRP_JOB_ATTEMPT = 2 ] && exec wc -c; head -c 10 > /dev/null; exit 1'`;
+  await expect(crontab(line('unsaved', failsOnce))).rejects.toMatchObject({ stdout: '' });
   expect(await lastRun('unsaved')).toMatchObject({ result: 'failed', attempt: 2 });
 });
 

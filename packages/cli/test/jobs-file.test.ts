@@ -105,3 +105,8 @@ test('mistakes in a file of jobs are named, all at once', async () => {
     },
   });
 });
+
+test('an unclear schedule is refused, with advice', async () => {
+  const reading = read('report:\n  cron: 0 2 * * *\n  time-zone: BST\n  command: x\n');
+  await expect(reading).rejects.toThrow(/report: .*Asia\/Dhaka\. Write the full name/);
+});

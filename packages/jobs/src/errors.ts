@@ -15,13 +15,18 @@ const texts = {
   },
   JOB_SCHEDULE_UNCLEAR: {
     kind: 'usage',
-    message: 'The schedule $schedule has a ? that is neither the day nor the weekday. grp reads it as: $reading.',
+    message: 'The schedule $schedule has a ? that is neither the day nor the weekday. grp would read it as: $reading.',
     hint: 'If that is right, write * instead. If the last field is a year, as in Amazon EventBridge, leave it out.',
   },
   JOB_TIME_ZONE_UNCLEAR: {
     kind: 'usage',
-    message: 'The time zone $timeZone is not a name of the tz database. grp reads it as $reading.',
+    message: 'The time zone $timeZone is not a name of the tz database. grp would read it as $reading.',
     hint: 'Write the full name of the zone that you mean, such as Europe/London.',
+  },
+  JOB_TIME_ZONE_UNUSED: {
+    kind: 'usage',
+    message: 'The interval $schedule is counted in UTC, so it cannot follow the time zone $timeZone.',
+    hint: 'For local times, write a cron expression such as "0 0 * * *". To keep the interval, leave out the time zone.',
   },
   JOB_NAME_INVALID: {
     kind: 'usage',

@@ -61,10 +61,9 @@ import {
 import type { JobStore, JobStoreLease } from './ports.ts';
 import * as records from './records.ts';
 import { Reporter, type JobEvent } from './reporter.ts';
-import type { AttemptEnd } from './rules.ts';
+import { handedBack, type AttemptEnd } from './rules.ts';
 import { lastDue, parseSchedule } from './schedule.ts';
 import type { JobRecord, JobRun } from './state.ts';
-import { scheduleWarnings } from './unclear.ts';
 
 /** A job that this process has scheduled. */
 interface Scheduled {
@@ -169,10 +168,11 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   /**
    * Runs a function at the scheduled times, on one of the hosts that schedule a job with this name. If the function
    * throws, the run has failed, and `onError` gets the error. The function runs in the async context of this call.
-   * @throws GrpError JOB_NAME_INVALID, JOB_NAME_TWICE, JOB_SCHEDULE_INVALID, JOB_TIME_ZONE_INVALID, OPTION_UNKNOWN
+   * @throws GrpError JOB_NAME_INVALID, JOB_NAME_TWICE, JOB_SCHEDULE_INVALID, JOB_SCHEDULE_UNCLEAR,
+   *   JOB_TIME_ZONE_INVALID, JOB_TIME_ZONE_UNCLEAR, JOB_TIME_ZONE_UNUSED, OPTION_UNKNOWN
    */
   readonly schedule = (name: string, options: JobOptions, work: JobFunction): void => {
-    this.#define(name, options, work);
+    this.#define(name, validateJob(name, options), work);
     // Report this instead of throwing, because a program may get a SIGTERM while it is still scheduling its jobs.
     if (this.#ending.isBegun) this.#reporter.error(jobError('JOB_STOPPED', { context: { name } }), name);
   };
@@ -237,12 +237,10 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     return namingCaller(options, () => within(checkOptions(call, options, waitChecks), limits, work));
   }
 
-  /** Validates a job and hands it to the machine. `once` passes the scheduled time that it is waiting for as `only`. */
-  #define(name: string, given: JobOptions, work: JobFunction, only?: Millis): void {
-    const options = validateJob(name, given);
+  /** Hands a validated job to the machine. `once` passes the scheduled time that it is waiting for as `only`. */
+  #define(name: string, options: JobOptions, work: JobFunction, only?: Millis): void {
     checkValue('jobs.schedule', 'work', work, is.function);
     if (this.#jobs.has(name)) throw jobError('JOB_NAME_TWICE', { context: { name } });
-    for (const warning of scheduleWarnings(options)) this.#reporter.unclear(name, warning);
     const policy = resolvePolicy(options);
     const { cron } = options;
     const timeZone = options.timeZone ?? 'UTC';
@@ -261,7 +259,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   /**
    * Stops beginning runs. Aborts the signals of the jobs that are running here, immediately or after `waitMs`, and
    * waits until their functions have returned. Other hosts then restart the aborted runs, at the latest when this
-   * host's lease ends. The store stays open. A second call can shorten the wait.
+   * host's lease ends, unless a job has `afterCrash: 'report'`. The store stays open. A second call can shorten the wait.
    * @throws GrpError ARGUMENT_INVALID
    * @example
    * process.once('SIGTERM', () => jobs.close({ waitMs: 25_000 }).then(() => kv.close()));
@@ -446,6 +444,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     job.abort = abort;
     const cancelLimits = this.#enforceLimits(name, job.timeLimitMs, abort);
     let end: AttemptEnd = { result: 'ok' };
+    let isCalled = false;
     try {
       this.#threadRenewals.get(name)?.();
       this.#threadRenewals.set(name, await this.#keepWhileBlocked(name));
@@ -454,6 +453,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
       signal.throwIfAborted();
 
       this.#reporter.started(name, run);
+      isCalled = true;
       let hasSignal = false;
       const output = await job.work({
         get signal() {
@@ -469,6 +469,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     } catch (error) {
       end = endOf(error, signal);
       if (end.result !== 'stopped') this.#reporter.error(error, name);
+      else if (!isCalled) end = handedBack;
     } finally {
       cancelLimits();
     }

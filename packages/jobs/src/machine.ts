@@ -29,6 +29,7 @@ import { isRunOfStart } from './crontab.ts';
 import { changeOfTimes } from './earlier-rules.ts';
 import { countRuns, storedSchedule, withLeftOut, withOwed } from './owed.ts';
 import {
+  handedBack,
   awaitsRetry,
   dueRun,
   giveUp,
@@ -149,8 +150,13 @@ export type JobsEffect =
 /** We assume that a clock that shows an earlier time has not been set since its host booted. */
 // oxlint-disable-next-line no-restricted-globals -- reads no clock
 const clockMinMs = Date.UTC(2026, 0);
-/** If a record's `through` is further in the future than this, we assume that a wrong clock has produced it. */
-const clockErrorMaxMs = 3_600_000;
+/**
+ * If a record's `through` is further in the future than this, we assume that a wrong clock has produced it. Debian's
+ * cron has the same limit.
+ */
+const clockErrorMaxMs = 3 * 3_600_000;
+/** Replaces `clockErrorMaxMs` for a job that runs so often that it would sit out several runs (see `wouldPause`). */
+const pauseMaxMs = 3_600_000;
 /**
  * How long a job must appear to be ahead of the clocks before its `through` is moved back. The delay allows for clock
  * readings from other hosts that have not arrived here yet.
@@ -470,7 +476,7 @@ export class JobsMachine {
       // The job was removed and created again during the attempt, so there is no run to record a result for.
       if (run === undefined) return [this.#write(job, record, 'release')];
       // If the hold arrives after this host has started closing, hand the run back without calling the function.
-      const end = job.attempt?.end ?? (this.#phase === 'open' ? undefined : { result: 'stopped' as const });
+      const end = job.attempt?.end ?? (this.#phase === 'open' ? undefined : handedBack);
       const rules = { schedule: scheduleOf(job, record), now, policy: job.definition };
       if (end !== undefined) return [this.#write(job, recordEnd(record, run, end, rules), 'release')];
       invariant(hold.value !== undefined && job.attempt === undefined, 'a host runs only what it holds, and once');
@@ -611,7 +617,10 @@ export class JobsMachine {
     }
 
     // `through` was stored by a clock that was far ahead. Reset it, or the job would not run until that time.
-    if (record.through > latest + clockErrorMaxMs) return replaceWith({ ...record, through: now });
+    const aheadMs = record.through - latest;
+    if (aheadMs > clockErrorMaxMs || (aheadMs > pauseMaxMs && wouldPause(scheduleOf(job, record), record, latest))) {
+      return replaceWith({ ...record, through: now });
+    }
     // After a smaller correction of the clocks, reset it only if the job would otherwise stall for several of its runs,
     // and only once that has been so for `setBackMs`.
     const isAhead = only === undefined && wouldPause(scheduleOf(job, record), record, latest);

@@ -8,6 +8,7 @@ import type { JobNews } from './machine.ts';
 import { checkName } from './records.ts';
 import { parseSchedule, type ScheduleText } from './schedule.ts';
 import type { JobPolicy, JobRun } from './state.ts';
+import { refuseUnclear } from './unclear.ts';
 
 /** The options of `openJobs`. */
 export interface JobsOptions {
@@ -67,8 +68,9 @@ export interface JobOptions extends ScheduleText {
   /** The pause before the first retry (default 10 s). It doubles each time, up to an hour. */
   readonly retryPauseMs?: number | undefined;
   /**
-   * What to do when a host crashes during a run. With `again` (default), another host restarts the run from the
-   * beginning, but the run is given up after its third crash. With `report`, it ends with the result `crashed`.
+   * What to do when a host crashes or is closed during a run. With `again` (default), another host restarts the run
+   * from the beginning, but the run is given up after its third crash. With `report`, the run ends with the result
+   * `crashed` or `stopped`, and the job is failing.
    */
   readonly afterCrash?: JobPolicy['afterCrash'] | undefined;
   /** If an attempt takes longer than this, its `signal` aborts and the attempt fails (default: no limit). */
@@ -121,12 +123,14 @@ const jobChecks: OptionChecks<JobOptions> = {
 
 /**
  * Validates a job without a store, and returns its normalized options.
- * @throws GrpError JOB_NAME_INVALID, JOB_SCHEDULE_INVALID, JOB_TIME_ZONE_INVALID, ARGUMENT_INVALID, OPTION_UNKNOWN
+ * @throws GrpError JOB_NAME_INVALID, JOB_SCHEDULE_INVALID, JOB_TIME_ZONE_INVALID, ARGUMENT_INVALID, OPTION_UNKNOWN, and
+ *   the errors of `refuseUnclear`
  */
 export function validateJob(name: string, given: JobOptions): JobOptions {
   checkName(name);
   const options = checkOptions(`The job ${name}`, given, jobChecks);
   parseSchedule(options);
+  refuseUnclear(options);
   return options;
 }
 

@@ -4,7 +4,7 @@
 // An error goes to the first of these that exists: `onError`, the logger, or a process warning. A warning goes to the
 // logger, or else also becomes a process warning.
 import { GrpError, type Logger } from '@grp/core';
-import { causeText, Events, callbackError, guarded, guardedLogger, warn as warnOf, warnOnce } from '@grp/core/internal';
+import { causeText, Events, callbackError, guarded, guardedLogger, warn as warnOf } from '@grp/core/internal';
 import { jobError } from './errors.ts';
 import type { JobNews, JobNotice } from './machine.ts';
 import type { JobsOptions } from './options.ts';
@@ -71,13 +71,6 @@ export class Reporter {
         jobError('JOB_CLOCK_UNSET', { context: { time: new Date(notice.wall).toISOString() } }),
       );
     }
-  }
-
-  /** Warns about an ambiguous schedule. Without a logger, each text is emitted only once. */
-  unclear(job: string, warning: GrpError): void {
-    const { message, hint = '' } = warning;
-    if (this.#options.logger === undefined) warnOnce(warning, hint);
-    else this.#logger.log('warn', 'job.schedule-unclear', { job, text: `${message} ${hint}` });
   }
 
   /** Reports an error. `job` is undefined if the error comes from the store or from an event listener. */

@@ -158,6 +158,11 @@ export function whileWorking(run: JobRun, policy: JobPolicy, times: JobTimes): J
  */
 function whileWaiting(run: JobRun, stopAt: Millis, { afterCrash }: JobPolicy, situation: JobSituation): JobStep {
   const { record, now, mayRun } = situation;
+  // A host of 0.9.0, or one whose job has other options, leaves an interrupted run open for another host to continue.
+  if (afterCrash === 'report' && isInterrupted(run)) {
+    return giveUp({ ...record, failingSince: record.failingSince ?? now }, run, now);
+  }
+
   const hasCrashed = run.result === undefined;
   const crashes = hasCrashed ? (run.crashes ?? 0) + 1 : run.crashes;
   const mustNotRestart = hasCrashed && (afterCrash === 'report' || (crashes ?? 0) >= crashesMax);
@@ -244,6 +249,14 @@ export interface AttemptEnd {
   readonly output?: string | undefined;
 }
 
+/** The end of an attempt whose function was never called. Only such a stopped attempt has no `error`. */
+export const handedBack: AttemptEnd = { result: 'stopped' };
+
+/** Whether the host was closed after it had called the job's function, so that part of the work may be done. */
+function isInterrupted({ result, stop, error }: JobRun): boolean {
+  return result === 'stopped' && stop !== true && error !== undefined;
+}
+
 /**
  * Returns the record after the current attempt has ended. The run stays open if another attempt follows. Otherwise its
  * result also decides whether the job is failing.
@@ -256,7 +269,8 @@ export function recordEnd(
 ): JobRecord {
   const hasFailed = result === 'failed' || result === 'timeout';
   const failures = run.failures + (hasFailed ? 1 : 0);
-  const retryAt = retryTime({ ...run, result, failures }, now, policy);
+  const isGivenUp = policy.afterCrash === 'report' && isInterrupted({ ...run, result, error });
+  const retryAt = isGivenUp ? undefined : retryTime({ ...run, result, failures }, now, policy);
   const ended: JobRecord = {
     ...record,
     run: { ...run, endedAt: now, result, error, output, failures, retryAt },
@@ -268,7 +282,7 @@ export function recordEnd(
   }
   const next = policy.overlap === 'skip' ? withoutDueRuns(ended, schedule, now) : ended;
   if (result === 'ok') return { ...next, succeededAt: now, failingSince: undefined };
-  return hasFailed ? { ...next, failingSince: record.failingSince ?? now } : next;
+  return hasFailed || isGivenUp ? { ...next, failingSince: record.failingSince ?? now } : next;
 }
 
 /** Returns when the run's next attempt may begin, or undefined if there will be none. */

@@ -162,3 +162,22 @@ describe('when the clocks skip 02:30', () => {
     expect(jobs.map(({ notices }) => notices.map(({ type }) => type))).toEqual([['times-changed'], []]);
   });
 });
+
+describe('after the clocks were set back', () => {
+  test.each(['0 2 * * *', 'every day'])('"%s" repeats its run only if they went back by over three hours', (cron) => {
+    const at = parseSchedule({ cron }).next(Date.UTC(2027, 5, 1)) as number;
+    const runsAfter = (backMinutes: number): number => {
+      const job = new Job({ cron, timeZone: 'UTC', through: at, number: 1, rules: 2 });
+      job.run({ cron, timeZone: 'UTC' }, at - backMinutes * 60_000);
+      return job.run({ cron, timeZone: 'UTC' }, at).length;
+    };
+    expect([runsAfter(170), runsAfter(190)]).toEqual([0, 1]);
+  });
+
+  test('a frequent job in a crontab does not stand still for more than an hour', () => {
+    const job = new Job();
+    job.start('* * * * *', 'UTC', '2027-06-01T12:00Z');
+    job.start('* * * * *', 'UTC', '2027-06-01T10:30Z');
+    expect(job.start('* * * * *', 'UTC', '2027-06-01T10:31Z')).toEqual(['06-01T10:31']);
+  });
+});

@@ -11,6 +11,7 @@ import {
   type JobStore,
 } from '../src/index.ts';
 import { owedMax } from '../src/owed.ts';
+import { statePrefix } from '../src/records.ts';
 import { kvError, memoryKv, type KvLease } from '@grp/testkit/memory-kv';
 import { pino } from 'pino';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -515,4 +516,44 @@ describe('policies together', () => {
       expect(news).toEqual(['failing no database']);
     },
   );
+});
+
+test.each([
+  { afterCrash: 'report', hosts: ['a'], result: 'stopped', told: [expect.stringMatching(/^failing .*was stopped/)] },
+  { afterCrash: 'again', hosts: ['a', 'b'], result: 'ok', told: [] },
+] as const)('with afterCrash $afterCrash, a run whose host closes runs on $hosts', async (expected) => {
+  const { clock, kv, news, open } = start();
+  const hosts: string[] = [];
+  const options = { ...daily, afterCrash: expected.afterCrash };
+  const work = async ({ signal, run }: JobContext): Promise<void> => {
+    hosts.push(run.host);
+    if (run.host === 'a') await once(signal, 'abort');
+  };
+  const first = open('a');
+  first.schedule('charge', options, work);
+  await until(clock, 11);
+  open('b').schedule('charge', options, work);
+  void first.close();
+  await until(clock, 13);
+  const [run] = await listRuns(kv, 'charge');
+  expect({ hosts, result: run?.result, told: news }).toEqual({ ...expected, afterCrash: undefined });
+});
+
+test('a stored job with a schedule that is now refused is listed, and takes a new schedule', async () => {
+  const { clock, kv, open } = start();
+  const stored = { cron: '0 10 * * ? *', timeZone: 'BST', through: clock.wallMs(), number: 0, rules: 2 };
+  await kv.put(`${statePrefix}job/report`, JSON.stringify(stored));
+  expect(await listJobs(kv)).toMatchObject([{ cron: stored.cron, next: expect.any(Number) }]);
+  open('a').schedule('report', daily, () => {});
+  await until(clock, 9);
+  expect(await listJobs(kv)).toMatchObject([{ ...daily, timeZone: 'UTC' }]);
+});
+
+test('once accepts a long interval on a host that is not in UTC', async () => {
+  vi.stubEnv('TZ', 'America/New_York');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const { clock, open } = start();
+  const running = open('a').once('report', { cron: 'every day' }, () => {});
+  await clock.advance(30_000);
+  expect(await running).toMatchObject({ result: 'ok' });
 });

@@ -86,6 +86,20 @@ const cases: readonly Case[] = [
     step: { type: 'write', takes: false, record: { run: { result: 'crashed' } } },
   },
   {
+    title: 'a run that a closing host has left open does not begin again if the job says so',
+    minute: 11,
+    policy: { afterCrash: 'report' },
+    record: { run: { ...working, result: 'stopped', error: 'stopped', retryAt: 11 * minuteMs } },
+    step: { takes: false, record: { failingSince: 11 * minuteMs, run: { result: 'stopped', retryAt: undefined } } },
+  },
+  {
+    title: 'a run whose function was never called begins on another host, whatever the job says',
+    minute: 11,
+    policy: { afterCrash: 'report' },
+    record: { run: { ...working, result: 'stopped', retryAt: 11 * minuteMs } },
+    step: begins({ attempt: 2 }),
+  },
+  {
     title: 'a run that had to stop for the next one does not begin again after a crash',
     minute: 11,
     record: { run: { ...working, stop: true } },
@@ -161,6 +175,22 @@ describe('the end of an attempt', () => {
   test('a run whose host was closed continues at once, unless the next run has stopped it', () => {
     expect(endOf('stopped', {}).run).toMatchObject({ retryAt: 35 * minuteMs, failures: 0 });
     expect(endOf('stopped', { stop: true }).run?.retryAt).toBeUndefined();
+  });
+
+  test.each([
+    ['report', { error: 'stopped' }, {}, { retryAt: undefined, failingSince: 35 * minuteMs }],
+    ['report', { error: 'stopped' }, { stop: true }, { retryAt: undefined, failingSince: undefined }],
+    ['report', {}, {}, { retryAt: 35 * minuteMs, failingSince: undefined }],
+    ['again', { error: 'stopped' }, {}, { retryAt: 35 * minuteMs, failingSince: undefined }],
+  ] as const)('with afterCrash %s, a stop with %j of the run %j leads to %j', (afterCrash, end, changes, expected) => {
+    const rules = { schedule, now: 35 * minuteMs, policy: { ...usual, afterCrash } };
+    const { run, failingSince } = recordEnd(
+      recordOf({}),
+      { ...working, ...changes },
+      { result: 'stopped', ...end },
+      rules,
+    );
+    expect({ retryAt: run?.retryAt, failingSince }).toEqual(expected);
   });
 
   test('runs that were due meanwhile take place later, or are left out if the job says so', () => {

@@ -33,7 +33,7 @@ export const jobFlags = {
   retries: whole('how many times to retry a failed run, on any host (default: 0)', 0, 1_000),
   'retry-pause': duration('pause before the first retry; it doubles each time (default: 10s)'),
   'after-crash': choice(
-    'if the host crashes during a run: run it again elsewhere, or only report it (default: again)',
+    'if the host crashes or shuts down during a run: run it again elsewhere, or only report it (default: again)',
     ['again', 'report'],
   ),
   'time-limit': duration('stop the command after this long, and treat the run as failed (default: no limit)'),
@@ -111,10 +111,11 @@ export async function runJobCommand(
     GRP_JOB_RUN: String(run.number),
     GRP_JOB_ATTEMPT: String(run.attempt),
   };
-  const stdio = [stdin, stdout.descriptor, (stderr ?? stdout).descriptor] as const;
+  const stdio = [stdin.descriptor, stdout.descriptor, (stderr ?? stdout).descriptor] as const;
   // If the stopped command exits but some of its descendants keep running, kill them without further grace.
   const onLeftBehind = (): void => stop('SIGKILL');
   const { child, stop, exitCode } = startGuarded(command, { env, keepsTerminal: false, stdio, onLeftBehind });
+  stdin.started?.(child.stdin);
   stdout.started(child.stdout);
   stderr?.started(child.stderr);
   let stoppedBy: string | undefined;
@@ -128,6 +129,7 @@ export async function runJobCommand(
   await exitCode.catch(() => {});
   signal.removeEventListener('abort', onAbort);
   const output = (await Promise.all([stdout.finish(signal), stderr?.finish(signal)])).join('');
+  stdin.finish?.();
   const code = await exitCode;
   const end = child.signalCode === null ? `exit code ${code}` : `${child.signalCode} has ended the command`;
   if (stoppedBy === undefined) {

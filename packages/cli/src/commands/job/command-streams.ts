@@ -7,26 +7,24 @@
 // `OwnStreams` is for `grp job once`, whose command must read and write the same bytes as it would without grp:
 // - If our output is a regular file, the command writes to it directly, and we read the tail back afterwards.
 // - Otherwise, the command writes to a pipe. We keep the tail of what passes through, and relay it to our own output.
-// - The command inherits our stdin. If that is a pipe and the job has retries, the input is first saved to a temporary
-//   file, so that each attempt can read it again.
+// - The command inherits our stdin. If that is a pipe and the job has retries, saved-input.ts relays it instead, and
+//   keeps a copy, so that each attempt can read it from the start.
 //
 // `loggedStreams` is for jobs that a node runs. Their commands get no input, and their output goes to the node's log.
 //
 // A command may leave background processes that keep its output pipe open. We wait only briefly for the pipe to close,
 // and keep it readable afterwards, so that these processes can go on writing.
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import * as fs from 'node:fs';
 import { Socket } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { StringDecoder } from 'node:string_decoder';
-import { promisify } from 'node:util';
 import { systemClock } from '@grp/core';
 import { settlesWithin } from '@grp/core/internal';
 import { failOutput, isOutputFile } from '../../frame/pipes.ts';
-import { pendingSignals } from '../../frame/exit.ts';
+import { makePipe, type Pipe } from './pipe.ts';
+import { SavedInput, type CommandInput } from './saved-input.ts';
 
 /** The destination of a command's stdout or stderr. */
 export interface CommandOutput {
@@ -46,7 +44,7 @@ export interface CommandOutput {
  * which preserves the order of the writes.
  */
 export interface CommandStreams {
-  readonly stdin: number | 'ignore';
+  readonly stdin: CommandInput;
   readonly stdout: CommandOutput;
   readonly stderr?: CommandOutput;
 }
@@ -61,23 +59,15 @@ const lingerMs = 1_000;
  * anything beyond it must come from a background process.
  */
 const lingerBytes = 2 ** 21;
-/**
- * If the first byte of input takes longer than this, the input is not saved, and a retry gets only what is still
- * unread. Some programs never close their child's stdin, so waiting for its end could take forever.
- */
-const silenceMs = 1_000;
 /** An unfinished line is logged as soon as it is longer than this, instead of being buffered until it ends. */
 const lineMax = 1_000;
 
 /** Connects a command to the streams of this process. One instance serves all attempts of a run on this host. */
 export class OwnStreams {
   readonly #hasRetries: boolean;
-  /** The descriptor of the input: stdin, or the temporary file to which stdin was saved. */
-  #input = 0;
   /** The descriptor that was opened for the latest attempt's input. The next attempt closes it. */
   #reopened: number | undefined;
-  /** Resolves to the result of `saveInput`. It is undefined if the input is not being saved. */
-  #saving: Promise<number | undefined> | undefined;
+  #saved: SavedInput | undefined;
   #isFirst = true;
 
   constructor({ hasRetries }: { readonly hasRetries: boolean }) {
@@ -86,7 +76,7 @@ export class OwnStreams {
 
   /**
    * Returns the streams for the next attempt.
-   * @throws a system error if the input cannot be saved, or the reason of `signal` if it was aborted while saving
+   * @throws a system error if an earlier attempt's input could not be saved
    */
   async open(signal: AbortSignal): Promise<CommandStreams> {
     const stdin = await this.#openInput(signal);
@@ -97,41 +87,30 @@ export class OwnStreams {
   }
 
   /**
-   * Returns the descriptor for the command's stdin. A file is reopened for each retry, so that it is read from the
-   * start. A pipe can be read only once, so if there are retries, the first attempt saves it to a file.
+   * Returns the command's stdin. The first attempt inherits ours, and a file is reopened for each retry, so that it is
+   * read from the start. A pipe can be read only once, so if there are retries, all attempts read it through a copy.
    */
-  async #openInput(signal: AbortSignal): Promise<number> {
-    const isFirst = this.#isFirst;
-    this.#isFirst = false;
+  async #openInput(signal: AbortSignal): Promise<CommandInput> {
     const stats = fs.fstatSync(0);
-    if (isFirst && this.#hasRetries && isPosix && (stats.isFIFO() || stats.isSocket())) {
-      // Keep saving even if `signal` is aborted. Otherwise, the next attempt would run on truncated input.
-      this.#saving = saveInput();
+    if (this.#hasRetries && isPosix && (stats.isFIFO() || stats.isSocket())) {
+      this.#saved ??= new SavedInput();
+      return this.#saved.open(signal);
     }
 
-    if (this.#saving !== undefined) {
-      // If saving has failed, part of the input is gone, so every later attempt fails with the same error.
-      this.#input = (await this.#saving) ?? 0;
-      // The input may have ended only because Ctrl-C killed its producer. Wait for our own signal to be handled, so
-      // that the command does not start with truncated input.
-      await pendingSignals();
-      signal.throwIfAborted();
-    }
-
-    // Unless the input was saved, the first attempt inherits stdin (descriptor 0) as it is.
-    if (isFirst && this.#input === 0) return 0;
     if (this.#reopened !== undefined) fs.closeSync(this.#reopened);
-    this.#reopened = reopenFile(this.#input);
-    return this.#reopened ?? this.#input;
+    this.#reopened = this.#isFirst ? undefined : reopenFile(0);
+    this.#isFirst = false;
+    return { descriptor: this.#reopened ?? 0 };
   }
 }
 
 /** Returns streams that give the command no input, and pass each line of its output to `onLine`. */
 export async function loggedStreams(onLine: (line: string) => void): Promise<CommandStreams> {
+  const stdin: CommandInput = { descriptor: 'ignore' };
   const stdout = await loggedOutput(onLine);
   // stderr can share a pipe that we have made, but not one that Node.js creates.
-  if (stdout.descriptor !== 'pipe') return { stdin: 'ignore', stdout };
-  return { stdin: 'ignore', stdout, stderr: await loggedOutput(onLine) };
+  if (stdout.descriptor !== 'pipe') return { stdin, stdout };
+  return { stdin, stdout, stderr: await loggedOutput(onLine) };
 }
 
 /** Returns an output that splits what the command writes into lines, and passes them to `onLine`. */
@@ -298,71 +277,6 @@ function readToEnd(source: Readable): Promise<boolean> {
     const timer = setTimeout(() => setImmediate(end, false), lingerMs);
     source.on('data', count).once('close', () => end(true));
   });
-}
-
-/** The descriptors of a pipe. */
-interface Pipe {
-  readonly reading: number;
-  readonly writing: number;
-  /** A second read end, for the `cat` in `relay`. Unlike `reading`, it is in blocking mode. */
-  readonly spare: number;
-}
-
-/**
- * Creates a real pipe, using a temporary FIFO. The pipes that Node.js creates are sockets, which a command cannot open
- * as `/dev/stdout`. Returns undefined on Windows, and if it fails, for example without `mkfifo` or a temporary
- * directory.
- */
-async function makePipe(): Promise<Pipe | undefined> {
-  if (!isPosix) return undefined;
-  let folder: string | undefined;
-  try {
-    folder = fs.mkdtempSync(join(tmpdir(), 'grp-job-'));
-    const path = join(folder, 'pipe');
-    await promisify(execFile)('mkfifo', [path]);
-    // Opening a FIFO normally blocks until its other end is open. Opening a non-blocking read end first avoids that.
-    const reading = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK);
-    const writing = fs.openSync(path, fs.constants.O_WRONLY);
-    return { reading, writing, spare: fs.openSync(path, fs.constants.O_RDONLY) };
-  } catch {
-    return undefined;
-  } finally {
-    if (folder !== undefined) fs.rmSync(folder, { recursive: true, force: true });
-  }
-}
-
-/**
- * Copies all of our stdin to a temporary file, and returns its descriptor. Returns undefined if the input is empty, or
- * if nothing arrives within `silenceMs`.
- */
-async function saveInput(): Promise<number | undefined> {
-  const { stdin } = process;
-  let file: number | undefined;
-  await new Promise<void>((resolve, reject) => {
-    // As in `readToEnd`, `setImmediate` lets input that is already waiting be handled before we give up.
-    const timer = setTimeout(() => setImmediate(() => file === undefined && resolve()), silenceMs).unref();
-    stdin.once('end', resolve).once('error', reject);
-    stdin.on('data', (chunk: Buffer) => {
-      clearTimeout(timer);
-      try {
-        file ??= openNameless();
-        fs.appendFileSync(file, chunk);
-      } catch (cause) {
-        reject(cause);
-      }
-    });
-  }).finally(() => stdin.pause());
-  return file;
-}
-
-/** Creates a temporary file and unlinks it immediately, so that it disappears however this process ends. */
-function openNameless(): number {
-  const folder = fs.mkdtempSync(join(tmpdir(), 'grp-job-'));
-  try {
-    return fs.openSync(join(folder, 'input'), 'w+', 0o600);
-  } finally {
-    fs.rmSync(folder, { recursive: true, force: true });
-  }
 }
 
 /**

@@ -169,6 +169,8 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
       };
 
       // Compete for the run, and wait until it has ended here or on another host. Then wait for the hook.
+      const afterStop =
+        options.afterCrash === 'report' ? 'A run that has begun is not repeated.' : 'Another host can begin it again.';
       const run = await this.withKv(flags, async (kv) => {
         // The result is not needed. This request makes the command fail early if no server responds.
         await listJobs(kv, { signal });
@@ -187,9 +189,7 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
         }
       })
         .catch((cause: unknown) => {
-          throw signal.aborted
-            ? interruption.cutShort('the job has not ended', 'Another host can begin it again.')
-            : cause;
+          throw signal.aborted ? interruption.cutShort('the job has not ended', afterStop) : cause;
         })
         .finally(() => hook?.settle(signal));
 
@@ -275,8 +275,8 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
   'job:run': changeCommand(
     'run',
     'Run a job now, once',
-    'One of the hosts that schedule the job starts the run, even if the job is paused.',
-    'runs as soon as a host is free',
+    'A node or program that schedules the job starts the run, even if the job is paused. A job in a crontab gets no extra run, because no host is waiting for it: the next "job once" satisfies the request.',
+    'runs as soon as a node or program that schedules it is free. A job in a crontab waits until cron starts it',
   ),
   'job:pause': changeCommand(
     'pause',

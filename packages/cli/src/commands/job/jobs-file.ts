@@ -11,6 +11,7 @@
 //
 // People paste schedules and commands from a crontab, and many of those are not valid YAML: `*/5 * * * *` looks like an
 // alias, for example. So `withQuotes` puts such values in quotes before the file is parsed.
+import type { GrpError } from '@grp/core';
 import { causeText, isRecord, nearestName } from '@grp/core/internal';
 import type { JobOptions } from '@grp/jobs';
 import { validateJob } from '@grp/jobs/internal';
@@ -72,7 +73,10 @@ async function readJob(name: string, job: unknown, problems: string[]): Promise<
   try {
     validateJob(name, options);
   } catch (cause) {
-    problems.push(`${name}: ${causeText(cause).replace(/\.$/, '')}`);
+    // The hint of a schedule that is refused as unclear says how to write it.
+    const { code = '', hint } = cause as Partial<GrpError>;
+    const advice = /_(?:UNCLEAR|UNUSED)$/.test(code) ? ` ${hint}` : '';
+    problems.push(`${name}: ${(causeText(cause) + advice).replace(/\.$/, '')}`);
   }
   return isTexts(words) ? { name, command: words, options, hook } : undefined;
 }
