@@ -9,11 +9,11 @@ import { homedir, userInfo } from 'node:os';
 import type { GrpError } from '@grp/core';
 import { exitCodes } from '@grp/core/internal';
 import type { Interfaces } from '@oclif/core';
-import { beforeSeparator, withShortHelp, wordsFirst } from './frame/argv.ts';
+import { argumentsBeforeSeparator, beforeSeparator, withShortHelp, wordsFirst } from './frame/argv.ts';
 import { usageError } from './frame/errors.ts';
 import { guardAgainstHangs } from './frame/hangs.ts';
 import { guardOutput } from './frame/pipes.ts';
-import { isOn, wantsJson } from './frame/values.ts';
+import { isOn, refuseTypographicFlags, wantsJson } from './frame/values.ts';
 import { jsonText, tableWidth, visibleText, wrapAdvice } from './frame/output.ts';
 import { exitCodeOf, toGrpError } from './frame/exit.ts';
 import { builtOptions } from './source-options.ts';
@@ -63,6 +63,7 @@ async function runCommand(given: readonly string[], { root, pjson }: CliOptions)
     const options = { root: fileURLToPath(root), ...commands } as Interfaces.LoadOptions;
     const words = given.includes('-h') ? await expandShortHelp(given, options) : argv;
     await refuseFlagsBeforeVerb(words, options);
+    await requireSeparator(words, options);
     await run([...words], options);
     return exitCodeSoFar();
   } catch (thrown) {
@@ -104,6 +105,29 @@ async function refuseFlagsBeforeVerb(argv: readonly string[], options: Interface
   if (config.findCommand(noun) !== undefined) return;
   const verb = rest.find((word) => config.findCommand(`${noun}:${word}`) !== undefined);
   if (verb !== undefined) throw usageError(`Write flags after "${noun} ${verb}", not between these words.`);
+}
+
+/** The commands of the form `grp kv lock NAME -- COMMAND...`. */
+const runners: ReadonlySet<string> = new Set(['kv:lock', 'kv:elect', 'job:once']);
+
+/**
+ * Rejects a command to run that does not follow `--`, because grp would take its flags. This cannot wait for the parser:
+ * for `grp kv lock x df --help`, oclif would print our help and exit with 0.
+ * @throws GrpError CLI_USAGE, CLI_UNKNOWN_FLAG
+ */
+async function requireSeparator(argv: readonly string[], options: Interfaces.LoadOptions): Promise<void> {
+  const idLength = argv[0]?.includes(':') === true ? 1 : 2;
+  const [id, rest] = [argv.slice(0, idLength).join(':'), argv.slice(idLength)];
+  if (!runners.has(id)) return;
+  const config = await (await import('./frame/oclif.ts')).Config.load(options);
+  const { flags = {} } = config.findCommand(id) ?? {};
+  const [name, program] = argumentsBeforeSeparator(rest, flags);
+  if (program === undefined) return;
+  refuseTypographicFlags(rest, flags);
+  throw usageError(
+    `The command to run must follow --, but "${program}" does not.`,
+    `Write the flags of grp first, and then -- and the command: grp ${id.replace(':', ' ')} ${name} -- ${program} …`,
+  );
 }
 
 /**

@@ -89,3 +89,12 @@ test('learnt servers change only their own login, and do not bring back one that
   await keepLearnt(dir, bob, { learnt });
   expect(await readLogin(dir)).toBeUndefined();
 });
+
+test.each(['', '{"name":"An', '\0\0\0\0'])('the damaged login file %j counts as missing', async (content) => {
+  const dir = folder();
+  await keepLogin(dir, ann);
+  writeFileSync(join(dir, 'chat-login.json'), content);
+  expect([await readLogin(dir), await readLogin(dir, 'ann')]).toEqual([undefined, ann]);
+  await keepLogin(dir, bob);
+  expect(await readLogin(dir)).toEqual(bob);
+});

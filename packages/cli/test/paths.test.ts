@@ -2,6 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { refuseStrayDataDir } from '../src/frame/paths.ts';
 import { completeArgv, type FileValues } from '../src/frame/values.ts';
 import { grp } from './support/run.ts';
 
@@ -72,5 +73,56 @@ describe.skipIf(process.platform === 'win32')('a path from a variable or a confi
     vi.stubEnv('GRP_CONFIG', '~/grp.yaml');
     const stderr = expect.stringContaining('grp: dir in the config file is "$HOME/cluster"');
     expect(await grp('cluster', 'status')).toMatchObject({ code: 2, stderr });
+  });
+});
+
+describe('a relative data-dir in a config file', () => {
+  /** Makes `cwd` the working directory, among `home` and `app/conf`. Returns the path of `app/conf/node.yaml`. */
+  async function startIn(cwd: string, dataIn?: string): Promise<string> {
+    const [root, before] = [await temporaryFolder(), process.cwd()];
+    for (const dir of ['home/data', 'app/conf']) mkdirSync(join(root, dir), { recursive: true });
+    if (dataIn !== undefined) mkdirSync(join(root, dataIn, 'data', 'kv'), { recursive: true });
+    const file = join(root, 'app/conf/node.yaml');
+    writeFileSync(file, 'data-dir: data\n');
+    process.chdir(cwd === '/' ? cwd : join(root, cwd));
+    onTestFinished(() => process.chdir(before));
+    return file;
+  }
+
+  test.each([
+    ['home', undefined],
+    ['home', 'app/conf'],
+    ['app', 'app/conf'],
+    ['.', 'app'],
+  ])('is refused in %s, with data in %s', async (cwd, dataIn) => {
+    const file = await startIn(cwd, dataIn);
+    expect(() => refuseStrayDataDir('data', file)).toThrow('which has no data');
+  });
+
+  test('is refused in the root directory', async () => {
+    const file = await startIn('/');
+    expect(() => refuseStrayDataDir('grp-has-no-data-here', file)).toThrow('which has no data');
+  });
+
+  test.each([
+    ['app/conf', undefined],
+    ['app', undefined],
+    ['home', 'home'],
+  ])('is accepted in %s, with data in %s', async (cwd, dataIn) => {
+    const file = await startIn(cwd, dataIn);
+    expect(() => refuseStrayDataDir('data', file)).not.toThrow();
+  });
+
+  test('keeps the node from starting, unless a flag or a variable overrides it', async () => {
+    const file = await startIn('home');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    // --shutdown-wait without --jobs ends the command before it starts a node.
+    const start = async (...more: string[]) =>
+      (await grp('node', 'start', '--config', file, '--shutdown-wait', '1s', ...more)).stderr;
+    expect(await start()).toContain('which has no data');
+    expect(await start('--data-dir', 'data')).toContain('only for the jobs');
+    vi.stubEnv('GRP_DATA_DIR', 'data');
+    expect(await start()).toContain('only for the jobs');
+    expect(() => refuseStrayDataDir(join(process.cwd(), 'data'), file)).not.toThrow();
   });
 });

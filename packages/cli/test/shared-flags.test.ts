@@ -21,14 +21,23 @@ async function configWith(content: string): Promise<string> {
 /** The URL is invalid, so the command ends before it opens a socket. */
 const runForNotes = async (...argv: string[]) => (await grp(...argv, '--node', 'http://a/b', '--json')).stderr;
 
-test('a shared value that deletes or selects data is named with its source, also with --json', async () => {
-  const config = await configWith('keep: 2\nreplicas: 2\n');
-  expect(await runForNotes('dfs', 'put', config, 'a', '--config', config)).toBe('');
+test('a command refuses a value that deletes data, unless the flag is typed', async () => {
+  const config = await configWith('keep: 2\nprefix: true\n');
+  const errorOf = async (...argv: string[]) => (await grp(...argv, '--node', 'http://a/b')).stderr;
+  expect(await errorOf('dfs', 'put', config, 'a', '--config', config)).toContain(`but ${config} sets it`);
   vi.stubEnv('GRP_CONFIG', config);
-  expect(await runForNotes('dfs', 'put', config, 'a')).toBe(
-    `grp: --keep 2 comes from ${config}, and can delete data.\n`,
-  );
-  expect(await runForNotes('dfs', 'put', config, 'a', '--keep', '3')).toBe('');
+  expect(await errorOf('kv', 'del', 'user/1')).toMatch(/^grp: --prefix can delete data/);
+  expect(await errorOf('dfs', 'put', config, 'a', '--keep', '3')).toContain('is not the URL');
+  vi.stubEnv('GRP_PREFIX', 'no');
+  expect(await errorOf('kv', 'del', 'user/1')).toContain('is not the URL');
+  vi.stubEnv('GRP_ERASE', 'yes');
+  expect(await errorOf('dfs', 'rm', 'a')).toContain('but the variable GRP_ERASE sets it');
+});
+
+test('a shared value that selects data is named with its source, also with --json', async () => {
+  const config = await configWith('replicas: 2\n');
+  vi.stubEnv('GRP_CONFIG', config);
+  expect(await runForNotes('dfs', 'put', config, 'a')).toBe('');
 
   vi.stubEnv('GRP_PREFIX', 'reports/');
   expect(await runForNotes('dfs', 'restore', config)).toMatch(/--prefix reports\/ .*GRP_PREFIX.*selects/);

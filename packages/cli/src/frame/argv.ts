@@ -51,3 +51,25 @@ export async function withShortHelp(
   if (argv[end] !== '-h' || hasArguments) return argv;
   return end === start || (await hasHelp(argv.slice(start, end).join(':'))) ? argv.with(end, '--help') : argv;
 }
+
+type KnownFlags = Readonly<Record<string, { readonly type: string; readonly char?: string | undefined }>>;
+
+/**
+ * Returns the words before `--` that are neither flags nor their values. It stops at an unknown flag, which may or may
+ * not have a value, and which the parser refuses anyway.
+ */
+export function argumentsBeforeSeparator(argv: readonly string[], flags: KnownFlags): readonly string[] {
+  const words = beforeSeparator(argv);
+  const found: string[] = [];
+  for (let index = 0; index < words.length; index++) {
+    const word = words[index] as string;
+    const [, name, equals] = /^--?([a-z][^=]*)(=)?/i.exec(word) ?? [];
+    if (name === undefined) found.push(word);
+    else if (name !== 'help') {
+      const flag = Object.entries(flags).find(([long, { char }]) => name === long || name === char)?.[1];
+      if (flag === undefined) break;
+      if (flag.type === 'option' && equals === undefined) index++;
+    }
+  }
+  return found;
+}

@@ -55,7 +55,7 @@ import { globalFlags, withVariables } from './flags.ts';
 import { expandPath } from './paths.ts';
 import { setOnlyPrinting } from './pipes.ts';
 import { refuseRemovedFlags } from './removed-flags.ts';
-import { sharedEffect, sharedValueNotes } from './shared-flags.ts';
+import { refuseDeletingValues, sharedEffect, sharedValueNotes } from './shared-flags.ts';
 import { lineTraits, startCommands, type LineTraits, type Traits } from './traits.ts';
 import {
   coloursFor,
@@ -123,8 +123,8 @@ export abstract class GrpCommand extends Command {
   /** The clients that `namedClients` opened last. `#findCause` uses them to diagnose a failure. */
   #clients: readonly NodeClient[] = [];
   #access: Access | undefined;
-  /** The values in the config file, if there is one. */
-  #fileTable: ConfigTable['table'] = {};
+  /** The config file, if there is one. */
+  #config: ConfigTable | undefined;
   /** The flags that got their value from a variable or the config file, so that messages can name the source. */
   #sources: readonly ValueSource[] = [];
   /**
@@ -150,7 +150,7 @@ export abstract class GrpCommand extends Command {
     this.#typedArgv ??= [...argv];
     const config = await readConfigFile(argv, process.env);
     if (config !== undefined) refuseClusterFile(config, Object.keys(this.ctor.flags));
-    this.#fileTable = config?.table ?? {};
+    this.#config = config;
     if (isFirst) refuseRemovedFlags(this.id ?? '', argv, process.env, config);
 
     // Custom roles add flags, so they must be loaded before parsing. A later call comes from `flagsNow`, and must not
@@ -186,8 +186,8 @@ export abstract class GrpCommand extends Command {
     this.#json = flags.json;
     this.#colourless = flags['no-color'];
 
-    // Warn if a shared value selects or deletes data. Values from `--config` need no warning, because the user chose
-    // that file for this command.
+    // Warn if a shared value selects data. Values from `--config` need no warning, because the user chose that file
+    // for this command.
     const shared = this.#sources.filter(({ source }) => source !== config?.file || config.isShared);
     for (const line of sharedValueNotes(sharing, shared, parsed.flags)) this.#warnOnce(line);
     this.#lineTraits = lineTraits(this.#traits, parsed);
@@ -219,7 +219,9 @@ export abstract class GrpCommand extends Command {
     for (const flag of ignored) {
       this.#warnOnce(`grp: ${flag} in ${config?.file} is not used. This command takes only --${flag}.`);
     }
-    this.#sources = sourcesOf(missing, environment, { name: config?.file, values: file });
+    const sources = sourcesOf(missing, environment, { name: config?.file, values: file });
+    refuseDeletingValues({ flags: flagTable, shared: this.#traits.shared }, sources);
+    this.#sources = sources;
 
     if (isFirst) {
       for (const line of misspeltVariables(process.env, Object.keys(flagTable), () => this.#allFlags())) this.say(line);
@@ -232,11 +234,16 @@ export abstract class GrpCommand extends Command {
     return givenFlags(this.#typedArgv ?? [], {}).has(flag);
   }
 
+  /** Returns the config file if the flag has got its value from there. */
+  fileThatSets(flag: string): string | undefined {
+    return this.#sources.find((one) => one.flag === flag && one.source === this.#config?.file)?.source;
+  }
+
   /** Returns the path that a flag's variable or else the config file names, even if the flag is also typed. */
   untypedValue(flag: string): string | undefined {
     const variable = process.env[envName(flag)];
     if (variable) return expandPath(variable, envName(flag));
-    const value = this.#fileTable[flag];
+    const value = this.#config?.table[flag];
     return typeof value === 'string'
       ? expandPath(value, `${flag} in the config file`, { isFromFile: true })
       : undefined;

@@ -2,7 +2,7 @@
 // the wrong directory would start with an empty store.
 import { readdirSync, realpathSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { join, normalize, resolve } from 'node:path';
+import { dirname, isAbsolute, join, normalize, resolve } from 'node:path';
 import { valueError } from './errors.ts';
 
 /** Whether a flag names a local file or directory. `dfs ls --after FILE` names a file in the store instead. */
@@ -61,6 +61,29 @@ export function parseDirectory(path: string): string {
   const [real, textual] = [parsePath(path), normalize(path)];
   if (real === path || !mayHaveData(textual) || realpathSync.native(textual) === resolve(real)) return real;
   throw valueError(`${path} leads to ${real}, but ${textual} has data.`, 'Write the one that you mean, without "..".');
+}
+
+/**
+ * Refuses a relative `data-dir` from a config file if it leads to no data, and the file lies outside the working
+ * directory. The node may have been started from another directory before, and would now serve an empty store.
+ *
+ * A file in a subdirectory, such as `conf/node.yaml`, is inside. There are two exceptions: the path leads to data from
+ * a directory that is nearer to the file, or the working directory is the root, in which systemd starts services.
+ * @throws GrpError CLI_VALUE
+ */
+export function refuseStrayDataDir(dataDir: string, configFile: string): void {
+  if (isAbsolute(dataDir) || mayHaveData(dataDir)) return;
+  const here = realpathSync.native('.');
+  const fileDir = realpathSync.native(dirname(configFile));
+  if (fileDir === here) return;
+  for (let dir = fileDir; dir !== dirname(dir); dir = dirname(dir)) {
+    if (dir === here) return;
+    if (mayHaveData(join(dir, dataDir))) break;
+  }
+  throw valueError(
+    `data-dir in ${configFile} is a relative path, and from this working directory it leads to ${resolve(dataDir)}, which has no data.`,
+    'In the file, write the absolute path of the directory that has the data. For a new node, any absolute path will do.',
+  );
 }
 
 /** True for a file, and for a directory that has entries or that we may not list. */

@@ -40,13 +40,13 @@ export interface Traits<Flag extends string = string, Line = CommandLine> {
   readonly startsNodes?: NodeStart<Flag>;
 }
 
-/**
- * The flags that take shared values, grouped by their effect. Before it acts, a command warns of any shared value that
- * selects or deletes data. Values in `sets` are used silently.
- */
+/** The flags that a shared value can concern, grouped by their effect. */
 export interface SharedFlags<Flag extends string = string> {
+  /** The command uses the value silently. */
   readonly sets?: readonly Flag[];
+  /** The command uses the value, and warns of it first. */
   readonly selects?: readonly Flag[];
+  /** The command refuses to run if a variable or any config file sets the flag, unless the flag is also typed. */
   readonly deletes?: readonly Flag[];
 }
 

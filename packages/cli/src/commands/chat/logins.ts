@@ -10,7 +10,7 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GrpError, sanitizeText } from '@grp/core';
-import { defined, isRecord } from '@grp/core/internal';
+import { defined, parseRecord } from '@grp/core/internal';
 import { makeFolder, userStateDir, writeJsonFile } from '../../client/cluster-state.ts';
 import { dirOf } from '../../frame/base.ts';
 import { readSecret } from '../../frame/input.ts';
@@ -163,19 +163,20 @@ function isSame(login: Login | undefined, name: string): boolean {
 }
 
 /**
- * Returns undefined if the file cannot be read, or if its JSON is not a login. Throws if other users may read the file,
- * or if it is not JSON at all.
+ * Returns undefined if the file cannot be read or holds no login, as when a power cut has left it empty. Throws if other
+ * users may read the file.
  */
 async function readLoginFile(file: string): Promise<Login | undefined> {
   let text: string;
   try {
     text = await readSecret(file);
   } catch (cause) {
-    if ((cause as { readonly code?: unknown }).code === 'CLI_FILE_UNREADABLE') return undefined;
+    const { code } = cause as { readonly code?: unknown };
+    if (code === 'CLI_FILE_UNREADABLE' || code === 'TEXT_ENCODING') return undefined;
     throw cause;
   }
-  const value: unknown = JSON.parse(text);
-  if (!isRecord(value) || typeof value['name'] !== 'string' || typeof value['token'] !== 'string') return undefined;
+  const value = parseRecord(text);
+  if (typeof value?.['name'] !== 'string' || typeof value['token'] !== 'string') return undefined;
   const [servers, learnt, fingerprints] = [value['servers'], value['learnt'], value['fingerprints']].map((all) =>
     Array.isArray(all) ? all.map(String) : undefined,
   );

@@ -29,6 +29,7 @@ import { document, hanging, statusText, tableWidth } from '../../frame/output.ts
 import { nodeStatus, type NodeStatusDocument } from '../../client/node-status.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import { cliError, usageError } from '../../frame/errors.ts';
+import { refuseStrayDataDir } from '../../frame/paths.ts';
 import { departureCommands } from './departure.ts';
 import { type nodeFlags, sharedNodeFlags, startFlags } from './flags.ts';
 import { builtInOptions, ownRoleSpecs } from '../../roles/options.ts';
@@ -150,6 +151,8 @@ A custom role is a module whose default export is created with defineRole from @
     // show which spelling was used, so look at the command line.
     const isChatFile = this.argv.some((word) => /^--config-file(?:=|$)/.test(word));
     const role = flags.role ?? (isChatFile ? ['chat'] : undefined);
+    const dataDirFile = this.fileThatSets('data-dir');
+    if (dataDirFile !== undefined) refuseStrayDataDir(flags['data-dir'] as string, dataDirFile);
     const template = await sharedOptions(this, { ...flags, role });
     if (flags['shutdown-wait'] !== undefined && flags.jobs === undefined) {
       throw usageError('--shutdown-wait is only for the jobs of a file.', 'Add --jobs FILE, or leave it out.');
