@@ -276,7 +276,7 @@ test('a lost bucket publishes no object, and a damaged Raft group writes nothing
 
   const group = join(backup.run, 'raft-kv.backup');
   const bytes = fs.readFileSync(group);
-  fs.writeFileSync(group, bytes.fill(0, bytes.length - 40));
+  fs.writeFileSync(group, bytes.fill(bytes.readUInt8(bytes.length - 3) ^ 1, bytes.length - 3, bytes.length - 2));
   expect((await backup.restore(dataDir)).code).toBe(1);
   expect(fs.readdirSync(dataDir).filter((name) => !name.includes('lock'))).toEqual([]);
 });

@@ -89,6 +89,7 @@ test('only these flags take no shared values', () => {
     'node:ca --fingerprint',
     'node:forget --declare-dead',
     'node:start --port',
+    'restore --role',
     ...['dfs:rm', 'dfs:delete'].flatMap((id) => [`${id} --recursive`, `${id} --removed`, `${id} --yes`]),
   ];
   const undeclared = Object.entries(COMMANDS).flatMap(([id, { flags }]) => {
