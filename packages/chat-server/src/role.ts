@@ -7,7 +7,7 @@
 // - redirects.ts warns if clients cannot reach the leader.
 // - closed-accounts.ts revokes the S3 keys of closed accounts.
 import { ChatMachine, createChatServer, stateConfig, type ChatServer, type LocalChat } from '@grp/chat';
-import { chatError } from '@grp/chat/internal';
+import { chatError, skipLostSequences } from '@grp/chat/internal';
 import { formatAddress } from '@grp/core';
 import { defined } from '@grp/core/internal';
 import type { Registry, RoleStop, Router, RunningRole } from '@grp/host';
@@ -19,6 +19,7 @@ import {
   type OfflineState,
 } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/internal/raft';
+import { indexAfterLoss } from '@grp/raft/internal';
 import { ClosedAccounts } from './closed-accounts.ts';
 import { admitForwarded, forwardingLog, takesForwarded } from './forwarding-log.ts';
 import { needsInvitation, type ChatRoleOptions } from './options.ts';
@@ -164,6 +165,10 @@ export function offlineChat(): OfflineState {
   return {
     stateMachine: new LimitedState({ machine, table: stateConfig }),
     raiseLevel: (level) => machine.raiseLevel(level),
+    // Every message takes a log entry, so the bound for the indexes of lost entries also holds for lost sequences.
+    rewrite({ isFork = false } = {}) {
+      if (!isFork) skipLostSequences(machine, (highest) => indexAfterLoss(highest, Date.now()));
+    },
   };
 }
 

@@ -146,15 +146,10 @@ async function history(
 ): Promise<{ readonly messages: readonly LabelledMessage[]; readonly more: boolean }> {
   let next = from ?? 0;
   let isLocal = local;
-  if (from === undefined) {
-    const newest = await reads.history({ room, fromSequence: 0, limit: 1, local }, caller);
-    next = Math.max(1, (newest.messages.at(-1)?.message.sequence ?? 0) - limit + 1);
-    isLocal = true;
-  }
   const messages: LabelledMessage[] = [];
   let more = true;
   while (more && messages.length < limit) {
-    const wanted = { room, fromSequence: next, limit: limit - messages.length, local: isLocal };
+    const wanted = { room, fromSequence: next, newest: limit, limit: limit - messages.length, local: isLocal };
     const page = await reads.history(wanted, caller);
     messages.push(...page.messages);
     next = (messages.at(-1)?.message.sequence ?? 0) + 1;
@@ -165,11 +160,30 @@ async function history(
 }
 
 function messageFields({ room, message }: LabelledMessage) {
-  const { id, from, text, atMs, index, sequence, deleted } = message;
-  return { id, room, from, text, at: isoTime(atMs), index, sequence, ...(deleted && { deleted }) };
+  const { id, from, text, atMs, index, sequence, skipped, deleted } = message;
+  return {
+    id,
+    room,
+    from,
+    text,
+    at: isoTime(atMs),
+    index,
+    sequence,
+    ...(skipped && { skipped }),
+    ...(deleted && { deleted }),
+  };
 }
 
-function roomFields({ label: name, lastSequence, members, joined, unread, invitedOnly, forgotten }: RoomFacts) {
+function roomFields({
+  label: name,
+  lastSequence,
+  members,
+  joined,
+  unread,
+  invitedOnly,
+  forgotten,
+  skipped,
+}: RoomFacts) {
   return {
     name,
     lastSequence,
@@ -178,5 +192,6 @@ function roomFields({ label: name, lastSequence, members, joined, unread, invite
     unread,
     ...(invitedOnly && { invitedOnly }),
     ...(forgotten && { forgotten }),
+    ...(skipped && { skipped }),
   };
 }

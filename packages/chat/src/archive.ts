@@ -14,6 +14,10 @@
 // room's `forgotten` is the sequence up to which its messages were removed, for example because they expired. A "floor"
 // says that the messages from a log index on are treated as sent no earlier than a given time (see retention.ts).
 //
+// The export of a restored or recovered chat has version 7. Its head has `sequenceFloor`, above which new messages are
+// numbered, and `skipped` counts the sequences that never had a message: directly before a message, up to a room's
+// `forgotten`, or up to a deleted room's `lastSequence`.
+//
 // An export is a text file that people can edit, so `ArchiveReader` validates each line.
 import { ChatMachine } from './chat-machine.ts';
 import { deletedHash, isDeleted } from './deleted-accounts.ts';
@@ -22,7 +26,7 @@ import { ByteRange, keyOf, utf8 } from './fields.ts';
 import type { Account, Room } from './model.ts';
 import { captureState } from './snapshot.ts';
 import { allRooms } from './retention.ts';
-import { ChatState, newestVersion, versions } from './state.ts';
+import { ChatState, skipsVersion, usualVersion, versions } from './state.ts';
 import type { ChatView } from './view.ts';
 import { defineErrors } from '@grp/core';
 import { checkOptions, checkValue, is, notNull } from '@grp/core/internal';
@@ -45,6 +49,8 @@ interface Counts {
 
 /** The longest message that an import accepts. It is well above the highest limit that a server can have (64 KiB). */
 const textBytesMax = 524_288;
+/** The highest `sequenceFloor` that an import accepts. It leaves the rooms more safe integers than they can use. */
+const sequenceFloorMax = 8e15;
 /** The latest time that a `Date` can represent. */
 const wallMsMax = 8.64e15;
 
@@ -61,7 +67,9 @@ export function archiveLines(view: ChatView, options: ArchiveOptions = {}): Gene
 function* linesOf(view: ChatView, passwords: boolean): Generator<object> {
   const counts: Counts = { accounts: 0, rooms: 0, members: 0, messages: 0 };
   const names = new Map<number, string>();
-  yield { schema: `${schemaName}/${view.version}`, index: view.appliedIndex, at: isoTime(view.nowMs) };
+  const { version, appliedIndex, nowMs, sequenceFloor = 0 } = view;
+  const floor = sequenceFloor > 0 && { sequenceFloor };
+  yield { schema: `${schemaName}/${version}`, index: appliedIndex, at: isoTime(nowMs), ...floor };
   for (const { name, passwordHash, index, passwordIndex, createdAtMs } of view.accounts()) {
     names.set(index, name);
     counts.accounts++;
@@ -81,20 +89,32 @@ function* linesOf(view: ChatView, passwords: boolean): Generator<object> {
       ...(between && { between }),
       ...(invitedOnly && { invitedOnly }),
       ...(messages.forgotten > 0 && { forgotten: messages.forgotten }),
+      ...(messages.forgottenSkipped > 0 && { skipped: messages.forgottenSkipped }),
       createdAt: isoTime(createdAtMs),
     };
     for (const [account, read] of members) {
       counts.members++;
       yield { type: 'member', room, account, name: names.get(account), read };
     }
-    for (const { sequence, from, atMs, text, id, index, deleted } of messages) {
+    for (const { sequence, skipped, from, atMs, text, id, index, deleted } of messages) {
       counts.messages++;
       // The name of a removed account (deleted-accounts.ts) can have been taken again. If the account with this name is
       // newer than the message, it is not the author.
       const author = view.account(from);
       const isGone = author === undefined || author.index > index || isDeleted(author);
       const marks = { ...(deleted && { deleted }), ...(isGone && { accountDeleted: true }) };
-      yield { type: 'message', room, sequence, from, at: isoTime(atMs), text, id, index, ...marks };
+      yield {
+        type: 'message',
+        room,
+        sequence,
+        ...(skipped && { skipped }),
+        from,
+        at: isoTime(atMs),
+        text,
+        id,
+        index,
+        ...marks,
+      };
     }
   }
   for (const [room, ageMs] of view.retention.ages) {
@@ -196,10 +216,11 @@ export class ArchiveReader {
     const version = Number(
       typeof schema === 'string' ? /^grp\.chat\.export\/([1-9]\d*)$/.exec(schema)?.[1] : undefined,
     );
-    if (Number.isNaN(version)) throw this.#invalid(`it has no "schema": "${schemaName}/${newestVersion}"`);
+    if (Number.isNaN(version)) throw this.#invalid(`it has no "schema": "${schemaName}/${usualVersion}"`);
     if (!versions.includes(version)) throw archiveError('CHAT_ARCHIVE_NEWER', { context: { version } });
     this.#headIndex = this.#wholeNumber(fields, 'index', 0);
-    this.#state.restoreHead(this.#headIndex, this.#time(fields, 'at'), version);
+    const floor = version >= skipsVersion ? this.#wholeNumber(fields, 'sequenceFloor', 1, sequenceFloorMax) : 0;
+    this.#state.restoreHead(this.#headIndex, this.#time(fields, 'at'), version, floor);
   }
 
   #readAccount(fields: Fields): void {
@@ -234,24 +255,26 @@ export class ArchiveReader {
     if (!isRoom || name.startsWith('#')) throw this.#invalid('the room name is invalid');
     if (this.#state.room(name) !== undefined) throw this.#invalid('the room is there twice');
     if (typeof invitedOnly !== 'boolean') throw this.#invalid('invitedOnly is neither true nor false');
-    const { messages } = this.#state.restoreRoom(name, this.#time(fields, 'createdAt'), invitedOnly);
+    const room = this.#state.restoreRoom(name, this.#time(fields, 'createdAt'), invitedOnly);
     if (fields['forgotten'] === undefined) return;
-    // Forgotten messages, like deleted rooms and retentions below, exist only in the newest version of the state.
-    this.#state.raise(newestVersion);
-    messages.forget(this.#wholeNumber(fields, 'forgotten', 1));
+    // Forgotten messages, like deleted rooms and retentions below, need version 4 of the state.
+    this.#state.raise(usualVersion);
+    const sequence = this.#wholeNumber(fields, 'forgotten', 1);
+    this.#state.restoreForgotten(room, { sequence, skipped: this.#skipped(fields, sequence) });
   }
 
   #readDeletedRoom(fields: Fields): void {
     const { name } = fields;
     if (typeof name !== 'string' || parseRoom(name)?.type !== 'room') throw this.#invalid('the room name is invalid');
-    this.#state.raise(newestVersion);
+    this.#state.raise(usualVersion);
     const [lastSequence, count] = [this.#wholeNumber(fields, 'lastSequence', 0), this.#wholeNumber(fields, 'count', 1)];
-    this.#state.restoreDeletedRoom({ name, lastSequence, count });
+    const skipped = this.#skipped(fields, lastSequence);
+    this.#state.restoreDeletedRoom({ name, lastSequence, count, ...(skipped > 0 && { skipped }) });
   }
 
   #readRetention(fields: Fields): void {
     const { retention } = this.#state;
-    this.#state.raise(newestVersion);
+    this.#state.raise(usualVersion);
     retention.set(
       fields['room'] === undefined ? allRooms : this.#requireRoom(fields).name,
       this.#wholeNumber(fields, 'ageMs', 1),
@@ -261,7 +284,7 @@ export class ArchiveReader {
 
   #readRetentionFloor(fields: Fields): void {
     const { retention } = this.#state;
-    this.#state.raise(newestVersion);
+    this.#state.raise(usualVersion);
     // Floors must be in log order.
     const index = this.#wholeNumber(fields, 'index', (retention.floors.at(-1)?.index ?? 0) + 1, this.#headIndex);
     retention.addFloor({ index, atMs: this.#time(fields, 'at') });
@@ -285,7 +308,9 @@ export class ArchiveReader {
     this.#counts.messages++;
 
     const sequence = this.#wholeNumber(fields, 'sequence', 1);
-    if (sequence !== room.messages.length + 1) throw this.#invalid(`sequence ${room.messages.length + 1} is missing`);
+    const skipped = this.#skipped(fields, sequence);
+    const expected = room.messages.length + skipped + 1;
+    if (sequence !== expected) throw this.#invalid(`sequence ${room.messages.length + 1} is missing`);
     if (typeof from !== 'string' || !isName(from)) throw this.#invalid('from is not a valid account name');
     if (typeof text !== 'string' || !text.isWellFormed()) throw this.#invalid('text is not valid text');
     if (typeof id !== 'string' || !/^[0-9a-f]{32}$/.test(id)) throw this.#invalid('id has not 32 hexadecimal digits');
@@ -299,6 +324,7 @@ export class ArchiveReader {
     const key = keyOf(new ByteRange(Buffer.from(id, 'hex')));
     const message = {
       sequence,
+      skipped,
       index,
       id: key,
       from: utf8(from),
@@ -326,6 +352,13 @@ export class ArchiveReader {
     const value = fields[key];
     if (Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max) return value as number;
     throw this.#invalid(`${key} is not a whole number from ${min} to ${max}`);
+  }
+
+  /** Reads how many of the sequences below `sequence` were skipped. */
+  #skipped(fields: Fields, sequence: number): number {
+    if (fields['skipped'] === undefined) return 0;
+    if (this.#state.version < skipsVersion) throw this.#invalid(`skipped needs version ${skipsVersion}`);
+    return this.#wholeNumber(fields, 'skipped', 1, sequence - 1);
   }
 
   /** Reads a field with an ISO time, and returns it in Unix milliseconds. */
@@ -366,7 +399,7 @@ export const archiveError = defineErrors({
   },
   CHAT_ARCHIVE_NEWER: {
     kind: 'usage',
-    message: 'The export has format version $version, but this release reads only the versions 1, 2 and 4.',
+    message: 'The export has format version $version, but this release reads only the versions 1, 2, 4 and 7.',
     hint: 'Import it with the release that wrote it, or a newer one.',
   },
   CHAT_ARCHIVE_INCOMPLETE: {

@@ -146,6 +146,11 @@ export class ChatMachine {
   }
 }
 
+/** Calls `ChatState.skipSequences` on the state of a machine that no server is using. */
+export function skipLostSequences(machine: ChatMachine, floorAfter: (highest: number) => number): void {
+  (machine.view as ChatState).skipSequences(floorAfter);
+}
+
 /** Wraps a listener so that its errors become warnings instead of interrupting the state machine. */
 function guardedListener<Args extends readonly unknown[]>(method: string, listener: (...args: Args) => void) {
   checkValue(`ChatMachine.${method}`, 'listener', listener, is.function);

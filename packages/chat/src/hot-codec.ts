@@ -138,13 +138,14 @@ export function encodeSentResponse(requestId: ByteRange, room: ByteRange, messag
   return bytes.subarray(0, writer.at);
 }
 
-function messageSize(room: ByteRange, { sequence, index, id, from, text, atMs, deleted }: MessageRecord): number {
+function messageSize(room: ByteRange, message: MessageRecord): number {
+  const { sequence, skipped = 0, index, id, from, text, atMs, deleted } = message;
   const texts = bytesSize(id.length * 2) + bytesSize(room.length) + bytesSize(from.length) + bytesSize(text.length);
-  return texts + numberSize(atMs) + numberSize(index) + numberSize(sequence) + (deleted ? 2 : 0);
+  return texts + numberSize(atMs) + numberSize(index) + numberSize(sequence) + (deleted ? 2 : 0) + numberSize(skipped);
 }
 
 function writeMessage(writer: FieldWriter, room: ByteRange, message: MessageRecord): void {
-  const { sequence, index, id, from, text, atMs, deleted } = message;
+  const { sequence, skipped = 0, index, id, from, text, atMs, deleted } = message;
   writer
     .hex(field(1), id)
     .bytes(field(2), room)
@@ -153,5 +154,6 @@ function writeMessage(writer: FieldWriter, room: ByteRange, message: MessageReco
     .number(numberField(5), atMs)
     .number(numberField(6), index)
     .number(numberField(7), sequence)
-    .number(numberField(8), deleted ? 1 : 0);
+    .number(numberField(8), deleted ? 1 : 0)
+    .number(numberField(9), skipped);
 }

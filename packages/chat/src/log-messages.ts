@@ -130,7 +130,11 @@ export type SnapshotRecord = ValueOf<typeof SnapshotRecord>;
 /** One record of a snapshot. snapshot.ts describes their order. */
 export const SnapshotRecord = message({
   record: oneof({
-    head: nested(1, message({ version: uint(1), appliedIndex: uint(2), atMs: uint(3) })),
+    /** New messages get sequences above `sequenceFloor`. It and the fields named `skipped` need version 7. */
+    head: nested(
+      1,
+      message({ version: uint(1), appliedIndex: uint(2), atMs: uint(3), sequenceFloor: optional(uint(4)) }),
+    ),
     account: nested(
       2,
       message({ name: text(1), passwordHash: text(2), index: uint(3), passwordIndex: uint(4), createdAtMs: uint(5) }),
@@ -149,6 +153,8 @@ export const SnapshotRecord = message({
         text: text(6),
         atMs: uint(7),
         deleted: bool(8),
+        /** How many sequences directly before this one belong to no message. */
+        skipped: optional(uint(9)),
       }),
     ),
     /** `read` is the highest sequence that the member has read. */
@@ -158,9 +164,12 @@ export const SnapshotRecord = message({
     /** `hash` is the SHA-256 of the token, and `from` is the index of the account that created the invitation. */
     invitation: nested(8, message({ hash: blob(1), room: text(2), from: uint(3), expiresAtMs: uint(4) })),
     /** `count` rooms with this name were deleted. A new room with the name continues after `lastSequence`. */
-    deletedRoom: nested(9, message({ name: text(1), lastSequence: uint(2), count: uint(3) })),
-    /** The room's messages up to and including this sequence are forgotten. */
-    forgotten: nested(10, message({ room: text(1), sequence: uint(2) })),
+    deletedRoom: nested(
+      9,
+      message({ name: text(1), lastSequence: uint(2), count: uint(3), skipped: optional(uint(4)) }),
+    ),
+    /** The room's messages up to and including this sequence are forgotten. `skipped` of the sequences had none. */
+    forgotten: nested(10, message({ room: text(1), sequence: uint(2), skipped: optional(uint(3)) })),
     retention: nested(11, message({ room: text(1), ageMs: uint(2) })),
     /** The reading of the retention clock, against which the age of messages is measured. */
     retentionTime: nested(12, message({ atMs: uint(1) })),

@@ -18,6 +18,7 @@ export const Message = message({
   index: uint(6),
   sequence: uint(7),
   deleted: bool(8),
+  skipped: optional(uint(9)),
 });
 
 export type Room = ValueOf<typeof Room>;
@@ -30,6 +31,7 @@ const Room = message({
   invitedOnly: bool(6),
   deletedMessages: uint(7),
   forgotten: optional(uint(8)),
+  skipped: optional(uint(9)),
 });
 const Invitation = message({ id: text(1), room, from: text(3), expiresAtMs: uint(4) });
 

@@ -9,6 +9,7 @@
 //
 // Terms:
 // - A message's "sequence" is its number in its room, from 1. Its "index" is its position in the replicated log.
+// - A "skipped" sequence belongs to no message, because a restore or a recovery has jumped over it (see skips.ts).
 // - A "deleted" message has lost its text, but keeps its sequence and id.
 // - A "forgotten" message is gone entirely, for example because it expired. Rooms forget their oldest messages first.
 // - A "conversation" is the room that holds the direct messages between two accounts.
@@ -30,6 +31,7 @@ import {
   numberField,
   numberSize,
 } from './fields.ts';
+import { sequenceBefore } from './skips.ts';
 
 /** A registered user. */
 export interface Account {
@@ -53,6 +55,8 @@ export interface Session {
 /** A message with its fields decoded to strings. `MessageRecord` is the cheaper form with bytes. */
 export interface StoredMessage {
   readonly sequence: number;
+  /** How many sequences were skipped directly before this one. Absent if none were. */
+  readonly skipped?: number;
   readonly index: number;
   /** The id of the request that sent it, in hexadecimal. */
   readonly id: string;
@@ -86,6 +90,8 @@ export interface DeletedRoom {
   readonly lastSequence: number;
   /** How many rooms of this name were deleted. */
   readonly count: number;
+  /** How many of the sequences up to `lastSequence` were skipped. Absent if none were. */
+  readonly skipped?: number | undefined;
 }
 
 /**
@@ -204,10 +210,7 @@ export class MessagePage {
     return index === 0 ? 0 : (this.ends[index - 1] ?? 0);
   }
 
-  /**
-   * A page is full when its last sequence is a multiple of 128, even if its first messages were forgotten. These fixed
-   * boundaries let `MessageList` compute which page holds a sequence.
-   */
+  /** A page is full when its last sequence is a multiple of 128, even if it has fewer messages than that. */
   get isFull(): boolean {
     return (this.firstSequence + this.ends.length - 1) % pageMessages === 0;
   }
@@ -221,18 +224,30 @@ export class MessagePage {
   }
 }
 
+/** The sequences after `after` and before `next`, which were skipped. A message has the sequence `next`. */
+interface Gap {
+  readonly after: number;
+  readonly next: number;
+}
+
+const noGaps: readonly Gap[] = [];
+
 /**
- * The messages of one room, which have the sequences from `forgotten + 1` to `length` without gaps. They are stored in
- * pages, so that a million messages need only thousands of objects.
+ * The messages of one room, which have the sequences from `forgotten + 1` to `length`, except for those that were
+ * skipped. They are stored in pages, so that a million messages need only thousands of objects.
  */
 export class MessageList {
   readonly #room: string;
   readonly #roomBytes: ByteRange;
   readonly #pages: MessagePage[] = [];
+  /** The gaps after `forgotten`, oldest first. Each restore or recovery causes at most one. */
+  #gaps = noGaps;
   /** The sequence of the last message. Forgetting messages does not reduce it. */
   length = 0;
   /** The messages up to and including this sequence are no longer stored. */
   forgotten = 0;
+  /** How many of the sequences up to `forgotten` were skipped. */
+  forgottenSkipped = 0;
   /** How many of the stored messages are marked as deleted. */
   deletedCount = 0;
   /** The total size of the stored messages' texts. */
@@ -244,12 +259,46 @@ export class MessageList {
     this.#roomBytes = utf8(room);
   }
 
-  /** Appends a message, whose sequence must be `length + 1`. Returns the page that now holds it. */
+  /** The number of stored messages. */
+  get count(): number {
+    return this.countAfter(0);
+  }
+
+  /** How many of the sequences after `forgotten` were skipped. */
+  get skipped(): number {
+    return this.length - this.forgotten - this.count;
+  }
+
+  /** Counts the stored messages whose sequence is greater than this one. */
+  countAfter(sequence: number): number {
+    const from = Math.max(sequence, this.forgotten);
+    let count = Math.max(0, this.length - from);
+    for (const { after, next } of this.#gaps) count -= Math.max(0, next - 1 - Math.max(after, from));
+    return count;
+  }
+
+  /** Returns the sequence of the first stored message after this sequence. If there is none, it exceeds `length`. */
+  next(sequence: number): number {
+    const from = Math.max(sequence, this.forgotten);
+    for (const { after, next } of this.#gaps) if (from >= after && from < next) return next;
+    return from + 1;
+  }
+
+  /** Returns the sequence at which the last `count` stored messages begin. */
+  startOfLast(count: number): number {
+    let before = this.length - count;
+    for (const { after, next } of this.#gaps.toReversed()) if (before < next - 1) before -= next - 1 - after;
+    return this.next(before);
+  }
+
+  /** Appends a message, which must directly follow the sequence `length`. Returns the page that now holds it. */
   append(message: MessageRecord): MessagePage {
-    invariant(message.sequence === this.length + 1, 'messages follow each other');
-    const page = this.#pageFor(messageRecordSize(this.#roomBytes, message));
+    const { sequence } = message;
+    invariant(sequenceBefore(message) === this.length, 'messages follow each other');
+    if (sequence > this.length + 1) this.#gaps = [...this.#gaps, { after: this.length, next: sequence }];
+    const page = this.#pageFor(sequence, messageRecordSize(this.#roomBytes, message));
     page.ends.push(writeMessageRecord(page.bytes, page.size, this.#roomBytes, message));
-    this.length++;
+    this.length = sequence;
     this.textBytes += message.text.length;
     if (message.deleted) this.deletedCount++;
     if (page.isFull && page.bytes.length - page.size > page.size * slackShare) {
@@ -258,7 +307,7 @@ export class MessageList {
     return page;
   }
 
-  /** Returns a message without decoding its text, or undefined if it is forgotten or does not exist yet. */
+  /** Returns a message without decoding its text, or undefined if it is forgotten or does not exist. */
   record(sequence: number): MessageRecord | undefined {
     const page = this.#pageOf(sequence);
     return page?.record(sequence - page.firstSequence);
@@ -271,7 +320,7 @@ export class MessageList {
 
   /** Yields the stored messages with sequences from `from` up to, but not including, `to`. */
   *between(from: number, to: number): Generator<StoredMessage, void, void> {
-    for (let sequence = Math.max(this.forgotten + 1, from); sequence < to && sequence <= this.length; sequence++) {
+    for (let sequence = this.next(from - 1); sequence < to && sequence <= this.length; sequence = this.next(sequence)) {
       yield this.at(sequence) as StoredMessage;
     }
   }
@@ -308,14 +357,15 @@ export class MessageList {
   /**
    * Removes the messages up to and including the sequence `upTo`. If `upTo` exceeds `length`, the list skips ahead, so
    * that the next message gets `upTo + 1`. This is how a restored or recreated room continues its numbering.
+   * @param skipped how many of the sequences between `length` and `upTo` never had a message
    */
-  forget(upTo: number): void {
+  forget(upTo: number, skipped = 0): void {
     if (upTo <= this.forgotten) return;
 
     // Subtract the messages from the totals, while they can still be read.
     if (upTo >= this.length) [this.deletedCount, this.textBytes] = [0, 0];
     else {
-      for (let sequence = this.forgotten + 1; sequence <= upTo; sequence++) {
+      for (let sequence = this.next(0); sequence <= upTo; sequence = this.next(sequence)) {
         const { deleted, text } = this.record(sequence) as MessageRecord;
         this.textBytes -= text.length;
         if (deleted) this.deletedCount--;
@@ -330,6 +380,9 @@ export class MessageList {
       if (page.ends.length === 0) emptied++;
     }
     this.#pages.splice(0, emptied);
+    for (const { after, next } of this.#gaps) if (next <= upTo) this.forgottenSkipped += next - 1 - after;
+    this.#gaps = this.#gaps.filter(({ next }) => next > upTo);
+    this.forgottenSkipped += skipped;
     this.forgotten = upTo;
     this.length = Math.max(this.length, upTo);
   }
@@ -341,15 +394,22 @@ export class MessageList {
 
   #pageOf(sequence: number): MessagePage | undefined {
     if (!(sequence > this.forgotten && sequence <= this.length)) return undefined;
-    // Pages have fixed boundaries, and those whose messages are all forgotten have been removed from the array.
-    return this.#pages[Math.floor((sequence - 1) / pageMessages) - Math.floor(this.forgotten / pageMessages)];
+    // A binary search for the last page that begins at or before the sequence.
+    let [low, high] = [0, this.#pages.length - 1];
+    while (low < high) {
+      const middle = (low + high + 1) >>> 1;
+      if ((this.#pages[middle] as MessagePage).firstSequence <= sequence) low = middle;
+      else high = middle - 1;
+    }
+    const page = this.#pages[low] as MessagePage;
+    return sequence >= page.firstSequence && sequence < page.firstSequence + page.ends.length ? page : undefined;
   }
 
   /** Returns the page for the next message, after starting a new page or growing the last one to fit `moreBytes`. */
-  #pageFor(moreBytes: number): MessagePage {
+  #pageFor(sequence: number, moreBytes: number): MessagePage {
     const last = this.#pages.at(-1);
-    if (last === undefined || last.isFull) {
-      const page = new MessagePage(this.#room, this.length + 1, Math.max(last?.size ?? firstPageBytes, moreBytes));
+    if (last === undefined || last.isFull || sequence > this.length + 1) {
+      const page = new MessagePage(this.#room, sequence, Math.max(last?.size ?? firstPageBytes, moreBytes));
       this.#pages.push(page);
       return page;
     }
@@ -363,14 +423,17 @@ export class MessageList {
 }
 
 /** Decodes a record's id, author and text to strings. */
-export function storedMessage({ sequence, index, id, from, text, atMs, deleted }: MessageRecord): StoredMessage {
+export function storedMessage(record: MessageRecord): StoredMessage {
+  const { sequence, skipped = 0, index, id, from, text, atMs, deleted } = record;
   const texts = { id: hex(id), from: decodeText(from) ?? '', text: decodeText(text) ?? '' };
-  return { sequence, index, ...texts, atMs, deleted };
+  return { sequence, index, ...texts, atMs, deleted, ...(skipped > 0 && { skipped }) };
 }
 
 /** A message as it is stored in pages and snapshots. The author's name and the text are UTF-8 bytes. */
 export interface MessageRecord {
   readonly sequence: number;
+  /** How many sequences were skipped directly before this one (default 0). */
+  readonly skipped?: number | undefined;
   readonly index: number;
   /** The 16-byte id of the request that sent the message, with one character for each byte (see `keyOf`). */
   readonly id: string;
@@ -392,14 +455,15 @@ function messageRecordSize(room: ByteRange, message: MessageRecord): number {
 }
 
 /** Returns the size of a record's fields. If `deleted` is set, it takes 2 bytes: its tag and its value. */
-function contentSize(room: ByteRange, { sequence, index, id, from, text, atMs, deleted }: MessageRecord): number {
+function contentSize(room: ByteRange, message: MessageRecord): number {
+  const { sequence, skipped = 0, index, id, from, text, atMs, deleted } = message;
   const texts = bytesSize(room.length) + bytesSize(id.length) + bytesSize(from.length) + bytesSize(text.length);
-  return texts + numberSize(sequence) + numberSize(index) + numberSize(atMs) + (deleted ? 2 : 0);
+  return texts + numberSize(sequence) + numberSize(index) + numberSize(atMs) + (deleted ? 2 : 0) + numberSize(skipped);
 }
 
 /** Writes a record with its length prefix at the offset `at`. Returns the offset of the record's end. */
 function writeMessageRecord(bytes: Uint8Array, at: number, room: ByteRange, message: MessageRecord): number {
-  const { sequence, index, id, from, text, atMs, deleted } = message;
+  const { sequence, skipped = 0, index, id, from, text, atMs, deleted } = message;
   const writer = new FieldWriter(bytes, at + recordLengthBytes)
     .open(messageTag, contentSize(room, message))
     .bytes(field(1), room)
@@ -409,7 +473,8 @@ function writeMessageRecord(bytes: Uint8Array, at: number, room: ByteRange, mess
     .bytes(field(5), from)
     .bytes(field(6), text)
     .number(numberField(7), atMs)
-    .number(numberField(8), deleted ? 1 : 0);
+    .number(numberField(8), deleted ? 1 : 0)
+    .number(numberField(9), skipped);
   const length = writer.at - at - recordLengthBytes;
   for (let byte = 0; byte < recordLengthBytes; byte++) bytes[at + byte] = (length >>> (24 - 8 * byte)) & 0xff;
   return writer.at;
@@ -434,5 +499,6 @@ export function readMessageRecord(
   const text = reader.bytesOrNone(field(6));
   const atMs = reader.numberOr0(numberField(7));
   const deleted = reader.numberOr0(numberField(8)) === 1;
-  return reader.isWhole ? { room, sequence, index, id, from: sender, text, atMs, deleted } : undefined;
+  const skipped = reader.numberOr0(numberField(9));
+  return reader.isWhole ? { room, sequence, skipped, index, id, from: sender, text, atMs, deleted } : undefined;
 }

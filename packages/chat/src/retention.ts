@@ -126,17 +126,20 @@ export class Retention {
       if (ageMs === Infinity && !dropsDeleted) continue;
       const cutoffMs = Math.min(this.nowMs, logMs) - ageMs;
       let upTo = messages.forgotten;
-      for (let sequence = upTo + 1; upTo - messages.forgotten < left; sequence++) {
+      // `count` is the number of messages up to `upTo`, and `read` the number up to `sequence`.
+      let count = 0;
+      for (let sequence = messages.next(upTo), read = 1; count < left; sequence = messages.next(sequence), read++) {
         const message = messages.record(sequence);
         if (message === undefined) break;
         const sentMs = Math.max(message.atMs, this.#floors.findLast(({ index }) => index <= message.index)?.atMs ?? 0);
-        if (sentMs < cutoffMs || (dropsDeleted && message.deleted && sequence === upTo + 1)) upTo = sequence;
+        if (sentMs < cutoffMs || (dropsDeleted && message.deleted && read === count + 1))
+          [upTo, count] = [sequence, read];
         // Stop at the first message that must be kept, unless it is dated in the future. Such a date is wrong, and
         // would block the expiry of all later messages. That message is forgotten together with the next expired one.
         else if (ageMs === Infinity || message.atMs <= Math.max(this.nowMs, logMs) + clockErrorMaxMs) break;
       }
-      left -= upTo - messages.forgotten;
-      if (upTo > messages.forgotten) yield [room, upTo];
+      left -= count;
+      if (count > 0) yield [room, upTo];
       if (left <= 0) return;
     }
   }

@@ -17,7 +17,8 @@ import { defineErrors } from '@grp/core';
 import { chunksOf, decodeShape, encodeShape, FrameReader, frameOf } from '@grp/core/internal';
 import { ByteRange, bytesOfKey, isText, keyOf, decodeText, utf8 } from './fields.ts';
 import { SnapshotRecord, outcomeOf, outcomeRecord } from './log-messages.ts';
-import { readMessageRecord, type MessageRecord, type Account, type Room } from './model.ts';
+import { readMessageRecord, type MessageList, type MessageRecord, type Account, type Room } from './model.ts';
+import { sequenceBefore } from './skips.ts';
 import { ChatState, versions, type StateChanges } from './state.ts';
 import type { StateConfig } from './config.ts';
 
@@ -57,7 +58,7 @@ class OldValues implements StateChanges {
    */
   readonly rooms = new Map<
     Room,
-    { readonly length: number; readonly forgotten: number; readonly pages: readonly Uint8Array[] }
+    Pick<MessageList, 'length' | 'forgotten' | 'forgottenSkipped'> & { readonly pages: readonly Uint8Array[] }
   >();
 
   account(account: Account): void {
@@ -75,7 +76,8 @@ class OldValues implements StateChanges {
  * function cannot be a generator itself, because it would then collect nothing until the first record is requested.
  */
 function recordsOf(state: ChatState, oldValues: OldValues): Iterable<Uint8Array> {
-  const head = { version: state.version, appliedIndex: state.appliedIndex, atMs: state.nowMs };
+  const { version, appliedIndex, nowMs: atMs, sequenceFloor } = state;
+  const head = { version, appliedIndex, atMs, ...(sequenceFloor > 0 && { sequenceFloor }) };
   const accounts = [...state.accounts()];
   const sessions = [...state.sessions()];
   const requests = [...state.requests()]; // the outcomes of recent requests, with which retries are answered
@@ -88,8 +90,8 @@ function recordsOf(state: ChatState, oldValues: OldValues): Iterable<Uint8Array>
   const retentionMs = state.retention.nowMs;
   const floors = [...state.retention.floors];
   for (const room of state.rooms()) {
-    const { messages } = room;
-    oldValues.rooms.set(room, { length: messages.length, forgotten: messages.forgotten, pages: messages.capture() });
+    const { length, forgotten, forgottenSkipped } = room.messages;
+    oldValues.rooms.set(room, { length, forgotten, forgottenSkipped, pages: room.messages.capture() });
   }
 
   // The state keeps hashes and request ids as strings ("keys"), which `bytesOfKey` converts back to bytes.
@@ -112,10 +114,15 @@ function recordsOf(state: ChatState, oldValues: OldValues): Iterable<Uint8Array>
     if (retentionMs > 0) yield framed({ case: 'retentionTime', value: { atMs: retentionMs } });
     for (const value of floors) yield framed({ case: 'retentionFloor', value });
 
-    for (const [room, { length, forgotten, pages }] of oldValues.rooms) {
+    for (const [room, { length, forgotten, forgottenSkipped: skipped, pages }] of oldValues.rooms) {
       const { name, createdAtMs, invitedOnly } = room;
       yield framed({ case: 'room', value: { name, lastSequence: length, createdAtMs, invitedOnly } });
-      if (forgotten > 0) yield framed({ case: 'forgotten', value: { room: name, sequence: forgotten } });
+      if (forgotten > 0) {
+        yield framed({
+          case: 'forgotten',
+          value: { room: name, sequence: forgotten, ...(skipped > 0 && { skipped }) },
+        });
+      }
       const members = oldValues.members.get(room) ?? [...room.members];
       // From here on, changes to this room's members need not be copied.
       oldValues.rooms.delete(room);
@@ -170,11 +177,11 @@ export class StateRestorer {
 
   #restore({ record }: SnapshotRecord): void {
     if (record.case === 'head') {
-      const { version, appliedIndex, atMs } = record.value;
+      const { version, appliedIndex, atMs, sequenceFloor } = record.value;
       if (!versions.includes(version)) {
         throw invalid(`it has version ${version}`, { isNewer: version > Math.max(...versions) });
       }
-      this.#state.restoreHead(appliedIndex, atMs, version);
+      this.#state.restoreHead(appliedIndex, atMs, version, sequenceFloor);
       this.#hasHead = true;
       return;
     }
@@ -195,7 +202,7 @@ export class StateRestorer {
       case 'deletedRoom':
         return this.#state.restoreDeletedRoom(record.value);
       case 'forgotten':
-        return this.#requireRoom(record.value.room).messages.forget(record.value.sequence);
+        return this.#state.restoreForgotten(this.#requireRoom(record.value.room), record.value);
       case 'retention':
         return this.#state.retention.set(record.value.room, record.value.ageMs);
       case 'retentionTime':
@@ -229,8 +236,8 @@ export class StateRestorer {
 
   #restoreMessage(name: string, message: MessageRecord): void {
     const room = this.#requireRoom(name);
-    const { sequence, index, id, from, text, atMs } = message;
-    if (sequence !== room.messages.length + 1) throw invalid('messages out of order');
+    const { index, id, from, text, atMs } = message;
+    if (sequenceBefore(message) !== room.messages.length) throw invalid('messages out of order');
     const hasValidFields = index > 0 && Math.max(index, atMs) <= Number.MAX_SAFE_INTEGER && id.length === idBytes;
     if (!hasValidFields || from.length === 0 || !isText(from) || !isText(text)) {
       throw invalid('a message that cannot be');

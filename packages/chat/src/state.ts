@@ -45,6 +45,7 @@ import { decodeCommand, type AccountChange, type Change, type ChangeOf } from '.
 import { MessageIds } from './message-ids.ts';
 import { allRooms, clockErrorMaxMs, Retention } from './retention.ts';
 import { RoomIndex } from './room-index.ts';
+import type { Numbered } from './skips.ts';
 import { SortedNames } from './sorted-names.ts';
 import type { ChatView } from './view.ts';
 
@@ -59,13 +60,15 @@ const tombstoneBytes = 64;
 /** The format version of commands and snapshots that introduced private rooms and invitations. */
 const invitedVersion = 2;
 /**
- * The newest format version. It adds deleting rooms, forgetting messages, and moving the time of the log backwards.
- * Version numbers match the log's format levels. The chat has no version 3.
+ * The format version that every chat reaches with its first write. It adds deleting rooms, forgetting messages, and
+ * moving the time of the log backwards. Version numbers match the log's format levels, so some are unused.
  */
-export const newestVersion = 4;
-export const versions: readonly number[] = [1, invitedVersion, newestVersion];
-/** The commands that were introduced with `newestVersion`. */
-const newestCases: ReadonlySet<Change['case']> = new Set(['deleteRoom', 'purgeRoom', 'setRetention', 'upkeep']);
+export const usualVersion = 4;
+/** The format version that adds skipped sequences. Only a restore or a recovery raises a chat to it. */
+export const skipsVersion = 7;
+export const versions: readonly number[] = [1, invitedVersion, usualVersion, skipsVersion];
+/** The commands that were introduced with `usualVersion`. */
+const usualCases: ReadonlySet<Change['case']> = new Set(['deleteRoom', 'purgeRoom', 'setRetention', 'upkeep']);
 
 /** One server's replica of the chat. It depends only on the log and on `limits`. `ChatView` documents the queries. */
 export class ChatState implements ChatView {
@@ -107,6 +110,8 @@ export class ChatState implements ChatView {
    * keep their meaning. A server raises it with a command before its first write (`Upkeep.upgrade`).
    */
   version = 1;
+  /** New messages get sequences above this one, in every room. It is 0 unless `skipSequences` has raised it. */
+  sequenceFloor = 0;
   /** The number of messages that are deleted but not yet forgotten. */
   deletedMessages = 0;
   /** The "time of the log" in Unix ms, which `apply` takes from the commands. */
@@ -126,12 +131,12 @@ export class ChatState implements ChatView {
     if (command === undefined) return failed('malformed');
     const { requestId: id, change, atMs } = command;
     if (change.case === undefined || id.length !== 16) return failed('malformed');
-    if (change.case !== 'send' && newestCases.has(change.case)) this.raise(newestVersion);
+    if (change.case !== 'send' && usualCases.has(change.case)) this.raise(usualVersion);
 
     // The time of the log follows the commands' timestamps. A small step back is ignored, because it only means that
     // two servers' clocks differ slightly. After a large step back, one of the two times is wrong. From version 4 on,
     // the state accepts the earlier time, so that a clock that was once far ahead does not leave the time stuck.
-    const isSetBack = this.version === newestVersion && atMs < this.nowMs - clockErrorMaxMs;
+    const isSetBack = this.version >= usualVersion && atMs < this.nowMs - clockErrorMaxMs;
     if (atMs > this.nowMs || isSetBack) {
       this.retention.noteTime(index, this.nowMs, atMs);
       this.nowMs = atMs;
@@ -150,15 +155,30 @@ export class ChatState implements ChatView {
   }
 
   /**
-   * Raises `version` to the newest version that is at most `level`, and never lowers it. The log's "format level" says
-   * which formats all servers can read.
+   * Raises `version` to the newest version that is at most `level`, but not beyond `usualVersion`, and never lowers it.
+   * The log's "format level" says which formats all servers can read.
    */
   raise(level: number): void {
-    const version = versions.findLast((one) => one <= level) ?? 1;
+    const version = versions.findLast((one) => one <= Math.min(level, usualVersion)) ?? 1;
     if (version <= this.version) return;
     this.version = version;
     // The existing deleted messages now cost `tombstoneBytes` instead of `overheadBytes`.
-    if (version === newestVersion) this.sizeBytes -= this.deletedMessages * (overheadBytes - tombstoneBytes);
+    if (version === usualVersion) this.sizeBytes -= this.deletedMessages * (overheadBytes - tombstoneBytes);
+  }
+
+  /**
+   * Makes all rooms continue above the sequences that lost messages may have had, because clients can still hold those.
+   * That includes rooms that are created later, since a lost room may have had the same name. Call this only on a state
+   * that is about to become the first snapshot of a restored or recovered group.
+   * @param floorAfter returns a bound for all lost sequences, given the highest that this state knows
+   */
+  skipSequences(floorAfter: (highest: number) => number): void {
+    let highest = this.sequenceFloor;
+    for (const { messages } of this.#rooms.values()) highest = Math.max(highest, messages.length);
+    for (const { lastSequence } of this.#deletedRooms.values()) highest = Math.max(highest, lastSequence);
+    this.raise(usualVersion);
+    this.version = skipsVersion;
+    this.sequenceFloor = floorAfter(highest);
   }
 
   get deletedAccountCount(): number {
@@ -293,7 +313,8 @@ export class ChatState implements ChatView {
     }
   }
 
-  restoreHead(appliedIndex: number, nowMs: number, version = 1): void {
+  restoreHead(appliedIndex: number, nowMs: number, version = 1, sequenceFloor = 0): void {
+    this.sequenceFloor = sequenceFloor;
     this.appliedIndex = appliedIndex;
     this.nowMs = nowMs;
     this.version = version;
@@ -315,11 +336,18 @@ export class ChatState implements ChatView {
   restoreRoom(name: string, createdAtMs: number, invitedOnly = false): Room {
     const room: Room = { name, createdAtMs, invitedOnly, messages: new MessageList(name), members: new Map() };
     // Continue after the sequences of any deleted room of this name, so that no sequence is used twice.
-    room.messages.forget(this.#deletedRooms.get(name)?.lastSequence ?? 0);
+    const deleted = this.#deletedRooms.get(name);
+    if (deleted !== undefined) room.messages.forget(deleted.lastSequence, deleted.skipped);
     this.#rooms.set(name, room);
     this.roomIndex.add(room);
     this.sizeBytes += overheadBytes + name.length;
     return room;
+  }
+
+  /** Makes a room without messages continue after `sequence`. `skipped` of the sequences up to it had no message. */
+  restoreForgotten({ messages }: Room, { sequence, skipped = 0 }: Numbered): void {
+    // The room may already count the skipped sequences of a deleted room of its name.
+    messages.forget(sequence, skipped - messages.forgottenSkipped);
   }
 
   /** Adds an account to a room, with the messages up to the sequence `read` marked as read. */
@@ -351,7 +379,7 @@ export class ChatState implements ChatView {
   }
 
   get #deletedMessageBytes(): number {
-    return this.version === newestVersion ? tombstoneBytes : overheadBytes;
+    return this.version >= usualVersion ? tombstoneBytes : overheadBytes;
   }
 
   /**
@@ -360,8 +388,8 @@ export class ChatState implements ChatView {
    */
   #shrink({ messages }: Room, change: (messages: MessageList) => unknown): void {
     const addShare = (sign: 1 | -1): void => {
-      const { length, forgotten, deletedCount, textBytes } = messages;
-      const intact = length - forgotten - deletedCount;
+      const { count, deletedCount, textBytes } = messages;
+      const intact = count - deletedCount;
       this.sizeBytes += sign * (textBytes + intact * overheadBytes + deletedCount * this.#deletedMessageBytes);
       this.deletedMessages += sign * deletedCount;
     };
@@ -448,7 +476,7 @@ export class ChatState implements ChatView {
    * piling up.
    */
   #canDrop({ expiresAtMs }: Session | Invitation): boolean {
-    return this.version < newestVersion && expiresAtMs <= this.nowMs;
+    return this.version < usualVersion && expiresAtMs <= this.nowMs;
   }
 
   /**
@@ -508,14 +536,16 @@ export class ChatState implements ChatView {
     const room = this.#openRoom(account, wanted);
     if ('error' in room) return failed(room.error);
     const { name, members, messages } = room;
-    const sequence = messages.length + 1;
+    const last = messages.length;
+    const sequence = Math.max(last, this.sequenceFloor) + 1;
+    const skipped = sequence - last - 1;
     const atMs = this.nowMs;
-    this.#addMessage(room, { sequence, index, id, from: utf8(account.name), text, atMs, deleted: false });
+    this.#addMessage(room, { sequence, skipped, index, id, from: utf8(account.name), text, atMs, deleted: false });
     this.retention.noteMessage(index, atMs);
     // The sender joins the room if it is not a member yet. Its own message is marked as read, unless it was already a
     // member and has earlier messages left to read.
-    const read = members.get(account.index) ?? sequence - 1;
-    this.#membersForUpdate(room).set(account.index, read === sequence - 1 ? sequence : read);
+    const read = members.get(account.index) ?? last;
+    this.#membersForUpdate(room).set(account.index, read === last ? sequence : read);
     return { ok: true, index, atMs, sequence, room: name };
   }
 
@@ -626,7 +656,9 @@ export class ChatState implements ChatView {
     this.sizeBytes -= overheadBytes + name.length;
     this.retention.set(name, /* ageMs */ 0); // 0 removes the setting
     for (const old of this.#invitations.values()) if (old.room === name) this.#dropInvitation(old);
-    this.restoreDeletedRoom({ name, lastSequence: messages.length, count: (this.deletedRoom(name)?.count ?? 0) + 1 });
+    const { length: lastSequence, forgottenSkipped: skipped } = messages;
+    const count = (this.deletedRoom(name)?.count ?? 0) + 1;
+    this.restoreDeletedRoom({ name, lastSequence, count, ...(skipped > 0 && { skipped }) });
     return this.#done(index);
   }
 

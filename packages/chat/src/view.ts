@@ -73,6 +73,8 @@ export interface ChatView {
    * needs a newer version.
    */
   readonly version: number;
+  /** New messages get sequence numbers above this one. It is 0 or missing unless the chat was restored or recovered. */
+  readonly sequenceFloor?: number;
   /** Whether the name belonged to a deleted account, so that new accounts cannot have it. */
   isReserved(name: string): boolean;
   /** Returns how many keys of `members` are the indexes of closed accounts. */

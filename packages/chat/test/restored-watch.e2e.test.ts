@@ -1,7 +1,7 @@
 import { GrpError, systemClock, type Address } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
-import { ChatMachine } from '../src/chat-machine.ts';
+import { ChatMachine, skipLostSequences } from '../src/chat-machine.ts';
 import { ChatClient } from '../src/client/client.ts';
 import { marksMax } from '../src/client/position.ts';
 import { createChatServer } from '../src/server/server.ts';
@@ -80,6 +80,53 @@ test.each([
     await expect.poll(() => seen).toEqual([...before.slice(after), ...missed, ...late]);
   },
 );
+
+test.each([0, 2])('a watch continues across skipped sequences, if %i are sent before it reconnects', async (early) => {
+  const chat = await openChat();
+  const before = await chat.send('saved', 3);
+  const backup = Buffer.concat([...chat.machine.snapshot()]);
+  before.push(...(await chat.send('lost', 3)));
+  const running = chat.watch(0);
+  await expect.poll(() => running).toEqual(before);
+
+  const fresh = await chat.whileDisconnected(() => {
+    chat.machine.restore(backup, { isFirst: true, isLast: true });
+    skipLostSequences(chat.machine, () => 1e14);
+    return chat.send('early', early);
+  });
+  const [restarted, fromStart] = [chat.watch(6), chat.watch(0)];
+  fresh.push(...(await chat.send('late', 4)));
+  await expect
+    .poll(() => [running, restarted, fromStart])
+    .toEqual([[...before, ...fresh], fresh, [...before.slice(0, 3), ...fresh]]);
+});
+
+test('history, search and the list of rooms work across skipped sequences', async () => {
+  const { machine, writer, send } = await openChat();
+  await writer.register('bob', 'password of bob');
+  const bob = writer.as(await writer.as(undefined).login('bob', 'password of bob'));
+  await bob.join('general');
+  const texts = await send('first', 1_001);
+  for (const floor of [1e14, 2e14]) {
+    skipLostSequences(machine, () => floor);
+    texts.push(...(await send(`above ${floor}`, 2)));
+  }
+
+  const read = async (options: object) => (await bob.history('general', options)).map(({ text }) => text);
+  expect(await read({})).toEqual(texts);
+  for (const limit of [1, 2, 3, 5, 1_000, 1_003, 2_000]) expect(await read({ limit })).toEqual(texts.slice(-limit));
+  expect(await read({ from: 5_000, limit: 3 })).toEqual(texts.slice(-4, -1));
+  expect((await bob.history('general', { limit: 3 })).map(({ skipped }) => skipped)).toEqual([
+    undefined,
+    1e14 - 2,
+    undefined,
+  ]);
+  expect((await bob.search('first 1000')).messages.map(({ sequence }) => sequence)).toEqual([1_001]);
+  const room = { lastSequence: 2e14 + 2, skipped: 2e14 + 2 - 1_005, deletedMessages: 0 };
+  expect(await bob.rooms()).toMatchObject([{ ...room, unread: 1_005 }]);
+  await bob.markRead('general', 5_000);
+  expect(await bob.unread()).toMatchObject([{ unread: 4 }]);
+}, 60_000);
 
 test('a watch waits for a sequence that the room has not reached, and takes a deleted message for no restore', async () => {
   const chat = await openChat();

@@ -73,7 +73,7 @@ export function restoreState(chunks: Iterable<Uint8Array>): ChatState {
 /** Everything that a state holds, as plain data. */
 export function factsOf(state: ChatState): unknown {
   return {
-    head: [state.version, state.appliedIndex, state.nowMs, state.sizeBytes],
+    head: [state.version, state.appliedIndex, state.nowMs, state.sizeBytes, state.sequenceFloor],
     accounts: [...state.accounts()],
     sessions: [...state.sessions()].map(({ tokenHash, account, expiresAtMs }) => [
       tokenHash,
@@ -84,7 +84,13 @@ export function factsOf(state: ChatState): unknown {
       ...room,
       members: [...members],
       messages: [...messages],
-      counts: [messages.length, messages.forgotten, messages.deletedCount, messages.textBytes],
+      counts: [
+        messages.length,
+        messages.forgotten,
+        messages.forgottenSkipped,
+        messages.deletedCount,
+        messages.textBytes,
+      ],
     })),
     invitations: [...state.invitations()],
     deleted: [state.deletedMessages, ...state.deletedRooms()],

@@ -128,10 +128,19 @@ export async function openKvRole(
   // - `clientRole`, `isBesideApi`: clients use this role's port, which listens on the same host as the HTTP API.
   // - `checked`: the digests by which the servers compare their replicas.
   // - `sized`: measures the state, so that the leader can keep it within the memory of the smallest server.
+  // - `leveled`: the state has its format level from its first snapshot on, so no entry needs to raise it.
+  const leveled = { level: () => machine.level, raise: () => {} };
   const limits = new AgreedLimits(
     context,
     { machine, table: kvConfig, group: kvGroup, given, wasGivenBefore: true },
-    { servesClients: true, clientRole: 'kv', isBesideApi: true, checked: checkedStore(machine), sized: machine.sized },
+    {
+      servesClients: true,
+      clientRole: 'kv',
+      isBesideApi: true,
+      checked: checkedStore(machine),
+      sized: machine.sized,
+      leveled,
+    },
   );
   const { group } = limits;
 
@@ -189,9 +198,12 @@ export async function openKvRole(
 export function offlineStore(): OfflineState {
   const machine = new KvMachine();
   // A restored state may lack the latest revisions, which lock holders may still be using as fencing tokens. `rewrite`
-  // skips past them, so that new tokens are greater.
+  // skips past them, so that new tokens are greater. A fork keeps its format level, so that it can be downgraded.
   return {
     stateMachine: new LimitedState({ machine, table: kvConfig }),
-    rewrite: () => skipLostRevisions(machine.state.store, Date.now()),
+    rewrite({ isFork = false } = {}) {
+      skipLostRevisions(machine.state.store, Date.now());
+      if (!isFork) machine.allowSkips();
+    },
   };
 }

@@ -5,6 +5,7 @@
 // `KvBackend` is what the user-facing `Kv` sends its requests to. It is either a `KvService` in the same process, or a
 // client that reaches remote servers over HTTP or etcd's gRPC API. `ReplicatedLog` is what a `KvService` needs from the
 // consensus layer. `@grp/kv-server` implements it with Raft.
+import type { Cancel } from '@grp/core';
 import type { CommandRequest } from './codec.ts';
 import type { Answer } from './log-messages.ts';
 import type {
@@ -117,6 +118,12 @@ export interface KvBackend {
   members?(options?: ReadOptions): Promise<readonly KvMember[]>;
   /** Resolves with a route for renewing leases from another thread, or with undefined if there is no such route. */
   leaseRoute?(): Promise<LeaseRoute | undefined>;
+  /**
+   * Calls the listener once if the backend finds itself in a different store, such as one that was restored from a
+   * backup. Returns a function that removes the listener. A server in this process has no such method, because it stops
+   * before its store is replaced.
+   */
+  onStoreChange?(listener: () => void): Cancel;
   /** The newest revision, if the backend has a replica of the store. */
   readonly revision?: number;
   /** A committed log index, if the backend is a server. Clients pass it back as `WriteOptions.position`. */

@@ -125,6 +125,12 @@ export class Batcher {
     });
   }
 
+  /** Rejects the commands that have not been proposed yet. */
+  failWaiting(cause: unknown): void {
+    this.#waitingBytes = 0;
+    for (const { reject } of this.#waiting.splice(0)) reject(cause);
+  }
+
   #flush(): void {
     this.#isScheduled = false;
     this.#sendDueBatches();

@@ -7,7 +7,9 @@
 // - `ClockStart`: with the option `clockRevisions`, a new store starts at the clock instead of at 1.
 // - `DroppedRevisions`: a server that discarded the damaged tail of its log skips a million revisions.
 //
-// The last two propose a "clock command", so that every replica makes the same jump.
+// The last two propose a "clock command", so that every replica makes the same jump. That command has no effect on
+// revisions that come from a clock, so a restored or recovered store proposes a "skip command" instead, which needs
+// format level 7. No other store reaches that level, so that an earlier release can still open it.
 // See docs/adr/0022-revisions-from-the-clock.md.
 import type { Clock, Millis } from '@grp/core';
 import { sleep, checkValue, is, decodeShape, encodeShape, message, uint } from '@grp/core/internal';
@@ -57,6 +59,22 @@ export function applyClockCommand(store: Store, command: Uint8Array): boolean {
   if (command[0] !== varintTag(clockRevisionField)) return false;
   const { revision = 0 } = decodeShape(ClockCommand, command) ?? {};
   if (store.revision < clockRevisionMin) store.revision = Math.max(store.revision, revision);
+  return true;
+}
+
+/** The format level of a restored or recovered store, which may contain the skip command. */
+export const skipLevel = 7;
+const skipRevisionsField = 14;
+/**
+ * The skip command: a `Command` that has only this field. It advances the store's revision to the field's value, and
+ * has no request id, because a repetition changes nothing.
+ */
+const SkipCommand = message({ revision: uint(skipRevisionsField) });
+
+/** Applies `command` and returns true if it is a skip command, and otherwise returns false. */
+export function applySkipCommand(store: Store, command: Uint8Array): boolean {
+  if (command[0] !== varintTag(skipRevisionsField)) return false;
+  store.revision = Math.max(store.revision, decodeShape(SkipCommand, command)?.revision ?? 0);
   return true;
 }
 
@@ -115,11 +133,14 @@ const droppedRevisionsMax = 1e6;
 export class DroppedRevisions {
   readonly #log: ReplicatedLog;
   readonly #store: () => Store;
+  /** Returns the format level of the store. */
+  readonly #level: () => number;
   #isOver = false;
 
-  constructor(log: ReplicatedLog, store: () => Store) {
+  constructor(log: ReplicatedLog, store: () => Store, level: () => number) {
     this.#log = log;
     this.#store = store;
+    this.#level = level;
   }
 
   /** The reason why writes must wait, or undefined if they can proceed. */
@@ -141,9 +162,8 @@ export class DroppedRevisions {
     if (this.obstacle === undefined) return true;
     await this.#log.readBarrier({ signal });
     const revision = this.#store().revision + droppedRevisionsMax;
-    // The clock command has no effect on revisions that come from a clock.
-    if (revision >= clockRevisionMin) return true;
-    await this.#log.propose(encodeShape(ClockCommand, { revision }), { signal });
+    if (this.#level() >= skipLevel) await this.#log.propose(encodeShape(SkipCommand, { revision }), { signal });
+    else if (revision < clockRevisionMin) await this.#log.propose(encodeShape(ClockCommand, { revision }), { signal });
     return true;
   }
 }

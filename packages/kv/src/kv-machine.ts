@@ -5,9 +5,9 @@
 // themselves are executed by `KvState` (state.ts). Watchers and the lease timers follow the changes through `onApplied`
 // and `onRestored`. Applying a command must be deterministic, so nothing here reads a clock.
 //
-// Two of the commands that the servers themselves propose bypass `KvState.apply`:
-// - A "clock command" makes the revision, the store's counter of changes, jump ahead, so that revisions are not reused
-//   after a loss of data (clock-revisions.ts).
+// Three of the commands that the servers themselves propose bypass `KvState.apply`:
+// - A "clock command" and a "skip command" make the revision, the store's counter of changes, jump ahead, so that
+//   revisions are not reused after a loss of data (clock-revisions.ts).
 // - A "release" removes abandoned leases. A lease is abandoned if it was created for the time to live of a single key,
 //   has never been renewed, and no longer has a key (lease-releaser.ts).
 //
@@ -17,7 +17,7 @@ import type { Cancel, SizedState } from '@grp/core';
 import { Events, checkValue, is, chunksOf, decodeShape, FrameReader } from '@grp/core/internal';
 import { ByteWriter } from '@grp/core/wire';
 import { bytesOf, keyOf } from './bytes.ts';
-import { applyClockCommand } from './clock-revisions.ts';
+import { applyClockCommand, applySkipCommand, skipLevel } from './clock-revisions.ts';
 import * as codec from './codec.ts';
 import { CompletedRequests } from './completed-requests.ts';
 import { kvConfig, type KvConfig } from './config.ts';
@@ -58,13 +58,26 @@ export class KvMachine {
 
   constructor(config: Partial<KvConfig> = {}) {
     this.#config = kvConfig.resolve(config);
-    this.#replicated = { state: new KvState(this.#config), requests: new CompletedRequests(this.#config) };
+    this.#replicated = { state: new KvState(this.#config), requests: new CompletedRequests(this.#config), level: 1 };
     this.#restorer = new SnapshotRestorer(this.#config);
   }
 
   /** The current state, which callers must not modify. `restore` replaces it with a new object. */
   get state(): KvState {
     return this.#replicated.state;
+  }
+
+  /** The format level that a release must read to restore a snapshot of this state. */
+  get level(): number {
+    return this.#replicated.level;
+  }
+
+  /**
+   * Raises the state to the level of the skip command. Call this only on a state that is about to become the first
+   * snapshot of a restored or recovered group, so that all its servers have the level from their first entry on.
+   */
+  allowSkips(): void {
+    this.#replicated = { ...this.#replicated, level: skipLevel };
   }
 
   /**
@@ -74,11 +87,13 @@ export class KvMachine {
    */
   apply(command: Uint8Array, index?: number): Uint8Array {
     if (!(command instanceof Uint8Array)) checkValue('KvMachine.apply', 'command', command, is.bytes);
-    const { state, requests } = this.#replicated;
+    const { state, requests, level } = this.#replicated;
     requests.beginEntry(index);
 
-    // Clock commands and releases have no request id, and their responses contain only the revision.
-    if (applyClockCommand(state.store, command)) return codec.encodeResult(state.store.revision, { case: undefined });
+    // Jumps of the revision and releases have no request id, and their responses contain only the revision.
+    if (applyClockCommand(state.store, command) || (level >= skipLevel && applySkipCommand(state.store, command))) {
+      return codec.encodeResult(state.store.revision, { case: undefined });
+    }
     const released = codec.readRelease(command);
     if (released !== undefined) return this.#release(released);
 
@@ -203,10 +218,12 @@ type RecordContent = SnapshotRecord['record'];
 interface Replicated {
   readonly state: KvState;
   readonly requests: CompletedRequests;
+  /** The format level of the state. A snapshot has it as its version. */
+  readonly level: number;
 }
 
-/** The version of the snapshot format. */
-const snapshotFormat = 1;
+/** The versions of the snapshot format. Their records are the same, but the later one allows the skip command. */
+const snapshotFormats: readonly number[] = [1, skipLevel];
 const pieceBytes = 65_536;
 
 /**
@@ -222,11 +239,11 @@ function captureSnapshot(replicated: Replicated): Iterable<Uint8Array> {
  * Returns the records of a snapshot. Leases and responses are copied before the generator starts, so that they match
  * `versions` even if commands are applied in the meantime.
  */
-function recordsOf({ state, requests }: Replicated, versions: Iterable<StoredVersion>) {
+function recordsOf({ state, requests, level }: Replicated, versions: Iterable<StoredVersion>) {
   const { revision, compactedRevision } = state.store;
   const head: RecordContent = {
     case: 'head',
-    value: { version: snapshotFormat, revision: BigInt(revision), compactedRevision: BigInt(compactedRevision) },
+    value: { version: level, revision: BigInt(revision), compactedRevision: BigInt(compactedRevision) },
   };
   const leases = state.leases.all().map(({ id, ttl, renewals }) => ({ id, ttl, renewals }));
   const completed = requests.all();
@@ -270,6 +287,7 @@ class SnapshotRestorer {
    */
   readonly #reader = new FrameReader(Infinity);
   #hasHead = false;
+  #level = 1;
 
   constructor(config: KvConfig) {
     this.#state = new KvState(config);
@@ -291,16 +309,17 @@ class SnapshotRestorer {
   finish(): Replicated {
     if (this.#reader.pendingBytes > 0) throw invalid('it ends in the middle of a record');
     if (!this.#hasHead) throw invalid('it is empty');
-    return { state: this.#state, requests: this.#requests };
+    return { state: this.#state, requests: this.#requests, level: this.#level };
   }
 
   #restoreRecord({ record }: SnapshotRecord): void {
     if (record.case === 'head') {
       const { version: format, revision, compactedRevision } = record.value;
-      if (format !== snapshotFormat) throw invalid(`it has version ${format}`, { isNewer: format > snapshotFormat });
+      if (!snapshotFormats.includes(format)) throw invalid(`it has version ${format}`, { isNewer: format > 1 });
       if (this.#hasHead) throw invalid('it has two heads');
       this.#state.store.restoreHead(Number(revision), Number(compactedRevision));
       this.#hasHead = true;
+      this.#level = format;
       return;
     }
     if (!this.#hasHead) throw invalid('it has no head');

@@ -4,7 +4,7 @@
 // These fields are missing from the tables, because they are encoded separately:
 // - 10 of `Command` and `Answer` is a batch (codec.ts). Its commands share one log entry and one request id, but are
 //   executed in order and independently: each has its own response, and its own revision if it changes a key.
-// - 11 of `Command` is `clock_revision` (clock-revisions.ts).
+// - 11 and 14 of `Command` are `clock_revision` and `skip_revision` (clock-revisions.ts).
 // - 12 and 13 of `Command` are `lease_release` and `counts_returned` (codec.ts).
 import { blob, int64, list, message, nested, oneof, optional, text, uint } from '@grp/core/internal';
 import type { ValueOf } from '@grp/core/wire';

@@ -120,6 +120,22 @@ test('a server that has dropped its last writes skips their revisions once', asy
   expect([await server.put(), await server.put()]).toEqual([1_000_003, 1_000_004]);
 });
 
+test('a restored server skips them too, and its snapshots keep the level for that', async () => {
+  const restored = new KvMachine();
+  skipLostRevisions(restored.state.store, today);
+  restored.allowSkips();
+  const machine = clone(restored, new KvMachine());
+  const server = open(today, machine, { hasDropped: true });
+  expect([machine.level, await server.put()]).toEqual([7, today * 1_000 + 1_000_001]);
+});
+
+test('any other server stays at its level, and does not wait for a higher one', async () => {
+  const machine = new KvMachine();
+  skipLostRevisions(machine.state.store, today);
+  expect(await open(today, machine, { hasDropped: true }).put()).toBe(today * 1_000 + 1);
+  expect(clone(machine, new KvMachine()).level).toBe(1);
+});
+
 test('a store that has counted from 1 continues while its servers get the option', async () => {
   const machine = new KvMachine();
   apply(machine, put('a', ''));

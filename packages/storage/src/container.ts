@@ -231,7 +231,7 @@ export async function openContainer(disk: Disk, file: string): Promise<Container
 }
 
 /** The newest format level of log entries that this release reads. `docs/details/upgrading.md` lists the levels. */
-export const newestLevel: number = 6;
+export const newestLevel: number = 7;
 
 /**
  * The name of the level mark, which records the format level of a log's entries. The mark has a container header with
@@ -249,9 +249,13 @@ export function encodeLevelMark(level: number): Uint8Array {
   return bytes;
 }
 
-/** Returns the level in a level mark. A corrupt mark is treated as `newestLevel`. @throws GrpError STORAGE_NEWER */
+/**
+ * Returns the level in a level mark, or 1 if the mark is corrupt. The server then writes a new one, with the level that
+ * its state and its peers have. Assuming a higher level would raise the level of the whole group.
+ * @throws GrpError STORAGE_NEWER
+ */
 export function decodeLevelMark(file: string, bytes: Uint8Array): number {
-  if (bytes.length < headerBytes || viewOf(bytes).getUint32(44, true) !== crc32(bytes, 0, 44)) return newestLevel;
+  if (bytes.length < headerBytes || viewOf(bytes).getUint32(44, true) !== crc32(bytes, 0, 44)) return 1;
   const version = viewOf(bytes).getUint32(4, true);
   if (version > newestLevel) throw storageError('STORAGE_NEWER', { context: { file, version, known: newestLevel } });
   return version;

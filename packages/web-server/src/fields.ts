@@ -31,6 +31,14 @@ export function neededRoom(query: Query): string {
 }
 
 /** Picks the fields of a message that are sent to the browser. */
-export function pageMessage({ room: label, from, text, at, sequence: position, deleted }: ChatMessage): object {
-  return { room: label, from, text, at, sequence: position, deleted };
+export function pageMessage({
+  room: label,
+  from,
+  text,
+  at,
+  sequence: position,
+  skipped,
+  deleted,
+}: ChatMessage): object {
+  return { room: label, from, text, at, sequence: position, ...(skipped && { skipped }), deleted };
 }

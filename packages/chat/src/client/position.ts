@@ -1,9 +1,9 @@
 // Tracks which messages of a room the reader of a watch (watch.ts) has received, so that a new stream can continue at
 // the right place.
 //
-// A sequence number alone is not enough for that. If the chat is restored from a backup or recovered after losing its
-// majority, the newest messages can be lost, and new messages then reuse their sequence numbers. So the watch also
-// remembers the ids of recent messages, and compares them with what the server has whenever it reconnects.
+// A sequence number alone is not always enough for that. A restore or a recovery skips the numbers of lost messages, but
+// a chat that was imported, forked, or restored by 0.9.0 reuses them. So the watch also remembers the ids of recent
+// messages, and compares them with what the server has whenever it reconnects.
 import type { ChatMessage } from './results.ts';
 
 /** What a watch remembers of a message, in order to recognize it later. */
@@ -11,7 +11,7 @@ type Mark = Pick<ChatMessage, 'sequence' | 'id' | 'index' | 'at'>;
 
 /**
  * What a server has at one sequence number of a room: a message, `absent` if the room has not reached that number, or
- * `forgotten` if the message has been removed, for example because of its age.
+ * `forgotten` if the number was skipped, or its message has been removed, for example because of its age.
  */
 export type Probed = Mark | 'absent' | 'forgotten';
 

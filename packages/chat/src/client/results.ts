@@ -12,8 +12,13 @@ export interface ChatMessage {
   readonly at: number;
   /** The message's index in the replicated log, which orders the messages of all rooms. */
   readonly index: number;
-  /** The message's number within its room. Consecutive messages have consecutive numbers. */
+  /** The message's number within its room. It is 1 more than that of the message before it, plus `skipped`. */
   readonly sequence: number;
+  /**
+   * How many numbers directly before `sequence` belong to no message. It is set only on a room's first message after a
+   * restore or a recovery, which skips all numbers that lost messages may have had.
+   */
+  readonly skipped?: number;
   /** Whether the author has deleted the message. Its text is then empty. */
   readonly deleted: boolean;
 }
@@ -38,6 +43,11 @@ export interface ChatRoom {
    * age.
    */
   readonly forgotten?: number | undefined;
+  /**
+   * How many numbers between `forgotten` and `lastSequence` a restore or a recovery has skipped. The room has
+   * `lastSequence - forgotten - skipped` messages.
+   */
+  readonly skipped?: number | undefined;
 }
 
 /** The members and invitations of a room, as `describeRoom` returns them. */
@@ -81,6 +91,6 @@ export function invitationOf({
   return { ...rest, expiresAt };
 }
 
-export function messageOf({ id, room, from, text, atMs: at, index, sequence, deleted }: Message): ChatMessage {
-  return { id, room, from, text, at, index, sequence, deleted };
+export function messageOf({ id, room, from, text, atMs: at, index, sequence, skipped, deleted }: Message): ChatMessage {
+  return { id, room, from, text, at, index, sequence, deleted, ...(skipped !== undefined && { skipped }) };
 }

@@ -309,13 +309,12 @@ export class Conversation {
     followed.last = Math.max(followed.last, messages?.forgotten ?? 0);
     // `followed.last` can be beyond the end of the room, if this replica lags behind the client's previous server.
     // Nothing is written then until the replica catches up.
-    const end = Math.min(messages?.length ?? 0, followed.last + pageMax);
-    const isFullPage = end === followed.last + pageMax;
-    for (let sequence = followed.last + 1; sequence <= end; sequence++) {
+    const count = Math.min(messages?.countAfter(followed.last) ?? 0, pageMax);
+    for (let written = 0; written < count; written++) {
       if (this.#hasBackpressure) return false;
-      const message = messages?.record(sequence);
+      const message = messages?.record(messages.next(followed.last));
       if (message === undefined) break;
-      followed.last = sequence;
+      followed.last = message.sequence;
       this.#writeBytes(encodeMessageResponse(followed.room, this.#options.machine.view.withAuthor(message)));
     }
     if (!followed.isLive && followed.last >= (messages?.length ?? 0)) {
@@ -323,7 +322,7 @@ export class Conversation {
       const { label, last, incarnation } = followed;
       this.#write({ case: 'following', value: { room: label, sequence: last, incarnation } });
     }
-    return isFullPage;
+    return count === pageMax;
   }
 
   #write(response: Response): void {

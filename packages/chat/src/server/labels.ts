@@ -51,8 +51,10 @@ export function otherSide({ name }: Pick<Room, 'name'>, { index }: Account): num
 
 /** Recovers the name of a removed account from the oldest messages of a conversation with it. */
 function authorBeside({ messages }: Room, { name }: Account): string | undefined {
-  for (const { from } of messages.between(1, messages.forgotten + authorsMax + 1)) {
+  let left = authorsMax;
+  for (const { from } of messages) {
     if (foldName(from) !== foldName(name)) return from;
+    if (--left === 0) break;
   }
   return undefined;
 }

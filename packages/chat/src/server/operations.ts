@@ -80,6 +80,8 @@ export interface RoomFacts {
   readonly deletedMessages?: number;
   /** The messages up to this sequence number have been discarded, for example because of a retention period. */
   readonly forgotten?: number;
+  /** How many sequence numbers between `forgotten` and `lastSequence` a restore or a recovery has skipped. */
+  readonly skipped?: number;
 }
 
 /** A message, with the caller's name for its room. */
@@ -93,6 +95,8 @@ export interface HistoryOptions {
   readonly room: string;
   /** The sequence number of the first message, or 0 for the newest messages. */
   readonly fromSequence: number;
+  /** If `fromSequence` is 0, the page begins with the oldest of this many newest messages (default: a full page). */
+  readonly newest?: number;
   readonly limit: number;
   /** If true, skips the read barrier, so the result may be stale. */
   readonly local: boolean;
@@ -513,13 +517,12 @@ export class ChatOperations {
     const room = this.#options.view().room(this.canonicalRoom(account, options.room));
     const { messages } = room ?? { messages: noMessages };
     const limit = Math.min(options.limit === 0 ? listLimit : options.limit, listLimit);
-    // Sequence numbers start at 1, so a page that starts at message 5 skips 4. Forgotten messages are always skipped.
-    const toSkip = options.fromSequence === 0 ? messages.length - limit : options.fromSequence - 1;
-    const skipped = Math.max(messages.forgotten, toSkip);
+    const { fromSequence, newest = limit } = options;
+    let sequence = fromSequence === 0 ? messages.startOfLast(newest) : messages.next(fromSequence - 1);
 
     const page: LabelledMessage[] = [];
     let bytes = 0;
-    for (let sequence = skipped + 1; sequence <= Math.min(skipped + limit, messages.length); sequence++) {
+    for (; page.length < limit; sequence = messages.next(sequence)) {
       const record = messages.record(sequence);
       if (record === undefined) break;
       bytes += messageOverheadBytes + options.room.length + record.text.length;
@@ -527,7 +530,7 @@ export class ChatOperations {
       page.push({ room: options.room, message: storedMessage(this.#options.view().withAuthor(record)) });
     }
     const read = room?.members.get(account.index);
-    return { messages: page, more: skipped + page.length < messages.length, ...(read !== undefined && { read }) };
+    return { messages: page, more: sequence <= messages.length, ...(read !== undefined && { read }) };
   }
 
   async nameOf(caller: Caller): Promise<string> {
@@ -602,13 +605,17 @@ export class ChatOperations {
     if (label === undefined) return undefined;
     const { members, messages, invitedOnly } = room;
     const read = members.get(account.index);
-    const { length: lastSequence, forgotten } = messages;
+    const { length: lastSequence, forgotten, forgottenSkipped, deletedCount, skipped } = messages;
     // `isFormer` detects a conversation with a removed account. It cannot be marked as read, so it would stay unread
     // for ever.
     const unread = read === undefined || isFormer(view, account, room) ? 0 : countUnread(messages, read);
     // Closed accounts are not counted as members.
     const count = members.size - view.deletedAmong(members);
-    const gone = { deletedMessages: messages.deletedCount + forgotten, ...(forgotten > 0 && { forgotten }) };
+    const gone = {
+      deletedMessages: deletedCount + forgotten - forgottenSkipped,
+      ...(forgotten > 0 && { forgotten }),
+      ...(skipped > 0 && { skipped }),
+    };
     return { label, lastSequence, members: count, joined: read !== undefined, unread, invitedOnly, ...gone };
   }
 

@@ -5,6 +5,7 @@ import { Deadlines } from '@grp/core';
 import { decodeText } from '../fields.ts';
 import type { Account, MessageList, MessageRecord } from '../model.ts';
 import { RecentRooms } from '../recent-rooms.ts';
+import { sequenceBefore } from '../skips.ts';
 import type { ChatView } from '../view.ts';
 import { labelOf } from './labels.ts';
 
@@ -92,7 +93,7 @@ function* newestFirst(rooms: Iterable<SearchedRoom>): Generator<Found, void, voi
     // Stay in this room for as long as its messages are newer than the next message of any other room.
     const otherIndex = -(waiting.earliest() ?? 0);
     let record = messages.record(room.sequence);
-    for (; record !== undefined && record.index >= otherIndex; record = messages.record(record.sequence - 1)) {
+    for (; record !== undefined && record.index >= otherIndex; record = messages.record(sequenceBefore(record))) {
       yield { label, name, record };
     }
     if (record !== undefined) waiting.set({ ...room, sequence: record.sequence, index: record.index }, -record.index);

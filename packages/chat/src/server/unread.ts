@@ -19,13 +19,17 @@ export function unreadCounter(account: Account): CountUnread {
   let left: number = unreadLimits.responseMax;
 
   return (messages, read) => {
-    const after = Math.max(0, messages.length - Math.max(read, messages.forgotten));
+    const after = messages.countAfter(read);
     const checked = Math.min(after, unreadLimits.roomMax, Math.max(left, unreadLimits.roomMin));
     left -= checked;
 
     let count = after;
-    for (let back = 0; back < checked; back++) {
-      const message = messages.record(messages.length - back);
+    for (
+      let sequence = messages.startOfLast(checked);
+      sequence <= messages.length;
+      sequence = messages.next(sequence)
+    ) {
+      const message = messages.record(sequence);
       if (message !== undefined && (message.deleted || hasSameBytes(message.from, own))) count--;
     }
     return count;

@@ -19,7 +19,7 @@ import { Command, type ChangeOf } from '../log-messages.ts';
 import { parseRoom } from '../names.ts';
 import type { ReplicatedLog } from '../ports.ts';
 import { clockErrorMaxMs, followClock } from '../retention.ts';
-import { newestVersion } from '../state.ts';
+import { usualVersion } from '../state.ts';
 import type { ChatView } from '../view.ts';
 import { intentOf } from './access.ts';
 import { Gate } from './gate.ts';
@@ -115,7 +115,7 @@ export class Upkeep {
   }
 
   /**
-   * Brings the state to `newestVersion` with an `upkeep` command, which every replica treats as the switch to that
+   * Brings the state to `usualVersion` with an `upkeep` command, which every replica treats as the switch to that
    * version's rules. Call this before each proposal, and wait for the result. It is undefined if there is no need to
    * wait.
    *
@@ -123,7 +123,7 @@ export class Upkeep {
    * are still waiting.
    */
   upgrade(): Promise<void> | undefined {
-    if (this.#options.view().version < newestVersion) {
+    if (this.#options.view().version < usualVersion) {
       this.#upgrading ??= this.#proposeUpkeep({}).finally(() => (this.#upgrading = undefined));
     }
     return this.#upgrading;

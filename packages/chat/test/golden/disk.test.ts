@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { captureState } from '../../src/snapshot.ts';
-import { ChatState, newestVersion } from '../../src/state.ts';
+import { ChatState, skipsVersion } from '../../src/state.ts';
 import { factsOf, restoreState, Script, tokenOf } from '../support.ts';
 
 interface Golden {
@@ -11,6 +11,9 @@ interface Golden {
   readonly log: readonly string[];
   readonly snapshot: string;
 }
+
+/** Version 7 begins with a restore, which skips to this sequence. No command does that. */
+const floor = 180_000_000_000_000;
 
 function scripted(version: number): Script {
   const script = new Script(new ChatState());
@@ -35,6 +38,11 @@ function scripted(version: number): Script {
   script.send('ann', 'gone', 'back again');
   script.do({ case: 'setRetention', value: { room: 'gone', ageMs: 500, startMs: 1_010 } });
   script.do({ case: 'upkeep', value: { elapsedMs: 1, sessionsEndMs: 900_000, dropsDeleted: true } });
+  if (version === 4) return script;
+  script.state.skipSequences(() => floor);
+  for (const name of ['general', 'gone', 'new']) script.send('ann', name, 'after the restore');
+  script.do({ case: 'deleteRoom', value: { tokenHash, room: 'new' } });
+  script.send('ann', 'new', 'back again');
   return script;
 }
 
@@ -46,10 +54,10 @@ function written({ log, state }: Script): Golden {
   return { log: log.map((command) => encoded([command])), snapshot: encoded(captureState(state)) };
 }
 
-describe.each([1, 2, 4])('version %i', (version) => {
+describe.each([1, 2, 4, 7])('version %i', (version) => {
   const file = new URL(`./disk-v${version}.json`, import.meta.url);
   const now = scripted(version);
-  if (process.env['GRP_GOLDEN'] === 'write' && version === newestVersion) {
+  if (process.env['GRP_GOLDEN'] === 'write' && version === skipsVersion) {
     writeFileSync(file, `${JSON.stringify(written(now), undefined, 2)}\n`);
   }
   const { log, snapshot } = JSON.parse(readFileSync(file, 'utf8')) as Golden;
@@ -57,6 +65,7 @@ describe.each([1, 2, 4])('version %i', (version) => {
   test('a log gives the same state', () => {
     const state = new ChatState();
     for (const [index, command] of log.entries()) {
+      if (index === scripted(4).log.length) state.skipSequences(() => floor);
       state.apply(index + 1, Uint8Array.from(Buffer.from(command, 'base64')));
     }
     expect(factsOf(state)).toEqual(factsOf(now.state));

@@ -6,7 +6,7 @@
 // and loads more messages as the user scrolls. A message's `sequence` is its number within its room, starting at 1.
 import type { JSX, RefObject } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { isSameRoom, isWithClosedAccount, nearestRoom, timeText } from '../../src/web/messages.ts';
+import { isSameRoom, isWithClosedAccount, nearestRoom, sequenceBefore, timeText } from '../../src/web/messages.ts';
 import { hashOf } from '../../src/web/place.ts';
 import { attach, Composer, type ComposerProps } from './composer.tsx';
 import { PeoplePanel } from './people-panel.tsx';
@@ -266,7 +266,7 @@ function Log({ chat, room, self, at }: ChatPanelProps & { readonly room: string 
         onScroll={noteScroll}
         onKeyDown={moveInLog}
       >
-        {first > (chat.listed?.forgotten ?? 0) + 1 && (
+        {sequenceBefore(messages[0]) > (chat.listed?.forgotten ?? 0) && (
           <button class="earlier" onClick={() => void chat.earlier()}>
             Show earlier messages
           </button>

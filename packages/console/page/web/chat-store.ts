@@ -11,7 +11,7 @@
 //
 // A message is identified by its room and its sequence number. Two things complicate this. A room can be deleted and
 // another created with the same name, so the servers give each room a unique "incarnation". And after the chat has been
-// restored from a backup, a sequence number can be reused for a different message.
+// restored from a backup, messages that the page has loaded may no longer exist.
 //
 // Requests go through `sessions.ask`, which throws an `ApiError`. Its `isPassing` is true if the error is transient.
 // The user can switch rooms while a request is in flight, which is why many methods check `#room` again after an
@@ -23,6 +23,7 @@ import {
   lastBeforeGap,
   merged,
   peopleUrl,
+  sequenceBefore,
   type Message,
   type Room,
   type RoomDetails,
@@ -179,11 +180,11 @@ export class ChatStore {
 
   /** Loads the page of messages before the oldest loaded one. */
   async earlier(): Promise<void> {
-    const first = this.messages.value[0]?.sequence ?? 1;
+    const end = sequenceBefore(this.messages.value[0]);
     // The servers have removed all messages up to the sequence number `forgotten`.
-    const from = Math.max((this.listed?.forgotten ?? 0) + 1, first - pageSize);
-    if (first > from) {
-      await this.#load(from, first - from, (_room, messages) => {
+    const from = Math.max((this.listed?.forgotten ?? 0) + 1, end - pageSize + 1);
+    if (end >= from) {
+      await this.#load(from, end - from + 1, (_room, messages) => {
         this.messages.value = merged(messages, this.messages.value);
       });
     }
@@ -568,8 +569,8 @@ export class ChatStore {
     const isBroken = signal(false);
     source.addEventListener('message', ({ data }) => {
       const message = JSON.parse(String(data)) as Message;
-      // A sequence number that does not increase means that the chat was restored. `#follow` then reloads the room.
-      if (message.sequence <= after) isBroken.value = true;
+      // If the room has gone back to an earlier message, the chat was restored. `#follow` then reloads the room.
+      if (sequenceBefore(message) < after) isBroken.value = true;
       after = message.sequence;
       if (!visit.aborted && !isBroken.value) this.#addMessages([message]);
     });
@@ -584,7 +585,7 @@ export class ChatStore {
     const roomsAtStart = this.rooms.value;
     const { failed } = this.#polls;
     // The first list after a failed poll is also treated as news. The chat may have been restored during the outage,
-    // and then the same sequence number can belong to a different message.
+    // and then loaded messages may no longer exist.
     const hasNews = (): boolean =>
       this.rooms.value !== roomsAtStart && ((this.listed?.lastSequence ?? 0) !== last || this.#polls.failed > failed);
     return until(() => this.#turn.isMine.value || hasNews(), visit);

@@ -1,8 +1,9 @@
 // Pure helpers for the chat's web page (page/web). They maintain the list of a room's messages, build the sidebar's
 // lists of rooms and people, and format names and times.
 //
-// Each message has a `sequence`, which numbers the messages of its room consecutively. A "conversation" is a room for
-// the direct messages between two people. Each of them knows it by the other's name, such as `@bob`.
+// Each message has a `sequence`, which numbers the messages of its room consecutively, except that a restore of the
+// chat skips numbers. A "conversation" is a room for the direct messages between two people. Each of them knows it by
+// the other's name, such as `@bob`.
 import type { ChatMessage, ChatRoom, ChatRoomDetails } from '@grp/node/api';
 
 export type { ChatInvitation as Invitation, ChatRoom as Room, ChatRoomDetails as RoomDetails } from '@grp/node/api';
@@ -38,16 +39,21 @@ export function merged(known: readonly Message[], newer: readonly Message[]): re
   return [...bySequence.values()].toSorted((a, b) => a.sequence - b.sequence);
 }
 
-/**
- * Returns the last message before the first gap in the sequence numbers. For the sequences 1, 2, 9, that is message 2.
- * A gap arises when the response to the user's own message arrives before the messages that precede it.
- */
-export function lastBeforeGap(messages: readonly Message[]): Message | undefined {
-  return messages.find(({ sequence }, index) => messages[index + 1]?.sequence !== sequence + 1);
+/** Returns the sequence of the message before this one in its room, or 0 if there is none. */
+export function sequenceBefore(message: Message | undefined): number {
+  return message === undefined ? 0 : message.sequence - (message.skipped ?? 0) - 1;
 }
 
 /**
- * Whether a list contains this message. The time is compared too, because after the chat is restored from a backup, a
+ * Returns the last message before the first one that is missing. For the sequences 1, 2, 9, that is message 2, unless 3
+ * to 8 were skipped. Such a gap arises when the response to the user's own message overtakes the messages before it.
+ */
+export function lastBeforeGap(messages: readonly Message[]): Message | undefined {
+  return messages.find(({ sequence }, index) => sequenceBefore(messages[index + 1]) !== sequence);
+}
+
+/**
+ * Whether a list contains this message. The time is compared too, because after the chat is imported from an export, a
  * different message can get the same sequence.
  */
 export function hasMessage(messages: readonly Message[], { sequence, at }: Message): boolean {

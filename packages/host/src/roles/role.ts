@@ -84,8 +84,8 @@ export interface OfflineState {
   readonly stateMachine: StateMachine;
   /** Called before an entry that raises the format level is applied, as on a running node. */
   readonly raiseLevel?: (level: number) => void;
-  /** Modifies the restored state before a new group starts from it. */
-  readonly rewrite?: () => void;
+  /** Modifies the state before a new group starts from it. `isFork` means that the old group keeps running. */
+  readonly rewrite?: (origin?: { readonly isFork?: boolean }) => void;
   /** Returns commands to append to the old group's log when one server is about to continue alone. */
   readonly lastCommands?: () => readonly Uint8Array[];
   /** Lists the stored files that have no replica in this data directory. The caller holds the directory's lock. */

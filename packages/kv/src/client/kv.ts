@@ -57,6 +57,7 @@ import { waitForAll } from './barrier.ts';
 import { Calls, failIteration } from './calls.ts';
 import { KvElection } from './election.ts';
 import { codeOf, observed, untilReturn, type OrReturn } from './following.ts';
+import { FormerLocks } from './former-locks.ts';
 import { withToJson } from './json.ts';
 import { grantLease, KvLease, newEvents, type Client, type KvEvent } from './lease.ts';
 import { acquire, type KvLock } from './lock.ts';
@@ -175,6 +176,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       backend: this.#backend,
       calls: this.#calls,
       releases,
+      formerLocks: new FormerLocks(),
       clock,
       watchDelayMs,
       logger,
@@ -322,7 +324,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
    */
   txn(transaction: KvTransaction, options: ReadOptions = {}): Promise<KvTransactionResult> {
     return this.#calls.run('kv.txn', options, async () => {
-      const request = buildTxnRequest(transaction);
+      const request = this.#client.formerLocks.fence(buildTxnRequest(transaction));
       const { revision, value } = await this.#backend.execute(
         { case: 'txn', value: request },
         checkWait('kv.txn', options),

@@ -9,8 +9,9 @@
 //
 // A `KvLease` renews itself until it ends in one of two ways, both of which abort its `signal`:
 // - It is closed. The application calls `close`, and `Releases` (releases.ts) revokes the lease on the servers.
-// - It is lost. Renewals have failed for too long, the servers no longer know the lease, the backend has closed, or
-//   lock.ts has found that the lock's key is gone. The lease emits `lost`, and is left to expire on the servers.
+// - It is lost. Renewals have failed for too long, the servers no longer know the lease, the backend has closed or has
+//   found itself in a restored store, or lock.ts has found that the lock's key is gone. The lease emits `lost`, and is
+//   left to expire on the servers.
 //
 // Renewals run on the event loop, so a long synchronous call would lose the lease. `keepWhileBlocked` therefore starts
 // a worker thread (lease-thread.ts, "the thread" below), which renews the lease whenever the event loop is late.
@@ -30,11 +31,13 @@ import {
   create,
 } from '@grp/core/internal';
 import type { KvBackend, ReadOptions } from '../backend.ts';
+import { utf8 } from '../bytes.ts';
 import { kvError } from '../errors.ts';
 import { leaseText } from '../leases.ts';
 import { LeaseGrantRequest, LeaseKeepAliveRequest } from '../messages.ts';
 import type { Calls } from './calls.ts';
 import { codeOf } from './following.ts';
+import type { FormerLocks } from './former-locks.ts';
 import { withToJson } from './json.ts';
 import type { LeaseThread } from './lease-thread.ts';
 import type { Releases } from './releases.ts';
@@ -59,6 +62,7 @@ export interface Client {
   readonly calls: Calls;
   /** Revokes closed leases, and retries in the background if that fails. */
   readonly releases: Releases;
+  readonly formerLocks: FormerLocks;
   readonly clock: Clock;
   /** How long a new lock holder waits before it watches its key. A lock that is released sooner needs no watch. */
   readonly watchDelayMs: Millis;
@@ -142,7 +146,12 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     // signal: after a garbage collection, Node.js removes only the newest of them.
     const onClosed = (): void => this.lose(kvError('KV_CLOSED'));
     backend.closed?.addEventListener('abort', onClosed);
-    this.signal.addEventListener('abort', () => backend.closed?.removeEventListener('abort', onClosed), { once: true });
+    const cancelChange = backend.onStoreChange?.(() => this.#loseWithStore());
+    const stopListening = (): void => {
+      backend.closed?.removeEventListener('abort', onClosed);
+      cancelChange?.();
+    };
+    this.signal.addEventListener('abort', stopListening, { once: true });
     if (backend.closed?.aborted === true) onClosed();
     void this.#renew(granted.askedAt);
   }
@@ -257,6 +266,12 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
     this.#events.close();
     if (code !== 'KV_CLOSED') this.#client.tell(event);
     this.#ended.resolve(event.error);
+  }
+
+  /** A restored store may still have the lease, but it can lack what the holder has written or read under it. */
+  #loseWithStore(): void {
+    if (this.#name !== undefined) this.#client.formerLocks.add(utf8(`${this.#name}/${leaseText(this.id)}`));
+    this.lose(new Error('the store was restored or replaced'));
   }
 
   /**

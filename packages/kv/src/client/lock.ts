@@ -83,7 +83,7 @@ export class KvLock implements AsyncDisposable, Closable, Listenable<KvLostEvent
 
   /**
    * A condition for `kv.txn` that is true only while this holder's key exists. Add it to a transaction to prevent a
-   * former holder from changing anything.
+   * former holder from changing anything. It is also false once this `Kv` has found itself in a restored store.
    */
   get condition(): { readonly [Name in keyof KvCondition]: Exclude<KvCondition[Name], undefined> } {
     return { key: this.key, createdRevision: this.token };

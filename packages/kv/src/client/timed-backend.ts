@@ -1,4 +1,4 @@
-import type { Clock, Millis } from '@grp/core';
+import type { Cancel, Clock, Millis } from '@grp/core';
 import { within } from '@grp/core/internal';
 import type { Carried, ExecuteOptions, KvBackend, ReadOptions, WatchedRange, WatchOptions } from '../backend.ts';
 import type { CommandRequest } from '../codec.ts';
@@ -48,6 +48,10 @@ export class TimedBackend implements KvBackend {
     // Turn off progress reports. `Kv` only passes on changes, and thousands of idle watches should not wake up for
     // every heartbeat.
     return this.#backend.watch({ ...range, reportsProgress: false }, options);
+  }
+
+  onStoreChange(listener: () => void): Cancel {
+    return this.#backend.onStoreChange?.(listener) ?? (() => {});
   }
 
   async leaseRoute() {

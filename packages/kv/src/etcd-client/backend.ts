@@ -9,7 +9,7 @@
 //
 // A "revision" is a value of the store's change counter, and every response has the current one in its header. A
 // "compaction" drops the history before some revision, so that no watch can resume from there.
-import { GrpError, systemClock, systemRandom, type Clock, type Millis, type Random } from '@grp/core';
+import { GrpError, systemClock, systemRandom, type Cancel, type Clock, type Millis, type Random } from '@grp/core';
 import { failoverDefaults, sleep, anySignal, detached, encodeShape } from '@grp/core/internal';
 import type { Shape } from '@grp/core/wire';
 import type {
@@ -29,6 +29,7 @@ import { kvError, wentBackError } from '../errors.ts';
 import * as etcd from '../etcd/messages.ts';
 import { isKeyLease, newLeaseId } from '../leases.ts';
 import * as kv from '../messages.ts';
+import { StoreChangeListeners } from '../store-change.ts';
 import { Endpoints, keepAliveMethod, type EtcdCall, type EtcdClientOptions } from './endpoints.ts';
 import { decodeResponse, decodeHeader, isDenial } from './responses.ts';
 import type { Position } from './watches.ts';
@@ -57,6 +58,9 @@ export class EtcdBackend implements KvBackend {
   readonly #random: Random;
   /** The greatest revision that `#ask` has received. Watches use it to detect a restored store. */
   #newestRevision = 0;
+  /** The cluster id in the latest response. A restore or a recovery changes it. */
+  #clusterId: bigint | undefined;
+  readonly #holders = new StoreChangeListeners();
 
   constructor(options: EtcdClientOptions) {
     const { clock = systemClock(), random = systemRandom() } = options;
@@ -136,6 +140,7 @@ export class EtcdBackend implements KvBackend {
       try {
         // Find a server that responds, and check that it still has the same store.
         const [watches, { revision, clusterId }] = await this.#endpoints.watches(range.key, stopSignal);
+        this.#noteCluster(clusterId);
         const now = Number(revision);
         position ??= firstPosition(from, { now, known });
         firstClusterId ??= clusterId;
@@ -163,6 +168,10 @@ export class EtcdBackend implements KvBackend {
       }
       await sleep(this.#clock, Math.max(0, startedAt + failoverDefaults.backoffMaxMs - this.#clock.now()), stopSignal);
     }
+  }
+
+  onStoreChange(listener: () => void): Cancel {
+    return this.#holders.add(listener);
   }
 
   get closed(): AbortSignal {
@@ -224,9 +233,19 @@ export class EtcdBackend implements KvBackend {
 
   async #ask<Value>(call: EtcdCall, shape: Shape<Value>, options?: ReadOptions): Promise<AtRevision<Value>> {
     const response = await this.#endpoints.ask(call, options);
-    const revision = Number(decodeHeader(response).revision);
+    const header = decodeHeader(response);
+    this.#noteCluster(header.clusterId);
+    const revision = Number(header.revision);
     this.#newestRevision = Math.max(this.#newestRevision, revision);
     return { revision, value: decodeResponse(shape, response) };
+  }
+
+  /** A proxy that answers a request itself can leave the cluster id at 0, which says nothing about the store. */
+  #noteCluster(id: bigint): void {
+    if (id === 0n) return;
+    const isChanged = this.#clusterId !== undefined && id !== this.#clusterId;
+    this.#clusterId = id;
+    if (isChanged) this.#holders.notify();
   }
 }
 

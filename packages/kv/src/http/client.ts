@@ -21,12 +21,13 @@
 // In the background, the client reads the status of the servers it uses, to learn the addresses of the other servers
 // and the id of the store. Requests to a discovered address carry that id, so that a server of a different store
 // refuses them. Requests to the addresses that the application supplied do not, because those define which store is
-// meant. See docs/adr/0037-a-client-knows-its-store.md.
+// meant, unless the client holds a lease (see `#holders`). See docs/adr/0037-a-client-knows-its-store.md.
 import {
   GrpError,
   silentLogger,
   systemClock,
   systemRandom,
+  type Cancel,
   type Clock,
   type Millis,
   type OpenOptions,
@@ -80,6 +81,7 @@ import {
   type JsonObject,
   type WatchLine,
 } from './documents.ts';
+import { StoreChangeListeners } from '../store-change.ts';
 import { Positions, type Positioned } from './positions.ts';
 import { RequestQueue } from './request-queue.ts';
 import { jsonFrom, type KvTransport, type TransportOptions } from './transport.ts';
@@ -197,6 +199,15 @@ export class KvHttpClient implements KvBackend {
   readonly #servers: FailoverServers;
   /** Tracks which store the client belongs to, and notices when that store is replaced. */
   readonly #store: ClientStore;
+  /**
+   * The leases of this client. While it has any, even a given address must have the client's store, so that no request
+   * of a lock's holder reaches a restored store before the lock has ended.
+   */
+  readonly #holders = new StoreChangeListeners();
+  /** Aborts the writes that began while the client had a lease, when the store changes. */
+  #holdersWrites = sharedAbortController();
+  /** The given addresses that have refused the client's store, and are being asked for their own. */
+  readonly #adopting = new Set<string>();
   /** Logs failed attempts and changes of server. */
   readonly #failovers: FailoverLog;
   /** Warns if requests have been waiting for a long time. */
@@ -362,6 +373,10 @@ export class KvHttpClient implements KvBackend {
     }));
   }
 
+  onStoreChange(listener: () => void): Cancel {
+    return this.#holders.add(listener);
+  }
+
   get closed(): AbortSignal {
     return this.#closing.signal;
   }
@@ -381,7 +396,8 @@ export class KvHttpClient implements KvBackend {
    * first response.
    */
   #ask(name: string, body: object, options: ReadOptions = {}, kind: RequestKind = { lane: 'usual' }): Promise<object> {
-    const { signal, timeoutMs = this.#timeoutMs } = options;
+    const { timeoutMs = this.#timeoutMs } = options;
+    const signal = kind.isWrite === true ? this.#untilLeasesEnd(options.signal) : options.signal;
     const { lane } = kind;
     const send = async (leftMs: Millis): Promise<object> => {
       const write = kind.isWrite === true ? this.#positions.beginWrite() : undefined;
@@ -555,7 +571,10 @@ export class KvHttpClient implements KvBackend {
         // NODE_ROLE_ABSENT means that a node has responded, but does not run the key-value store.
         hint = code === 'NODE_ROLE_ABSENT' || code === 'KV_UNAVAILABLE' ? (cause as GrpError).hint : undefined;
         setback = classifyFailure(server, cause);
-        if (code === 'KV_OTHER_STORE') {
+        if (code === 'KV_OTHER_STORE' && this.#store.given.includes(server)) {
+          setback = { ...setback, problem: `${server} does not serve the store in which this client holds leases` };
+          void detached(() => this.#adoptStoreAt(server));
+        } else if (code === 'KV_OTHER_STORE') {
           // Our store may have been replaced, so read the statuses again, and let `#store` check all addresses.
           otherStoreText = setback.problem;
           this.#failovers.otherStore(server);
@@ -592,6 +611,25 @@ export class KvHttpClient implements KvBackend {
 
   #untilClosed(signal: AbortSignal | undefined): AbortSignal {
     return signal === undefined ? this.#closing.signal : anySignal([signal, this.#closing.signal]);
+  }
+
+  /** A write of a lock's holder may rest on data that a restore takes back, so it must not be retried afterwards. */
+  #untilLeasesEnd(signal: AbortSignal | undefined): AbortSignal | undefined {
+    if (this.#holders.isEmpty) return signal;
+    return signal === undefined ? this.#holdersWrites.signal : anySignal([signal, this.#holdersWrites.signal]);
+  }
+
+  /**
+   * Switches to the store of a given address that has refused the client's own. A server without a final name may only
+   * be starting or fenced, which is no reason to end the leases. Never rejects.
+   */
+  async #adoptStoreAt(server: string): Promise<void> {
+    if (this.#adopting.has(server)) return;
+    this.#adopting.add(server);
+    const wait = { signal: this.#closing.signal, timeoutMs: hedgeMs };
+    const name = (await this.#status(server, wait).catch(() => undefined))?.storeId;
+    this.#adopting.delete(server);
+    if (name !== undefined && isFinalName(name)) this.#store.record(server, name);
   }
 
   /**
@@ -638,19 +676,30 @@ export class KvHttpClient implements KvBackend {
   }
 
   /**
-   * Called when the client has switched to a different store. Closes the watch streams, which may still be connected to
-   * the old store's servers.
+   * Called when the client has switched to a different store. Ends the leases and their holders' writes, and closes the
+   * watch streams, which may still be connected to the old store's servers.
    *
    * `#newestRevision` is deliberately kept. A watch that resumes from a revision of the old store then fails, instead
    * of silently waiting for the new store to reach that revision.
    */
   #leaveFormerStore(): void {
     this.#statusAskedOf.clear();
+    if (!this.#holders.isEmpty) {
+      const problem = 'the store was restored or replaced during this write, which has ended the leases of this client';
+      const error = kvError('KV_UNAVAILABLE', { context: { problem }, hint: 'Read the data again before you retry.' });
+      const writes = this.#holdersWrites;
+      this.#holdersWrites = sharedAbortController();
+      this.#batcher.failWaiting(error);
+      this.#holders.notify();
+      writes.abort(error);
+    }
     for (const connection of this.#streams) connection.abort();
   }
 
   #post(server: string, name: string, body: object, options: TransportOptions): Promise<AsyncIterable<string>> {
-    return this.#transport.post(server, `/v1/kv/${name}`, body, this.#withStore(server, options));
+    const storeId = this.#holders.isEmpty ? undefined : this.#store.id;
+    const withStore = storeId === undefined ? this.#withStore(server, options) : { ...options, storeId };
+    return this.#transport.post(server, `/v1/kv/${name}`, body, withStore);
   }
 
   /** Adds the store id that the server must have, if the client expects one at this address. */

@@ -84,6 +84,21 @@ test('a batch and its response keep their bytes', () => {
   );
 });
 
+test('a snapshot of version 7 keeps its bytes, and only it allows the skip command', () => {
+  const { snapshot, skip } = JSON.parse(readFileSync(new URL('./disk-v7.json', import.meta.url), 'utf8')) as Record<
+    'snapshot' | 'skip',
+    string
+  >;
+  const [usual, restored] = [new KvMachine(), new KvMachine()];
+  usual.restore(Buffer.from(golden.snapshot, 'base64'), { isFirst: true, isLast: true });
+  restored.restore(Buffer.from(snapshot, 'base64'), { isFirst: true, isLast: true });
+  expect(base64(snapshotBytes(restored))).toBe(snapshot);
+  for (const machine of [usual, restored, restored]) machine.apply(Buffer.from(skip, 'base64'));
+  expect([usual.state.store.revision, restored.state.store.revision]).toEqual([8, 1e15]);
+  usual.allowSkips();
+  expect(base64(snapshotBytes(usual))).toBe(snapshot);
+});
+
 test('a stored clock command sets the revision', () => {
   const machine = new KvMachine();
   machine.apply(Buffer.from('5880809aa6eaafe301', 'hex'));

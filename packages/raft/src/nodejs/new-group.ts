@@ -161,10 +161,11 @@ async function withInspection<Value>(
 }
 
 /**
- * The options of `continueAlone`. Of the inherited ones, `onDisk` is set if the state machine keeps its own database,
- * and `rewrite` can change the state after the replay in a way that no command can.
+ * The options of `continueAlone`. Of the inherited ones, `onDisk` is set if the state machine keeps its own database.
  */
-interface Continuation extends Pick<Survivor, 'stateMachine' | 'onDisk' | 'rewrite' | 'address'> {
+interface Continuation extends Pick<Survivor, 'stateMachine' | 'onDisk' | 'address'> {
+  /** Changes the state after the replay in a way that no command can. */
+  readonly rewrite?: ((origin: { readonly isFork: boolean }) => void) | undefined;
   /** The identity that the server had in the old group. */
   readonly identity: Identity;
   /** The lineage of the new group. */
@@ -209,11 +210,17 @@ export async function continueAlone(folder: ServerFolder, continuation: Continua
     keepIn,
     prepare,
     raiseLevel,
+    rewrite,
     ...survivorOptions
   } = continuation;
   const { id } = identity;
   const { levelMark, copyFiles } = folder.system;
-  const survivor = { ...survivorOptions, id, stateMachine: withLevels(survivorOptions.stateMachine, raiseLevel) };
+  const survivor = {
+    ...survivorOptions,
+    id,
+    stateMachine: withLevels(survivorOptions.stateMachine, raiseLevel),
+    rewrite: rewrite && ((): void => rewrite({ isFork: !replacesGroup })),
+  };
   // Converts what the replay has found in the log (a `Survival`) into the arguments of `prepare`.
   const describe = (found: Survival): [Remains, readonly string[]] => {
     const { remains, addresses } = findingOf(folder, identity, found);

@@ -355,19 +355,20 @@ export function messageText(
   { lines = false } = {},
 ): string {
   const time = localTime(at);
-  // The `|` lines up with the last digit of the sequence number, which follows a space and is four columns wide.
-  const lineBreak = `\n${colours.dim('|'.padStart(time.length + 5))}  `;
+  const label = `${time} ${String(sequence).padStart(4)}`;
+  // The `|` lines up with the last digit of the sequence number.
+  const lineBreak = `\n${colours.dim('|'.padStart(label.length))}  `;
   const content = deleted
     ? colours.dim('(deleted)')
     : sanitizeText(text, { lengthMax: 4_096, lines }).replaceAll('\n', lineBreak);
-  return `${colours.dim(`${time} ${String(sequence).padStart(4)}`)}  ${colours.bold(sanitizeText(from))}: ${content}`;
+  return `${colours.dim(label)}  ${colours.bold(sanitizeText(from))}: ${content}`;
 }
 
 /**
  * Returns the fields of a message as they appear in `--json` output. `sequence` is its number within its room, and
  * `index` is its position in the Raft log, which orders the messages of all rooms.
  */
-export function messageFields({ id, room, from, text: content, at, index, sequence, deleted }: ChatMessage) {
-  const position = { at: new Date(at).toISOString(), index, sequence };
+export function messageFields({ id, room, from, text: content, at, index, sequence, skipped, deleted }: ChatMessage) {
+  const position = { at: new Date(at).toISOString(), index, sequence, ...(skipped && { skipped }) };
   return { id, room, from, text: content, ...position, ...(deleted && { deleted }) };
 }

@@ -80,7 +80,11 @@ function roomsText(rooms: readonly ChatRoom[], { table }: Terminal): string {
   return table(rooms, [
     { title: 'ROOM', text: ({ name }) => name },
     // Messages are numbered from 1. Those up to the number `forgotten` were removed, for example because of their age.
-    { title: 'MESSAGES', text: ({ lastSequence, forgotten = 0 }) => String(lastSequence - forgotten), align: 'right' },
+    {
+      title: 'MESSAGES',
+      text: ({ lastSequence, forgotten = 0, skipped = 0 }) => String(lastSequence - forgotten - skipped),
+      align: 'right',
+    },
     { title: 'UNREAD', text: ({ unread }) => String(unread), align: 'right' },
     { title: 'MEMBERS', text: ({ members }) => String(members), align: 'right' },
     { title: 'JOINED', text: ({ joined }) => (joined ? 'yes' : '') },
@@ -528,7 +532,7 @@ Exit code 7: no majority was reached within --timeout (default: 10s). Exit code 
           // Only the first message can have created the room, and a direct conversation is never public.
           if (sent.length > 1 || args.room.startsWith('@')) continue;
           if (await hasCreatedRoom(client, message)) warnOfNewRoom(args.room);
-          else if (message.sequence === 1) {
+          else if (message.sequence - (message.skipped ?? 0) === 1) {
             this.say(`The room ${sanitizeText(args.room)} is new: this is its first message.`);
           }
         }

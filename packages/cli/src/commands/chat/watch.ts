@@ -9,7 +9,7 @@
 // incarnation, an id that differs between rooms of the same name, and passes it along with every message. The servers
 // reject the message if that room no longer exists.
 //
-// The messages of a room have consecutive sequence numbers. The servers keep a "read mark" for each member, the number
+// The messages of a room have increasing sequence numbers. The servers keep a "read mark" for each member, the number
 // up to which that member has read, and the command advances it as it prints (`createReadMarker`). A "direct"
 // conversation, with one other person, is addressed like a room whose name is `@` and that person's name.
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -209,7 +209,7 @@ const unreadShownMax = 1_000;
 
 /**
  * Decides where to start watching. The command shows the messages whose sequence number is greater than `after`.
- * `skipped` is the number of older unread messages that are left out because of `unreadShownMax`.
+ * `leftOutFrom` is set if `unreadShownMax` leaves out older unread messages, and says where these begin.
  * @param afterFlag the value of `--after`, which takes precedence
  * @param showsUnread whether to start at the first unread message, instead of showing only new messages
  */
@@ -218,12 +218,16 @@ async function readingStart(
   room: string,
   afterFlag: number | undefined,
   showsUnread: boolean,
-): Promise<{ readonly after: number; readonly skipped: number }> {
-  if (afterFlag !== undefined) return { after: afterFlag, skipped: 0 };
+): Promise<{ readonly after: number; readonly leftOutFrom?: number }> {
+  if (afterFlag !== undefined) return { after: afterFlag };
   const last = (await client.history(room, { limit: 1 })).at(-1)?.sequence ?? 0;
   const read = (showsUnread ? await client.lastRead(room) : undefined) ?? last;
-  const after = Math.max(read, last - unreadShownMax);
-  return { after, skipped: after - read };
+  if (last - read <= unreadShownMax) return { after: read };
+
+  // A restore skips sequence numbers, so only the messages themselves tell how many are unread.
+  const newest = await client.history(room, { limit: unreadShownMax + 1 });
+  const after = newest.length > unreadShownMax ? (newest[0]?.sequence ?? 0) : 0;
+  return after > read ? { after, leftOutFrom: read + 1 } : { after: read };
 }
 
 /** Tells the user which account they write as, and warns if their first message would create a public room. */
@@ -292,10 +296,10 @@ Exit code 3: the room was deleted. Without --talk and with redirected output, th
       // A script that only reads does not pin the room, so it continues with the next public room of the same name.
       const incarnation = flags.talk || process.stdout.isTTY ? await pin() : undefined;
       const isTyped = flags.talk && process.stdin.isTTY;
-      const { after, skipped } = await readingStart(client, args.room, flags.after, isTyped);
+      const { after, leftOutFrom } = await readingStart(client, args.room, flags.after, isTyped);
       if (flags.talk) await greet(this, client, { name, room: args.room, incarnation });
-      if (skipped > 0) {
-        this.say(`For earlier unread messages: ${suggest(`history ${args.room} --from ${after - skipped + 1}`)}`);
+      if (leftOutFrom !== undefined) {
+        this.say(`For earlier unread messages: ${suggest(`history ${args.room} --from ${leftOutFrom}`)}`);
       }
 
       const mark = createReadMarker(client, args.room);
