@@ -1,6 +1,6 @@
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
-import { firstRoom, isWithClosedAccount, listsOf } from '../src/web/messages.ts';
+import { firstRoom, isWithClosedAccount, lastBeforeGap, listsOf } from '../src/web/messages.ts';
 import {
   fileLine,
   parseFolder,
@@ -132,3 +132,12 @@ test.each([
   '#/search/a%20b',
   '#/invitation/x_1-',
 ])('the place %s', (hash) => expect(hashOf(parsePlace(hash))).toBe(hash));
+
+test('sequences that a restore has skipped are not missing messages', () => {
+  const message = { room: 'general', from: 'ann', text: '', at: 0, deleted: false };
+  const lastOf = (...numbers: readonly { sequence: number; skipped?: number }[]) =>
+    lastBeforeGap(numbers.map((one) => ({ ...message, ...one })))?.sequence;
+  expect(lastOf({ sequence: 2 }, { sequence: 9, skipped: 6 }, { sequence: 10 })).toBe(10);
+  expect(lastOf({ sequence: 1 }, { sequence: 9, skipped: 6 })).toBe(1);
+  expect(lastOf({ sequence: 2 }, { sequence: 9 })).toBe(2);
+});
