@@ -428,12 +428,8 @@ export const logNotes: Readonly<Record<string, Note>> = {
   'raft.slow-leader': ['It lets other servers lead for at least five minutes.', 'Check its network, disk and CPU.'],
   'raft.stalled': stalled,
   'raft.superseded': [
-    'Another group has replaced this one, for example after a recovery, so this server stays stopped.',
+    'Another group has replaced this one, or this restored group has lost to one that works, so this server stays stopped.',
     "**This directory may hold writes that the other group lacks**, so don't delete it. To join that group, [set it aside](../cluster.md#split-brain-when-two-groups-meet) with the exact command in `reason`, which keeps any stored files that the group still needs.",
-  ],
-  'raft.survivor-behind': [
-    'During `recoverRaft`, another running server turned out to have a longer log than this one. With `acceptDataLoss: true`, the recovery goes ahead anyway.',
-    "**Recovering from this server may lose writes that only the other one has.** Keep that server's directory. Unless its `lastTerm` is lower, stop it and recover from it instead. If you have already recovered this server, don't start it in that case.",
   ],
   'raft.voters-missing': [
     'Some voters have not responded for 30 seconds, and the option `servers` keeps the group from shrinking.',

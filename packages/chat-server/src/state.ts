@@ -13,8 +13,8 @@ const compared: ReadonlySet<number> = new Set([2, 4, 5, 6]);
  * Returns the digests by which servers check that their replicas are equal. They cover only what people have stored.
  * The snapshot's header is left out because it depends on the format, and so are records that expire, such as sessions.
  */
-export function checkedChat(machine: ChatMachine): Required<Pick<CheckedState, 'isStrict' | 'digests'>> {
-  return { isStrict: true, digests: () => digestsOfFrames(machine.snapshot(), ([tag = 0]) => compared.has(tag >> 3)) };
+export function checkedChat(machine: ChatMachine): Required<Pick<CheckedState, 'digests'>> {
+  return { digests: () => digestsOfFrames(machine.snapshot(), ([tag = 0]) => compared.has(tag >> 3)) };
 }
 
 /** Reports how close the chat is to each of its limits, and what an operator can do about it (`wayOut`). */

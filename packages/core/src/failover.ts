@@ -25,6 +25,7 @@ import { tryParseAddress } from './address.ts';
 import { drive, type Machine, type Wake } from './driver.ts';
 import { checkValue, is } from './edge/checks.ts';
 import { bindContext } from './edge/context.ts';
+import { afterDoubt } from './edge/doubt.ts';
 import { guarded, warn } from './edge/guard.ts';
 import type { Cancel, Clock, Millis, Random } from './ports.ts';
 import { Advances, graceAfter, stillMoving } from './progress.ts';
@@ -43,6 +44,8 @@ export interface Setback {
    * - `unknown`: the server may have executed it.
    */
   readonly outcome: 'unreached' | 'refused' | 'unknown';
+  /** The server has `refused`, but cannot rule out that the request still takes effect (default false). */
+  readonly mayBeDone?: boolean | undefined;
   /** The leader that the server named. */
   readonly leader?: string | undefined;
   /** The server is running but cannot reach a majority. */
@@ -426,6 +429,8 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
     const attemptsAbort = new AbortController();
     let isOver = false;
     let runningCount = 0;
+    // Whether an attempt that has failed may have been executed.
+    let isInDoubt = false;
     // The time of the machine's current step. The machine looks up an attempt's progress by the time of the step that
     // started it, so `ask` must record exactly this time instead of reading the clock again.
     let steppedAt: Millis = 0;
@@ -448,9 +453,11 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
       machine.abandon(clock.now());
       end(() => reject(signal?.reason));
     };
+    // An attempt that is still running may be executed too.
+    const fail = (cause: unknown): void => reject(isInDoubt || runningCount > 0 ? afterDoubt(cause) : cause);
     const giveUp = (givenUp: GivenUp): void => {
       progress.timedOut();
-      end(() => reject(errorOf(givenUp)));
+      end(() => fail(errorOf(givenUp)));
     };
 
     // The driver performs effects outside any async context. Restore the caller's context, so that tracing shows each
@@ -465,6 +472,7 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
           if (isOver) return;
           if (isSetback(outcome)) {
             runningCount--;
+            isInDoubt ||= outcome.outcome === 'unknown' || outcome.mayBeDone === true;
             progress.reset();
             driver.push({ type: 'setback', server, setback: outcome });
             return;
@@ -477,7 +485,7 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
         },
         (cause: unknown) => {
           runningCount--;
-          end(() => reject(cause));
+          end(() => fail(cause));
         },
       );
     });

@@ -1,126 +1,81 @@
-// Warns about parts of a state machine's state that JSON writes without an error, but that come back in a different
-// shape. This file calls such a difference a "change". There are three kinds:
-// - `shared`: an object that is referenced from two places comes back as two separate objects.
-// - `hole`: a hole or `undefined` in an array comes back as `null`.
-// - `prototype`: an instance of a class comes back as plain data.
+// Finds the parts of a state that JSON writes without an error, but that come back in a different shape. This file calls
+// such a difference a "change". For example, an object that is referenced from two places comes back as two objects,
+// and an instance of a class comes back without its methods and private fields.
 //
 // In a command, such changes are harmless, because all servers decode the same bytes. In a snapshot, they make a server
-// that has restored it differ from the servers that still have the original objects.
+// that has restored it differ from the servers that still have the original objects, and the log that could rebuild the
+// state is gone by then. So a state with a change is refused.
 //
-// `checkedLevel` in values.ts walks the state, and calls the `in…` methods of `StateChanges`. When one of them finds a
-// change, the walk stops, passes the location to `noteStop`, and starts again. Each kind is reported only once.
+// `checkedLevel` in values.ts walks the state, and calls the `in…` methods of `StateChanges`.
 import { tagOf } from './edge/checks.ts';
-import { edgeError } from './edge/errors.ts';
-import { isFirstWarning, warn, warned } from './edge/guard.ts';
 
-const advice = {
-  shared:
-    'Each place gets its own copy. Store the object once and its key elsewhere, or freeze it if it never changes.',
-  hole: 'JSON writes null there. Use null, or a Map.',
-  prototype: 'JSON keeps no prototypes. Save plain data, and rebuild such objects in restore.',
-} as const;
-type Kind = keyof typeof advice;
-const changeKinds = Object.keys(advice) as readonly Kind[];
+/** How many objects one `Set` remembers before the next is begun. In V8, a `Set` cannot hold more than 2^24 items. */
+const setSizeMax = 2 ** 23;
 
-/** The search for shared objects remembers at most this many objects, to limit its memory. */
-export const rememberedMax = 32_768;
-
-/**
- * Collects the changes in one state. Each `in…` method returns the description of a change, or undefined if there is
- * none or its kind has already been found.
- */
+/** Checks the objects of one state. Each `in…` method returns the description of a change, or undefined if it finds none. */
 export class StateChanges {
-  /** The kinds still to look for: those that have neither been found in this state nor been warned about before. */
-  readonly #wanted = new Set(changeKinds.filter((kind) => !warned.has(advice[kind])));
-  readonly #found: { readonly kind: Kind; readonly value: string }[] = [];
-  /** The kind of change that has stopped the current walk. */
-  #stoppedFor: Kind | undefined;
-  #remembered = new Set<object>();
-  #stride = 1;
-  #count = 0;
+  readonly #areRows: boolean;
+  readonly #setSizeMax: number;
+  /** The objects seen so far, with the set that is being filled first. */
+  readonly #seen: [Set<object>, ...Set<object>[]] = [new Set()];
+
+  /**
+   * @param options.areRows the state consists of rows that were exported from a database, and go back into one. They
+   *   may share objects, and may lack a prototype, as those of `node:sqlite` do.
+   */
+  constructor(options: { readonly areRows?: boolean; readonly setSizeMax?: number } = {}) {
+    this.#areRows = options.areRows ?? false;
+    this.#setSizeMax = options.setSizeMax ?? setSizeMax;
+  }
 
   /** Checks an object whose fields or items are about to be walked. */
   inObject(value: object): string | undefined {
-    if (this.#wanted.has('shared') && this.#visitAndDetectRepeat(value)) {
-      return this.#stop('shared', 'an object that is also in another place');
+    if (!this.#areRows && this.#visitAndDetectRepeat(value)) return 'an object that is also in another place';
+    const prototype = Object.getPrototypeOf(value) as object | null;
+    if (prototype === null) return this.#areRows ? undefined : 'an object without a prototype';
+    if (!keepsPrototype(value, prototype)) return describe(prototype);
+    // Unlike `Object.keys`, `Object.values` creates no string for each index. It skips holes, which the walk finds.
+    if (Array.isArray(value) && Object.values(value).length > value.length) {
+      return `an array with the field ${Object.keys(value).at(-1)}`;
     }
-    if (!this.#wanted.has('prototype') || keepsPrototype(value)) return undefined;
-    return this.#stop('prototype', describe(value));
+    return undefined;
+  }
+
+  /** Checks the properties of a plain object, of which JSON writes the current values of `keys`. */
+  inFields(value: object, keys: readonly string[]): string | undefined {
+    if (this.#areRows) return undefined;
+    const ownKeys = Reflect.ownKeys(value);
+    if (ownKeys.length > keys.length) {
+      return `an object with the hidden field ${String(ownKeys.find((key) => !keys.includes(key as string)))}`;
+    }
+    const getter = keys.find((key) => Object.getOwnPropertyDescriptor(value, key)?.get !== undefined);
+    return getter === undefined ? undefined : `an object with the getter ${getter}`;
   }
 
   /**
-   * Checks an object that has `toJSON`. Only built-in classes such as `Date` and `Buffer` are reported. A program that
-   * defines its own `toJSON` has chosen the different shape deliberately.
+   * Checks an object that has `toJSON`. Only the method of a built-in class is a change. A program that defines its own
+   * `toJSON` has chosen the different shape deliberately.
    */
   inConverted(value: object): string | undefined {
-    if (!this.#wanted.has('prototype')) return undefined;
-    const isBuiltIn = ArrayBuffer.isView(value) || ['Date', 'URL'].includes(tagOf(value));
-    return isBuiltIn ? this.#stop('prototype', describe(value)) : undefined;
+    let owner: object | null = value;
+    while (owner !== null && !Object.hasOwn(owner, 'toJSON')) owner = Object.getPrototypeOf(owner) as object | null;
+    const isBuiltIn = owner !== null && ['Buffer', 'Date', 'URL'].includes(classNameOf(owner) ?? '');
+    return isBuiltIn ? describe(owner as object) : undefined;
   }
 
-  /** Called for a hole or `undefined` in an array. */
-  inMissingItem(): string | undefined {
-    return this.#wanted.has('hole') ? this.#stop('hole', 'a hole or undefined in an array') : undefined;
-  }
-
-  /**
-   * Call this when the walk has stopped, before restarting it. Returns whether one of the `in…` methods stopped it.
-   * @param value the path and the description of the value at which it stopped
-   */
-  noteStop(value: string): boolean {
-    const kind = this.#stoppedFor;
-    if (kind !== undefined) this.#found.push({ kind, value });
-    this.#stoppedFor = undefined;
-    this.#remembered.clear();
-    this.#stride = 1;
-    this.#count = 0;
-    return kind !== undefined;
-  }
-
-  /**
-   * Emits the warnings. Call this only if the state has passed the check, because a cycle, which is an error, also
-   * looks like a shared object.
-   */
-  warn(): void {
-    for (const { kind, value } of this.#found) {
-      if (isFirstWarning(advice[kind])) warn(edgeError('VALUE_CHANGED', { context: { value } }), advice[kind]);
-    }
-  }
-
-  #stop(kind: Kind, description: string): string {
-    this.#wanted.delete(kind);
-    this.#stoppedFor = kind;
-    return description;
-  }
-
-  /**
-   * Records a visit to the object, and returns whether it was seen before. Frozen objects may be shared.
-   *
-   * Only every `#stride`-th object is remembered, and the stride doubles whenever the set is full. In a state with a
-   * million objects, the search can therefore miss a single shared object. But it still finds an index that refers to
-   * 100 consecutive records, wherever they are.
-   */
+  /** Records a visit to the object, and returns whether it was seen before. Frozen objects may be shared. */
   #visitAndDetectRepeat(value: object): boolean {
-    if (this.#remembered.has(value)) return !Object.isFrozen(value);
-    if (this.#remembered.size === rememberedMax) {
-      this.#remembered = new Set([...this.#remembered].filter((_, at) => at % 2 === 0));
-      this.#stride *= 2;
-    }
-    if (this.#count % this.#stride === 0) this.#remembered.add(value);
-    this.#count++;
+    for (const seen of this.#seen) if (seen.has(value)) return !Object.isFrozen(value);
+    if (this.#seen[0].size === this.#setSizeMax) this.#seen.unshift(new Set());
+    this.#seen[0].add(value);
     return false;
   }
 }
 
-/** Whether the object will have the same prototype after a restore, or for another reason needs no warning here. */
-function keepsPrototype(value: object): boolean {
-  const prototype = Object.getPrototypeOf(value) as object | null;
+/** Whether the object will have the same prototype after a restore. */
+function keepsPrototype(value: object, prototype: object): boolean {
   if (prototype === Object.prototype || prototype === Array.prototype) return true;
-  if (prototype === null) return false;
-
   const tag = tagOf(value);
-  // An instance without fields gets the warning VALUE_EMPTY from values.ts instead.
-  if (tag === 'Object' && Object.keys(value).length === 0) return true;
   const isRestored = ['Object', 'Array', 'Map', 'Set'].includes(tag) || ArrayBuffer.isView(value);
   // Compare names instead of prototypes, because under Jest the built-in classes can come from another realm.
   return isRestored && classNameOf(prototype) === tag;
@@ -131,9 +86,7 @@ function classNameOf(prototype: object): string | undefined {
   return typeof made === 'function' && typeof made.name === 'string' ? made.name : undefined;
 }
 
-function describe(value: object): string {
-  const prototype = Object.getPrototypeOf(value) as object | null;
-  if (prototype === null) return 'an object without a prototype';
+function describe(prototype: object): string {
   const name = classNameOf(prototype);
   return name ? `an object of the class ${name}` : 'an object that inherits from another one';
 }

@@ -2,21 +2,18 @@
 // plain objects and operating system errors.
 //
 // `JSON.stringify` drops data without an error: a `Map`, for example, becomes `{}`. So `checkedLevel` walks a value
-// before it is sent or stored, and looks for three things:
-// - A "loss" is data that would disappear, such as the content of a `Map` in plain JSON. The check throws.
-// - A "change" is a visible conversion that existing programs rely on, such as `NaN` becoming `null`. The check warns
-//   once for each kind of change. For the snapshot of a state machine, `StateChanges` (state-changes.ts) also looks for
-//   objects that are referenced twice, holes in arrays, and instances that would lose their class.
+// before it is sent or stored, and looks for two things:
+// - A "loss" is data that would disappear or turn into something else, such as the content of a `Map` in plain JSON, or
+//   `NaN`. The check throws. A message may contain instances of classes and values with `toJSON`, because all receivers
+//   decode the same bytes. A state has to come back exactly, so `StateChanges` (state-changes.ts) adds further checks.
 // - An "extension" is a value that needs the extended JSON format of snapshots (wire/state-json.ts). The "format level"
 //   says which extensions are available: 1 is plain JSON, 4 adds `Map`, `Set`, `bigint`, `NaN` and `Infinity`, and 6
 //   adds typed arrays. The check returns the level that the value needs. See docs/adr/0020-format-levels.md.
 //
 // The walk consists of the `lossIn…` functions. Each returns undefined to continue, or a description of the value at
-// which the walk must stop. The path to that value is collected as the recursion unwinds. A change stops the walk in
-// the same way as a loss, to obtain the path for the warning, and `checkedLevel` then starts again from the top.
+// which the walk must stop. The path to that value is collected as the recursion unwinds.
 import { checkValue, is, tagOf } from './edge/checks.ts';
-import { edgeError } from './edge/errors.ts';
-import { callNow, isFirstWarning, isThenable, warn, warned } from './edge/guard.ts';
+import { callNow, isThenable } from './edge/guard.ts';
 import { fieldsOfArray, isTypedArray, typeNameOf, type TypedArray } from './edge/typed-arrays.ts';
 import { causeText, GrpError } from './errors.ts';
 import { StateChanges } from './state-changes.ts';
@@ -96,9 +93,9 @@ const decoder = new TextDecoder('utf-8', { fatal: true });
 
 /**
  * The codec for JSON. `undefined` is encoded as zero bytes, a value with `toJSON` (such as a `Date` or a `Buffer`) as
- * the result of that method, and an instance of a class as a plain object. A field that holds `NaN` becomes `null`, and
- * a field that holds a function is omitted, each with a one-time warning. `encode` throws VALUE_NOT_JSON for data that
- * JSON would lose, such as a `Map` or a `bigint`. Use another codec for such data.
+ * the result of that method, and an instance of a class as a plain object. Fields that hold `undefined` are omitted.
+ * `encode` throws VALUE_NOT_JSON for data that JSON would lose, such as a `Map`, a `bigint`, `NaN`, a typed array or a
+ * function. Use another codec for such data.
  */
 export const jsonCodec: Codec = {
   encode(value) {
@@ -135,14 +132,9 @@ export function jsonText(value: unknown, replacer?: (key: string, value: unknown
   return text;
 }
 
-/**
- * Throws if JSON would silently lose a part of the value, and warns about parts that it would only change.
- * @param isExtended whether the caller's format supports `Map`, `Set`, `bigint`, `NaN` and `Infinity`
- * @returns whether the value needs that extended format
- * @throws GrpError VALUE_NOT_JSON
- */
-export function checkJson(value: unknown, isExtended = false): boolean {
-  return checkedLevel(value, { level: isExtended ? extendedLevel : 1 }) > 1;
+/** Throws if plain JSON would silently lose a part of the value. @throws GrpError VALUE_NOT_JSON */
+export function checkJson(value: unknown): void {
+  checkedLevel(value, { level: 1 });
 }
 
 /** The format level of snapshots with a `Map`, a `Set`, a `bigint`, `NaN` or `Infinity`. */
@@ -154,8 +146,8 @@ export const typedArrayLevel = 6;
 interface Format {
   /** The highest format level that the caller can write. Level 1 is plain JSON. */
   readonly level: number;
-  /** Suppresses the warnings about the kinds in `Change`, for example because the result will never be restored. */
-  readonly isQuiet?: boolean;
+  /** Lets JSON drop functions and the extra fields of a collection, and convert typed arrays and invalid dates. */
+  readonly isLenient?: boolean;
   /** The additional checks for a state machine's state. Its `in…` methods stop the walk as `lossIn…` do. */
   readonly changes?: StateChanges | undefined;
 }
@@ -169,55 +161,27 @@ export function checkedLevel(value: unknown, format: Format): number {
   } catch (cause) {
     throw notJson(value, cause); // a getter or `toJSON` has failed
   }
-  if (loss === undefined) {
-    format.changes?.warn();
-    return walk.needed;
-  }
-
-  // If the walk has stopped at a mere change, the rest of the value is still unchecked, so start again. The next walk
-  // ignores that kind of change. `noteStop` returns true if the change is one that `StateChanges` has found.
-  if (format.changes?.noteStop(lossText(loss, walk)) === true) return checkedLevel(value, format);
-
-  const error = notJson(value, new TypeError(lossText(loss, walk)));
-  if (walk.change === undefined) throw error;
-  // Warn once for each kind of change rather than for each path, because paths may contain any number of ids.
-  if (isFirstWarning(changeAdvice[walk.change])) warn(error, changeAdvice[walk.change]);
-  return checkedLevel(value, format);
+  if (loss === undefined) return walk.needed;
+  throw notJson(value, new TypeError(lossText(loss, walk)), format.changes === undefined ? messageHint : stateHint);
 }
 
 /**
  * Checks the state of a Raft group that does not use format levels, before `jsonCodec` encodes it as a snapshot.
- *
- * The codec's own check misses some instances that have only private fields, and would write them as `{}`. The walk
- * rejects them from `typedArrayLevel` on (see `declaresPrivateFields`), which is why this passes that level. The
- * snapshot then fails, and Raft keeps the log entries instead of replacing them with incomplete data.
  * @throws GrpError VALUE_NOT_JSON
  */
-export function checkPlainState(state: unknown): void {
-  checkedLevel(state, { level: typedArrayLevel, isQuiet: true, changes: new StateChanges() });
+export function checkPlainState(state: unknown, { isExport = false }: { readonly isExport?: boolean } = {}): void {
+  checkedLevel(state, { level: 1, changes: new StateChanges({ areRows: isExport }) });
 }
 
-function newWalk(format: Format): Walk {
-  const { level, isQuiet = false } = format;
-  return { level, isQuiet, changes: format.changes, needed: 1, path: [], deep: undefined, change: undefined };
+function newWalk({ level, isLenient = false, changes }: Format): Walk {
+  return { level, isLenient, changes, needed: 1, path: [], deep: undefined };
 }
 
 /** Says where the walk has stopped and why, such as "users.3.tags is a Set". A long path is truncated. */
-function lossText(loss: string | undefined, walk: Walk): string {
+function lossText(loss: string, walk: Walk): string {
   const path = walk.path.toReversed().slice(0, 8).join('.').slice(0, 200);
   return `${path === '' ? 'it' : path} is ${loss}`;
 }
-
-/**
- * The advice for each kind of change. These conversions only cause a warning, because existing programs rely on them.
- */
-const changeAdvice = {
-  null: 'JSON writes null for such values.',
-  function: 'JSON leaves functions out.',
-  array: 'JSON writes such arrays as objects.',
-  fields: 'Only its entries are kept.',
-} as const;
-type Change = keyof typeof changeAdvice;
 
 /** The state of one traversal of a value. */
 interface Walk extends Required<Format> {
@@ -227,8 +191,6 @@ interface Walk extends Required<Format> {
   readonly path: (string | number)[];
   /** The ancestors of the current value that are at `cycleDepth` or deeper, for detecting cycles. */
   deep: Set<object> | undefined;
-  /** Set if the walk has stopped at a change rather than at a loss. */
-  change: Change | undefined;
 }
 
 /**
@@ -237,7 +199,7 @@ interface Walk extends Required<Format> {
 const cycleDepth = 32;
 
 /**
- * Describes the first part of the value that would be lost or changed, or returns undefined if there is none. Avoid
+ * Describes the first part of the value that would be lost, or returns undefined if there is none. Avoid
  * adding function calls to this recursion: each extra stack frame reduces the nesting depth that can be checked.
  */
 function lossIn(original: unknown, walk: Walk, depth: number): string | undefined {
@@ -247,9 +209,9 @@ function lossIn(original: unknown, walk: Walk, depth: number): string | undefine
     if (typeof toJSON === 'function') {
       const change = walk.changes?.inConverted(value as object);
       // The `toJSON` of a `Buffer` only lists its bytes, so there is nothing to check in the result.
-      if (change !== undefined || ArrayBuffer.isView(value)) return change;
+      if (change !== undefined || (walk.changes === undefined && ArrayBuffer.isView(value))) return change;
       value = toJSON.call(value, '');
-      if (value === null && tagOf(original) === 'Date') return stopForChange('an invalid Date', 'null', walk);
+      if (value === null && tagOf(original) === 'Date') return unlessLenient('an invalid Date', walk);
     }
   }
 
@@ -265,16 +227,10 @@ function lossIn(original: unknown, walk: Walk, depth: number): string | undefine
   return loss;
 }
 
-/**
- * Checks a value that is not an object. At depth 0, a change is treated as a loss, because nothing else would remain.
- */
+/** Checks a value that is not an object. A function at depth 0 is always a loss, because nothing else would remain. */
 function lossInPrimitive(value: unknown, walk: Walk, depth: number): string | undefined {
-  if (typeof value === 'number') {
-    if (Number.isFinite(value)) return undefined;
-    if (walk.level >= extendedLevel) return requireLevel(String(value), walk);
-    return depth === 0 ? String(value) : stopForChange(String(value), 'null', walk);
-  }
-  if (typeof value === 'function') return depth === 0 ? 'a function' : stopForChange('a function', 'function', walk);
+  if (typeof value === 'number') return Number.isFinite(value) ? undefined : requireLevel(String(value), walk);
+  if (typeof value === 'function') return depth === 0 ? 'a function' : unlessLenient('a function', walk);
   if (typeof value === 'symbol') return 'a symbol';
   return typeof value === 'bigint' ? requireLevel('a BigInt', walk) : undefined;
 }
@@ -295,6 +251,8 @@ function lossInObject(value: object, walk: Walk, depth: number): string | undefi
   } else if (keys.length === 0 && isIterable(value)) {
     return 'an iterable';
   }
+  const changedField = walk.changes?.inFields(value, keys);
+  if (changedField !== undefined) return changedField;
 
   for (const key of keys) {
     const loss = lossIn((value as Record<string, unknown>)[key], walk, depth);
@@ -314,7 +272,7 @@ function isInstance(value: object): boolean {
 
 /**
  * Describes an instance that keeps its content where JSON cannot see it, such as an `Error`, a promise, or an object
- * with only private fields. If an instance has no fields but no sign of hidden content either, this only warns.
+ * with only private fields.
  */
 function hiddenContent(value: object, keys: readonly string[], walk: Walk): string | undefined {
   const tag = tagOf(value);
@@ -325,17 +283,24 @@ function hiddenContent(value: object, keys: readonly string[], walk: Walk): stri
   const prototype = Object.getPrototypeOf(value) as object;
   // `keys` is empty, so any own key is a symbol or is not enumerable. A tag other than `Object` names a special class.
   const hasNonJsonContent = tag !== 'Object' || Reflect.ownKeys(value).length > 0 || isIterable(value);
-  if (hasNonJsonContent || isBuiltInOrHasPrivateFields(prototype)) return `an object of the class ${name}`;
-  if (walk.level >= typedArrayLevel && declaresPrivateFields(prototype)) {
-    return `an object of the class ${name} with only private fields`;
-  }
-  warnOfEmpty(name);
-  return undefined;
+  const isHidden =
+    hasNonJsonContent || isBuiltInOrHasPrivateFields(prototype) || (!walk.isLenient && offersFields(prototype));
+  return isHidden ? `an object of the class ${name}` : undefined;
+}
+
+/** Whether objects inherit a field or a getter from this prototype, for example one that reads from a `WeakMap`. */
+function offersFields(prototype: object): boolean {
+  const parent = Object.getPrototypeOf(prototype) as object | null;
+  if (parent === null) return false;
+  const properties = Object.values(Object.getOwnPropertyDescriptors(prototype));
+  const isField = ({ get, enumerable, value }: PropertyDescriptor): boolean =>
+    get !== undefined || (enumerable === true && typeof value !== 'function');
+  return properties.some(isField) || offersFields(parent);
 }
 
 function lossInTypedArray(array: TypedArray, walk: Walk, depth: number): string | undefined {
   const what = `a ${typeNameOf(array)}`;
-  if (walk.level < typedArrayLevel) return stopForChange(what, 'array', walk);
+  if (walk.level < typedArrayLevel) return unlessLenient(what, walk);
   return requireLevel(what, walk, typedArrayLevel) ?? lossIn(fieldsOfArray(array), walk, depth);
 }
 
@@ -349,7 +314,7 @@ function lossInCollection(
   const what = `a ${tagOf(items)}`;
   return (
     requireLevel(what, walk) ??
-    (field === undefined ? undefined : stopForChange(`${what} with the field ${field}`, 'fields', walk)) ??
+    (field === undefined ? undefined : unlessLenient(`${what} with the field ${field}`, walk)) ??
     lossInEntries(items, tagOf(items) === 'Map', walk, depth)
   );
 }
@@ -358,35 +323,15 @@ function lossInCollection(
 function lossInEntries(entries: Iterable<unknown>, arePairs: boolean, walk: Walk, depth: number): string | undefined {
   let index = 0;
   for (const entry of entries) {
-    const isPair = arePairs && Array.isArray(entry);
-    const loss = isPair ? lossInEntries(entry, /* arePairs */ false, walk, depth + 1) : lossIn(entry, walk, depth);
+    const [key, item] = arePairs ? (entry as readonly [unknown, unknown]) : [undefined, entry];
+    const loss = lossIn(key, walk, depth) ?? lossIn(item, walk, depth);
     if (loss !== undefined) {
-      walk.path.push(index);
+      walk.path.push(typeof key === 'string' || typeof key === 'number' ? key : index);
       return loss;
     }
     index++;
   }
   return undefined;
-}
-
-/** Matches the declaration of a non-static private field in the source of a class. */
-const declaredField = /(?<=[{};\s])(?<!\bstatic\s+)#[\w$]+(?=\s*[=;}\n])/g;
-const declaresFields = new WeakMap<object, boolean>();
-
-/**
- * Whether the class or one of its ancestors declares and uses a private field. Unlike `isBuiltInOrHasPrivateFields`,
- * this also finds fields that are not accessed through `this`. This stricter test applies only to snapshots, where a
- * rejection loses nothing, because Raft then keeps the data in its log.
- */
-function declaresPrivateFields(prototype: object): boolean {
-  const parent = Object.getPrototypeOf(prototype) as object | null;
-  if (parent === null) return false;
-
-  if (!declaresFields.has(prototype)) {
-    const source = sourceOf(prototype);
-    declaresFields.set(prototype, source.match(declaredField)?.some((name) => source.includes(`.${name}`)) ?? false);
-  }
-  return declaresFields.get(prototype) === true || declaresPrivateFields(parent);
 }
 
 /** Returns the source code of the prototype's class. Private fields are invisible to reflection, but appear there. */
@@ -412,15 +357,6 @@ function isBuiltInOrHasPrivateFields(prototype: object): boolean {
   return hides;
 }
 
-const emptyClasses = new Set<string>();
-
-function warnOfEmpty(name: string): void {
-  if (emptyClasses.has(name)) return; // a state may have millions of instances, and an error is slow to make
-  emptyClasses.add(name);
-  const error = edgeError('VALUE_EMPTY', { context: { name } });
-  warn(error, error.hint);
-}
-
 function isIterable(value: object): boolean {
   return Symbol.iterator in value || Symbol.asyncIterator in value;
 }
@@ -430,7 +366,8 @@ function lossInItems(items: readonly unknown[], walk: Walk, depth: number): stri
     // With `items[index]`, V8 may convert an array of floats to boxed numbers, which triples the memory of a state for
     // as long as it lives. `Reflect.get` avoids that.
     const item: unknown = walk.level === 1 ? items[index] : Reflect.get(items, index);
-    const loss = item === undefined ? walk.changes?.inMissingItem() : lossIn(item, walk, depth);
+    const isHole = item === undefined && walk.changes !== undefined;
+    const loss = isHole ? 'a hole or undefined in an array' : lossIn(item, walk, depth);
     if (loss === undefined) continue;
     walk.path.push(index);
     return loss;
@@ -438,11 +375,8 @@ function lossInItems(items: readonly unknown[], walk: Walk, depth: number): stri
   return undefined;
 }
 
-/** Returns `what` to stop the walk for a warning, or undefined if this kind of change needs no further warning. */
-function stopForChange(what: string, change: Change, walk: Walk): string | undefined {
-  if (walk.isQuiet || warned.has(changeAdvice[change])) return undefined;
-  walk.change = change;
-  return what;
+function unlessLenient(what: string, walk: Walk): string | undefined {
+  return walk.isLenient ? undefined : what;
 }
 
 /** Records that the value needs `level`. Returns `what` to stop the walk if that level is too high. */
@@ -451,13 +385,17 @@ function requireLevel(what: string, walk: Walk, level = extendedLevel): string |
   return level > walk.level ? what : undefined;
 }
 
-function notJson(value: unknown, cause: unknown): GrpError {
+const messageHint = 'Send plain objects, lists, texts and numbers, or give a codec of your own.';
+const stateHint =
+  'Give each class in the state a method toJSON, and rebuild its instances in restore. Otherwise, keep only plain data in the state, with each object in one place, or give a codec of your own.';
+
+function notJson(value: unknown, cause: unknown, hint = messageHint): GrpError {
   const why = `: ${causeText(cause).split('\n', 1)[0] ?? ''}`;
   return new GrpError({
     code: 'VALUE_NOT_JSON',
     kind: 'usage',
     message: `A value of the type ${typeof value} cannot be written as JSON${why}.`,
-    hint: 'Send plain objects, lists, texts and numbers, or give a codec of your own.',
+    hint,
     cause,
   });
 }

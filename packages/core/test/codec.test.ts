@@ -1,6 +1,6 @@
 import { deserialize, serialize } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { jsonCodec, type Codec } from '../src/index.ts';
 
 test.each([undefined, null, 0, '', 'Grüße 👋', [1, { a: null }], { '': false }])('JSON holds %j', (value) => {
@@ -19,6 +19,13 @@ class Hidden {
   readonly #items = [1];
   get size(): number {
     return this.#items.length;
+  }
+}
+
+const balances = new WeakMap<object, number>();
+class Wallet {
+  get balance(): number {
+    return balances.get(this) ?? 0;
   }
 }
 
@@ -47,6 +54,12 @@ test.each([
     ),
   ],
   ['a Map', { toJSON: () => new Map() }],
+  ['NaN', Number.NaN],
+  ['Infinity', Infinity],
+  ['an invalid Date', new Date('x')],
+  ['a function', () => {}],
+  ['a Uint8Array', Uint8Array.of(1)],
+  ['an object of the class Wallet', new Wallet()],
 ])('JSON would lose %s, so it is refused with its path', (what, value) => {
   const refusal = { code: 'VALUE_NOT_JSON', message: expect.stringContaining(`list.1.part is ${what}.`) };
   expect(() => jsonCodec.encode({ list: [0, { part: value }] })).toThrow(expect.objectContaining(refusal));
@@ -63,23 +76,7 @@ test('what JSON does visibly stays', () => {
   expect(new TextDecoder().decode(jsonCodec.encode(value))).toBe(JSON.stringify(value));
 });
 
-test('NaN, methods and typed arrays are written as JSON writes them, with one warning for each kind', () => {
-  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => spy.mockRestore());
-  const value = { mean: Number.NaN, most: Infinity, at: new Date('x'), list: [{ run() {} }], id: Uint8Array.of(1) };
-  const encoded = (given: unknown): string => new TextDecoder().decode(jsonCodec.encode(given));
-  expect([encoded(value), encoded(value)]).toEqual([JSON.stringify(value), JSON.stringify(value)]);
-  expect(spy.mock.calls.map(([message]) => String(message).split(': ')[1])).toEqual([
-    'mean is NaN. JSON writes null for such values.',
-    'list.0.run is a function. JSON leaves functions out.',
-    'id is a Uint8Array. JSON writes such arrays as objects.',
-  ]);
-  expect(() => encoded({ ...value, users: new Map() })).toThrow('users is a Map');
-});
-
-test('an instance without fields is taken, with one warning that names its class', () => {
-  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => spy.mockRestore());
+test('an instance without any content is taken', () => {
   class Settings {
     colour(): string {
       return this.#usual();
@@ -89,7 +86,6 @@ test('an instance without fields is taken, with one warning that names its class
     }
   }
   expect(jsonCodec.decode(jsonCodec.encode([new Settings(), new Settings()]))).toEqual([{}, {}]);
-  expect(spy.mock.calls.map(([message]) => message)).toEqual([expect.stringContaining('class Settings has no fields')]);
 });
 
 test('bytes that are no JSON are refused', () => {

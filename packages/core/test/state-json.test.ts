@@ -1,18 +1,9 @@
 import { deserialize, serialize } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { beforeEach, expect, test, vi } from 'vitest';
-import { warned } from '../src/edge/guard.ts';
-import { rememberedMax } from '../src/state-changes.ts';
+import { expect, test } from 'vitest';
+import { StateChanges } from '../src/state-changes.ts';
 import { checkPlainState, decodeCopy, jsonCodec } from '../src/values.ts';
-import { decodeState, encodeState, longText } from '../src/wire/state-json.ts';
-
-let warnings: string[] = [];
-beforeEach(() => {
-  warnings = [];
-  warned.clear();
-  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((message) => void warnings.push(String(message)));
-  return () => spy.mockRestore();
-});
+import { decodeState, encodeOlderState, encodeState, longText } from '../src/wire/state-json.ts';
 
 test('a state is read at a depth that a writer reaches only with a larger stack', () => {
   const levels = 10_000;
@@ -46,41 +37,56 @@ test.each<[string, unknown]>([
   ['0 is an object of the class Buffer', [Buffer.of(1)]],
   ['0 is an object without a prototype', [Object.create(null)]],
   ['0 is an object that inherits', [Object.assign(Object.create(account), { id: 1 })]],
-])('a snapshot warns once that %s, and a command does not', (text, value) => {
-  const bytes = jsonCodec.encode(value);
-  expect(warnings).toEqual([]);
-  expect(encodeState(value).bytes).toEqual(bytes);
-  encodeState(value);
-  expect(warnings).toEqual([expect.stringContaining(text)]);
-
-  warned.clear();
-  checkPlainState(value);
-  expect(warnings).toHaveLength(2);
+  ['0 is an array with the field total', [Object.assign([1], { total: 1 })]],
+  ['0 is an object with the hidden field Symbol(id)', [{ [Symbol('id')]: 1 }]],
+  ['0 is an object with the hidden field id', [Object.defineProperty({}, 'id', { value: 1 })]],
+  ['0 is an object with the getter sum', [Object.defineProperty({}, 'sum', { get: () => 1, enumerable: true })]],
+])('a snapshot fails because %s, and a command does not', (text, value) => {
+  const refusal = {
+    code: 'VALUE_NOT_JSON',
+    message: expect.stringContaining(text),
+    hint: expect.stringContaining('toJSON'),
+  };
+  expect(() => encodeState(value)).toThrow(expect.objectContaining(refusal));
+  expect(() => checkPlainState(value)).toThrow(expect.objectContaining(refusal));
+  expect(new TextDecoder().decode(jsonCodec.encode(value))).toBe(JSON.stringify(value));
 });
 
-test('a snapshot does not warn of constants, of its own toJSON, of another realm or of rows of a database', () => {
+test('the path into a Map names the key', () => {
+  expect(() => encodeState({ users: new Map([['ann', { run() {} }]]) })).toThrow('users.ann.run is a function');
+});
+
+test('a snapshot takes constants, undefined fields, its own toJSON, another realm and the rows of a database', () => {
+  class Day extends Date {
+    override toJSON(): string {
+      return 'today';
+    }
+  }
   const constant = Object.freeze({ limit: 1 });
   const converted = Object.assign(new Account(), { toJSON: () => 1 });
   const foreign: unknown = runInNewContext('[{ a: 1 }, new Map([[1, []]]), new Uint8Array(1)]');
-  encodeState([constant, constant, converted, foreign, new Map([[undefined, undefined]]), new Set([undefined])]);
-  encodeState([Object.create(null)], 1, { isExport: true });
-  expect(warnings).toEqual([]);
+  const collections = [new Map([[undefined, undefined]]), new Set([undefined])];
+  const { bytes } = encodeState([constant, constant, { gone: undefined }, converted, new Day(), foreign, collections]);
+  const local = [{ a: 1 }, new Map([[1, []]]), new Uint8Array(1)];
+  expect(decodeState(bytes).state).toEqual([constant, constant, {}, 1, 'today', local, collections]);
+
+  const row = Object.assign(Object.create(null) as object, { id: 1 });
+  expect(decodeState(encodeState([row, row], 1, { isExport: true }).bytes).state).toEqual([{ id: 1 }, { id: 1 }]);
 });
 
-test('each kind of change gets its warning, and a refused state none', () => {
-  const ring: unknown[] = [];
-  ring.push(ring);
-  expect(() => encodeState(ring)).toThrow('circular');
-  expect(warnings).toEqual([]);
-  encodeState([{}, new Account(), undefined]);
-  expect(warnings).toEqual([expect.stringContaining('Account'), expect.stringContaining('hole')]);
+test('the older encoding drops functions and typed arrays only if it is told to', () => {
+  const value = { account: new Account(), bits: Uint8Array.of(7), run() {} };
+  expect(() => encodeOlderState(value)).toThrow('bits is a Uint8Array');
+  expect(new TextDecoder().decode(encodeOlderState(value, { isQuiet: true }).bytes)).toBe(JSON.stringify(value));
 });
 
-test('a second index is found behind more objects than the search remembers', () => {
-  const events = Array.from({ length: 2 * rememberedMax }, () => ({}));
-  const byId = new Map(Array.from({ length: 10 }, (_, id) => [id, { id }]));
-  checkPlainState({ events, byId, byMail: new Map(byId) });
-  expect(warnings).toEqual([expect.stringContaining('byMail')]);
+test('a single shared object is found in a large state, also behind a full set', () => {
+  const events = Array.from({ length: 100_000 }, () => ({}));
+  expect(() => checkPlainState({ events, chosen: events[777] })).toThrow('chosen is an object that is also');
+
+  const changes = new StateChanges({ setSizeMax: 2 });
+  expect(events.slice(0, 5).map((event) => changes.inObject(event))).toEqual(Array.from({ length: 5 }));
+  expect(changes.inObject(events[0] as object)).toContain('another place');
 });
 
 test('a codec that returns views cannot change the bytes that it has decoded', () => {

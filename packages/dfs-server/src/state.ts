@@ -28,11 +28,10 @@ const versionsAtOnce = 256;
 /**
  * Defines what replicas compare to detect that one has diverged: every version of every file, and the servers that hold
  * its content. They cannot compare snapshots, because equal states can have different snapshots, depending on their
- * history. With `isStrict`, a replica that differs from the majority is quarantined.
+ * history.
  */
-export function checkedMeta(meta: DfsMeta): Required<Pick<CheckedState, 'isStrict' | 'digests'>> {
+export function checkedMeta(meta: DfsMeta): Required<Pick<CheckedState, 'digests'>> {
   return {
-    isStrict: true,
     *digests() {
       for (const { name, versions } of meta.state.files.capture(versionsAtOnce)) {
         for (const { version, blob, bytes, sha256, holders } of versions) {

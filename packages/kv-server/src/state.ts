@@ -10,9 +10,8 @@ import type { CheckedState } from '@grp/raft/internal';
  * the current keys. The history and the cached responses are left out, because they may have been produced by different
  * releases.
  */
-export function checkedStore(machine: KvMachine): Required<Pick<CheckedState, 'isStrict' | 'digests'>> {
+export function checkedStore(machine: KvMachine): Required<Pick<CheckedState, 'digests'>> {
   return {
-    isStrict: true,
     *digests() {
       const { store, leases } = machine.state;
       const keys = store.live();

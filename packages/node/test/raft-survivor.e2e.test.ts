@@ -12,7 +12,7 @@ import { fetchRaftStatus, read, untilReady, writeAtLeader } from './support/raft
 const names = ['a', 'b', 'c'];
 
 /** A cluster file with free ports, and the function that starts one of its nodes. */
-async function cluster(listed = names, label?: string) {
+async function cluster(listed = names, label?: string, keyFile?: string) {
   const folder = await temporaryFolder();
   const addresses = (await freePorts(listed.length * 2)).map((port) => `127.0.0.1:${port}`);
   const servers = listed.map((name, at) => [name, { client: addresses[at * 2], peer: addresses[at * 2 + 1] }]);
@@ -20,7 +20,15 @@ async function cluster(listed = names, label?: string) {
   await writeFile(clusterConfig, JSON.stringify({ servers: Object.fromEntries(servers) }));
   const startOne = async (name: string): Promise<Node> => {
     const dataDir = join(folder, name);
-    const node = await createNode({ roles: ['raft'], name, label, clusterConfig, dataDir, http: '127.0.0.1:0' });
+    const node = await createNode({
+      roles: ['raft'],
+      name,
+      label,
+      clusterConfig,
+      dataDir,
+      keyFile,
+      http: '127.0.0.1:0',
+    });
     onTestFinished(() => node.stop({ leave: false }));
     await node.start();
     return node;
@@ -46,6 +54,20 @@ test('emptied servers of a cluster file do not found the old group again: they j
     expect((await read(node, 'k')).body).toMatchObject({ value: 'x' });
   }
   await expect.poll(async () => (await fetchRaftStatus(survivor))['voters']).toHaveLength(3);
+});
+
+test('the recovery of a cluster with a key needs that key', async () => {
+  const keyFile = join(await temporaryFolder(), 'key');
+  await writeFile(keyFile, Buffer.alloc(32, 1).toString('base64'), { mode: 0o600 });
+  const { folder, startOne } = await cluster(names, undefined, keyFile);
+  const nodes = await Promise.all(names.map(startOne));
+  await untilReady(nodes);
+  await Promise.all(nodes.map((node) => node.stop({ leave: false })));
+
+  const options = { dataDir: join(folder, 'a'), confirm: async () => {} };
+  const refusal = { code: 'RAFT_OLD_GROUP_UNCHECKED', hint: expect.stringContaining('--key-file') };
+  await expect(goOnFromSurvivor(options)).rejects.toMatchObject(refusal);
+  expect(await goOnFromSurvivor({ ...options, keyFile })).toMatchObject({ id: 'a' });
 });
 
 test('the fork of a directory that has had two node names names the files that are not on its disk, and needs its label', async () => {

@@ -20,8 +20,8 @@ const mapGroup = 'raft';
 /** Opens the role: a small linearizable map from keys to values, replicated by Raft. */
 export function openMapRole(context: InternalRoleContext): RunningRole<undefined> {
   const map = new MapStateMachine();
-  // The servers compare digests of their maps. With `isStrict`, one that differs from the majority is quarantined.
-  const checked = { isStrict: true, digests: () => digestsOfMap(map.snapshot()) };
+  // The servers compare digests of their maps. One that differs from the majority is quarantined.
+  const checked = { digests: () => digestsOfMap(map.snapshot()) };
   const group = context.raft().open(mapGroup, map, { checked, sized: sizedMap(map) });
   return {
     ...lifecycleOf(group),

@@ -89,11 +89,6 @@ export const raftError = defineErrors({
     message: 'The command was applied, but its response cannot be delivered: $reason.',
     hint: 'Do not repeat the command. Let apply return a short value that the codec can encode.',
   },
-  RAFT_ANSWER_CHANGED: {
-    kind: 'usage',
-    message: 'A response of the state machine arrives only as far as JSON can hold it: $reason',
-    hint: 'Return plain JSON or nothing, or give a codec. This is reported once.',
-  },
   RAFT_MACHINE_INCOMPLETE: {
     kind: 'usage',
     message: 'The state machine has no function $names, so its log grows without a limit.',
@@ -282,8 +277,13 @@ export const raftError = defineErrors({
   RAFT_SURVIVOR_BEHIND: {
     kind: 'conflict',
     message:
-      '$id still runs at $address, and has more data: entries up to $lastIndex. This server has them up to $ownIndex.',
-    hint: 'Keep the directory of that server. Stop it, and recover from it instead, unless its lastTerm is lower.',
+      '$id still runs at $address, and has newer data: entries up to $lastIndex. This server has them up to $ownIndex.',
+    hint: 'Nothing was changed. Stop all remaining servers, and recover from the one with the highest term and entry.',
+  },
+  RAFT_OLD_GROUP_UNCHECKED: {
+    kind: 'denied',
+    message: 'Cannot check whether the Raft group $group still works: $problem.',
+    hint: 'Nothing was changed. Give the key that the servers use, or stop that server.',
   },
   RAFT_RESTORE_INTERRUPTED: {
     kind: 'failure',

@@ -33,6 +33,29 @@ test('a change that a new leader has overwritten is sent to that leader', async 
   expect(asked).toEqual(['b:1']);
 });
 
+/** A follower whose requests to the leader end in these ways. The last one repeats. */
+function followerWith(...outcomes: readonly ('broken' | 'unreached' | 'done')[]): ChangingServer {
+  let count = 0;
+  async function ask(address: string): Promise<object> {
+    const outcome = outcomes[count++] ?? outcomes.at(-1);
+    if (outcome === 'done') return { status: {} };
+    throw raftError('RAFT_PEER_SILENT', { context: { address, problem: 'reset', isConnected: outcome === 'broken' } });
+  }
+  const raft = { status: () => ({ role: 'follower', id: 'a', leader: 'b' }) };
+  return { clock: systemClock(), raft, addressOf: () => 'b:1', ask } as unknown as ChangingServer;
+}
+
+test.each([
+  ['RAFT_NO_LEADER', ['unreached']],
+  ['RAFT_OUTCOME_UNKNOWN', ['broken', 'unreached']],
+] as const)('a change ends with %s after the attempts %j', async (code, outcomes) => {
+  await expect(changeServers(followerWith(...outcomes), { steps: [], timeoutMs: 200 })).rejects.toMatchObject({ code });
+});
+
+test('a change whose leader has crashed succeeds at the next one', async () => {
+  expect(await changeServers(followerWith('broken', 'unreached', 'done'), { steps: [] })).toEqual({});
+});
+
 test('after a transfer, the new leader is told to stay, because it may have won an ordinary election', async () => {
   const asked: unknown[] = [];
   let leader = 'c';

@@ -250,6 +250,50 @@ describe.runIf(isLong)('when two groups meet', () => {
     expect(conflictsOf(operator)).toEqual(['other-group: set-aside n1', undefined, undefined]);
   });
 
+  test.each(['keeps running', 'restarts'])(
+    'a rehearsal that has lost and %s does not take over at an outage',
+    async (how) => {
+      const operator = await three();
+      const { platform, world } = operator;
+      await platform.restore('n4', operator.acknowledged);
+      platform.start('n4', operator.flags);
+      await world.run(3_000);
+      for (const name of ['n2', 'n3']) world.crash(name);
+      if (how === 'restarts') platform.start('n4');
+      await world.run(15_000);
+      expect(platform.host('n4').keeper.conflict()).toMatchObject({ cause: 'other-group', isFinal: true });
+      for (const name of ['n2', 'n3']) platform.start(name);
+      await operator.untilReady();
+      await operator.untilWritten();
+      expect(conflictsOf(operator)).toEqual([undefined, undefined, undefined]);
+    },
+  );
+
+  test('a restored group that loses only while one of its voters is down serves again', async () => {
+    const operator = await lone();
+    const { platform, world } = operator;
+    operator.isWriting = false;
+    await platform.restore('n1', operator.acknowledged);
+    platform.start('n1', operator.flags);
+    await operator.untilReady([operator.add(), operator.add()]);
+    await operator.until('three voters', () => operator.voters.length === 3);
+    const staging = [1, 2, 3].map(() => operator.add({ cluster: 'staging', join: true, expect: 3 }));
+    await operator.untilReady(staging);
+    for (const name of staging)
+      platform
+        .host(name)
+        .raft?.propose(new TextEncoder().encode('"x"'))
+        .catch(() => {});
+    world.crash('n3');
+    await world.run(3_000);
+
+    platform.start('n1', { ...operator.flags, listed: [...operator.nodes] });
+    await world.run(5_000);
+    expect(platform.host('n1').keeper.conflict()).toMatchObject({ cause: 'other-group', isFinal: false });
+    platform.start('n3');
+    await operator.untilReady(['n1', 'n2', 'n3']);
+  });
+
   test('a second restore on the same node is another group than a survivor of the first', async () => {
     const operator = await lone();
     const { platform, world } = operator;
@@ -354,9 +398,12 @@ describe.runIf(isLong)('a group that was replaced', () => {
   test.each(['n1', 'n4'])(
     'by a restored one does not win again with its majority, if only %s says so',
     async (witness) => {
-      const operator = await restoredBeside();
+      const operator = await three();
       const { platform, world } = operator;
       for (const name of ['n2', 'n3']) world.crash(name);
+      await platform.restore('n4', operator.acknowledged);
+      operator.nodes.push('n4');
+      platform.start('n4', operator.flags);
       await operator.untilReady(['n4']);
       operator.acknowledged.length = 0;
       await operator.untilWritten();

@@ -113,17 +113,11 @@ describe('a command', () => {
 
   test.each([
     [() => 1n, 'VALUE_NOT_JSON'],
+    [() => new Map([[1, 2]]), 'VALUE_NOT_JSON'],
     [() => Promise.reject(new Error('later')), 'CALLBACK_ASYNC'],
   ])('whose response cannot be sent counts as applied (%#)', async (apply, code) => {
     const { client, errorOf } = await serverWith(typed({ apply }));
     expect(await errorOf(client.propose(1))).toMatchObject({ code: 'RAFT_ANSWER_LOST', cause: { code } });
-  });
-
-  test('whose response is a Map arrives as in 0.1.0, and onError is told once', async () => {
-    const map = new Map<unknown, number>();
-    const { client, errors, settle } = await serverWith(typed({ apply: (key) => map.set(key, 1) }));
-    expect(await settle(Promise.all([client.propose('a'), client.propose('b')]))).toEqual([{}, {}]);
-    expect(errors).toMatchObject([{ code: 'RAFT_ANSWER_CHANGED', cause: { code: 'VALUE_NOT_JSON' } }]);
   });
 
   test('whose response is no bytes counts as applied', async () => {
@@ -336,10 +330,10 @@ test('onError has the async context of createRaft', async () => {
   const context = new AsyncLocalStorage<string>();
   const seen: unknown[] = [];
   const onError = (): void => void seen.push(context.getStore());
-  const { client, settle } = await context.run('opener', () =>
-    serverWith(typed({ apply: () => new Map([[1, 1]]) }), { onError }),
+  const { client, errorOf } = await context.run('opener', () =>
+    serverWith(plain({ apply: () => 'text' as never }), { onError }, null),
   );
 
-  await settle(client.propose(1));
+  await errorOf(client.propose(noBytes));
   expect(seen).toEqual(['opener']);
 });

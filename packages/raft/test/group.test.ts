@@ -184,7 +184,7 @@ describe('identity', () => {
     expect(await findingsOf(operator)).toEqual([]);
   });
 
-  test.each([0, 2_500])(
+  test.each([0, 2_500, 20_000])(
     'one server grows to three by a list, also if it starts %i ms after the others',
     async (lateMs) => {
       const operator = new Operator(1);
@@ -198,6 +198,58 @@ describe('identity', () => {
       expect(await findingsOf(operator)).toEqual([]);
     },
   );
+
+  /** Adds three hosts that are down, and returns the flags that list them. */
+  function listedHosts(operator: Operator) {
+    const flags = { cluster: 'main', listed: ['n1', 'n2', 'n3'] };
+    for (const name of flags.listed) operator.world.crash(operator.add({ cluster: name, join: true }));
+    return flags;
+  }
+
+  test('two of three listed servers create no group, also after a restart, and say for whom they wait', async () => {
+    const operator = new Operator(1);
+    const { platform, world } = operator;
+    const flags = listedHosts(operator);
+    for (const restart of [{ disk: 'empty' } as const, {}]) {
+      for (const name of ['n1', 'n2']) platform.start(name, flags, restart);
+      await world.run(15_000);
+      for (const { server } of ['n1', 'n2'].map((name) => platform.host(name))) {
+        expect(server.status()?.lastIndex).toBe(0);
+        expect(server.notReady()).toEqual({ code: 'unfounded', reason: expect.stringContaining('waits for n3;') });
+      }
+    }
+    platform.start('n3', flags, { disk: 'empty' });
+    await operator.until('the group', () => flags.listed.every((name) => platform.host(name).isReady()), 2_000);
+    expect(await findingsOf(operator)).toEqual([]);
+  });
+
+  test('two of three listed servers restart without the third', async () => {
+    const operator = await cluster('file');
+    for (const name of operator.nodes) operator.world.crash(name);
+    for (const name of ['n1', 'n2']) operator.platform.start(name);
+    await operator.untilReady(['n1', 'n2']);
+    await operator.untilWritten();
+    expect(operator.violations).toEqual([]);
+  });
+
+  test('a listed server that only waits to be added does not hold up the others', async () => {
+    const operator = new Operator(1);
+    const flags = listedHosts(operator);
+    for (const name of ['n1', 'n2']) operator.platform.start(name, flags, { disk: 'empty' });
+    operator.platform.start('n3', { cluster: 'main', join: true }, { disk: 'empty' });
+    expect(await findingsOf(operator)).toEqual([]);
+  });
+
+  test('nodes that have agreed to found a group do not wait for one that fails just then', async () => {
+    const operator = new Operator(1);
+    const { platform, world } = operator;
+    const names = [1, 2, 3].map(() => operator.add({ cluster: 'main', join: true, expect: 3 }));
+    const hasBegun = () => platform.host('n1').status() !== undefined;
+    await world.runUntil(hasBegun, { withinMs: 10_000, everyMs: 1 });
+    world.crash('n3');
+    await operator.untilReady(names.slice(0, 2));
+    expect(platform.host('n1').keeper.finalId).toBeUndefined();
+  });
 
   test('a listed server with an empty disk gets a new id, also if the others respond only later', async () => {
     const operator = await cluster('file');
@@ -224,13 +276,11 @@ describe('identity', () => {
     const operator = new Operator(1);
     const { platform, world } = operator;
     operator.isWriting = false;
-    const flags = { cluster: 'main', listed: ['n1', 'n2', 'n3'] };
-    for (const name of flags.listed) world.crash(operator.add({ cluster: name, join: true }));
+    const flags = listedHosts(operator);
     // Two clocks that disagree leave the id open until the third voter comes.
     world.setClock('n2', { jumpMs: 86_400_000 });
     for (const name of ['n2', 'n3']) platform.start(name, flags, { disk: 'empty' });
-    await operator.untilReady(['n2', 'n3']);
-    await world.run(1_000);
+    await world.run(2_000);
 
     world.network.cut({ from: 'n2', to: 'n3' });
     platform.start('n1', flags, { disk: 'empty' });
@@ -287,7 +337,7 @@ test('a listed server does not take the verdict of a starting server for that of
   };
   const b = (phase: Phase) => ({ node: 'b', id: 'b', peer: 'b:1', wantsIn: false, view: { ...view, phase } });
   const inputs: GroupInput[] = [
-    { type: 'look', listedCount: 2 },
+    { type: 'look' },
     { type: 'observed', status: undefined, surroundings: { contacts: ['b:1'], members: [] } },
     { type: 'answered', from: 'b:1', response: { ...b('starting'), hasRemovedYou: false, hasYou: false } },
     { type: 'asked', request: { from: b('member') } },

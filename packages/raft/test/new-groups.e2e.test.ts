@@ -35,12 +35,14 @@ async function group(ids: string) {
 test('a group has format level 6 before its last founder has run, and so has a restored one', async () => {
   const { folder, optionsOf, open, levels } = await group('abc');
   const [a, b] = await Promise.all([open('a'), open('b')]);
-  await a.propose(1);
   expect(levels('ab')).toEqual([6, 6]);
+  await expect.poll(() => a.notReady()).toEqual({ code: 'unfounded', reason: expect.stringContaining('waits for c;') });
+  const c = await open('c');
+  await a.propose(1);
 
   const file = join(folder, 'backup');
   await a.backup(file);
-  await Promise.all([a.close(), b.close()]);
+  await Promise.all([a.close(), b.close(), c.close()]);
   rmSync(join(folder, 'a'), { recursive: true });
   await restoreRaft(optionsOf('a'), { file });
   await open('a');

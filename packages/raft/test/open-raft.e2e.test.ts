@@ -228,8 +228,11 @@ test('a server whose directory has another group is refused, and keeps its data'
   const alone = await open('a', { a: addresses['a'] as string });
   await alone.propose({ name: 'visits', add: 5 });
   await alone.close();
-  const [b] = await Promise.all([open('b', addresses), open('c', addresses)]);
+  const founder = await open('a', addresses, { dataDir: join(folder, 'founder') });
+  const [b, c] = await Promise.all([open('b', addresses), open('c', addresses)]);
   await b.propose({ name: 'visits', add: 1 });
+  await Promise.all([b.ready(), c.ready()]);
+  await founder.close();
   const a = await open('a', addresses);
   const refusal = () => a.read({ name: 'visits' }, { isStale: true }).catch((cause: unknown) => cause);
   await expect

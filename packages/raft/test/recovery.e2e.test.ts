@@ -1,6 +1,8 @@
+import { once } from 'node:events';
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { silentLogger, type Logger } from '@grp/core';
+import { silentLogger } from '@grp/core';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -10,7 +12,7 @@ import { recoverRaft, restoreRaft } from '../src/nodejs/program-recovery.ts';
 const ids = ['a', 'b', 'c'];
 
 /** Three running servers whose sum is 100. */
-async function group() {
+async function group(keys?: readonly Uint8Array[]) {
   const [root, ports] = await Promise.all([temporaryFolder(), freePorts(ids.length)]);
   const servers = Object.fromEntries(ids.map((id, at) => [id, `127.0.0.1:${ports[at]}`]));
   const optionsOf = (id: string) => {
@@ -21,7 +23,15 @@ async function group() {
       snapshot: () => sum,
       restore: (saved: number) => void (sum = saved),
     };
-    return { id, servers, dataDir: join(root, id), stateMachine, logger: silentLogger, timeoutMs: 30_000 };
+    return {
+      id,
+      servers,
+      dataDir: join(root, id),
+      stateMachine,
+      logger: silentLogger,
+      timeoutMs: 30_000,
+      ...(keys && { keys }),
+    };
   };
   const open = async (id: string) => {
     const server = await openRaft(optionsOf(id));
@@ -90,16 +100,35 @@ test('a recovery that has failed can be repeated with the same state machine', a
   expect(await (await open('a')).read(null)).toBe(100);
 });
 
-test('a recovery names a running server that has more data', async () => {
-  const { optionsOf, a, b, c } = await group();
+test('a recovery is refused while a server with more data runs, and only then', async () => {
+  const { optionsOf, open, a, b, c } = await group();
   await a.close();
   await b.propose(1);
+  await b.read(null);
   await c.close();
+  await expect.poll(() => b.raft.status().leader).toBeUndefined();
+  await expect(recoverRaft(optionsOf('a'), { acceptDataLoss: true })).rejects.toMatchObject({
+    code: 'RAFT_SURVIVOR_BEHIND',
+    message: expect.stringMatching(/^b still runs/),
+  });
 
-  const log = vi.fn<Logger['log']>();
-  await recoverRaft({ ...optionsOf('a'), logger: { log } }, { acceptDataLoss: false });
-  const fields = expect.objectContaining({ message: expect.stringMatching(/^b still runs/) });
-  expect(log.mock.calls).toEqual([['warn', 'raft.survivor-behind', fields]]);
+  await b.close();
+  await open('a');
+  expect(await recoverRaft(optionsOf('b'), { acceptDataLoss: true })).toMatchObject({ id: 'b' });
+});
+
+test('a recovery with a wrong key is refused while the old servers run, but not behind a forwarder', async () => {
+  const { optionsOf, a, b, c } = await group([new Uint8Array(32).fill(1)]);
+  await a.close();
+  const options = { ...optionsOf('a'), keys: [new Uint8Array(32).fill(2)] };
+  await expect(recoverRaft(options, { acceptDataLoss: true })).rejects.toMatchObject({
+    code: 'RAFT_OLD_GROUP_UNCHECKED',
+  });
+
+  await Promise.all([b.close(), c.close()]);
+  await using forwarder = createServer((socket) => socket.destroy());
+  await once(forwarder.listen(Number(options.servers['b']?.split(':')[1]), '127.0.0.1'), 'listening');
+  expect(await recoverRaft(optionsOf('a'), { acceptDataLoss: true })).toMatchObject({ id: 'a' });
 });
 
 test('a second restore of a backup gives out no session of the first one', async () => {

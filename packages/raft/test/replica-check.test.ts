@@ -1,4 +1,4 @@
-import { decodeState, digestOf, encodeState } from '@grp/core/internal';
+import { decodeState, digestOf, encodeOlderState, encodeState } from '@grp/core/internal';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { Outcomes, outcomesMax } from '../src/managed/check/outcomes.ts';
@@ -64,14 +64,16 @@ test('a difference that no response shows is found in the state, on request and 
 });
 
 test.each([
-  ['no majority agrees', sum((name) => names.indexOf(name))],
-  ['the machine declares no version', sum(onC, {})],
-])('there is only the alarm if %s', async (_, code) => {
+  ['only raises the alarm if no majority agrees', sum((name) => names.indexOf(name)), false],
+  ['quarantines the odd server also if the machine declares no version', sum(onC, {}), true],
+])('a difference %s', async (_, code, isAside) => {
   const group = new Deployment(3, code);
+  await group.propose('plain');
+  await group.world.run(1_000);
   await group.propose('odd');
   await group.world.run(4_000);
   expect(group.errors.map(({ code: name }) => name)).toEqual(names.map(() => 'RAFT_REPLICAS_DIFFER'));
-  expect(quarantined(group)).toEqual([false, false, false]);
+  expect(quarantined(group)).toEqual([false, false, isAside]);
 });
 
 test.each(isLong ? [1, 2, 3, 4] : [1])('chance in apply never takes a majority out (seed %i)', async (seed) => {
@@ -226,7 +228,7 @@ test('a digest depends on the content of a state, not on its order or on a resto
       ['a', new Set([2, 1])],
     ]),
   };
-  for (const same of [decodeState(encodeState(state).bytes).state, turned]) {
+  for (const same of [decodeState(encodeOlderState(state).bytes).state, turned]) {
     expect(digestOf(same, true)).toBe(digestOf(state, true));
   }
   const others = [

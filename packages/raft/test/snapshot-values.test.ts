@@ -5,10 +5,10 @@ import { runInNewContext } from 'node:vm';
 import { jsonCodec } from '@grp/core';
 import { digestOf } from '@grp/core/internal';
 import * as fc from 'fast-check';
-import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { versionEntry } from '../src/managed/level/rules.ts';
 import { copyOfResult } from '../src/state/callbacks.ts';
-import { typedStateMachine, valueMachine } from '../src/state/value-machine.ts';
+import { decodeValue, typedStateMachine, valueMachine } from '../src/state/value-machine.ts';
 
 /** A value, what it returns as, and the format level that it needs. */
 interface Sample {
@@ -60,6 +60,13 @@ const lossy = [
   new ArrayBuffer(1),
   new DataView(new ArrayBuffer(1)),
   new WeakMap(),
+  new Date(0),
+  Buffer.of(1),
+  new Instance(),
+  new Bits(99),
+  Object.create({ inherited: 1 }),
+  { run() {} },
+  Object.assign(new Map(), { limit: 1 }),
   Object.assign(new Uint8Array(99), { pattern: /a/ }),
 ];
 
@@ -67,28 +74,30 @@ const leaves = fc.oneof(
   fc.oneof(texts, fc.boolean(), fc.constant(null)).map((value) => sample(value)),
   fc.double().map((number) => sample(number, Number.isFinite(number) ? 1 : 4, number + 0)),
   fc.oneof(fc.bigInt(), fc.constantFrom(Number.NaN, Infinity, -Infinity)).map((value) => sample(value, 4)),
-  fc.date({ noInvalidDate: true }).map((date) => sample(date, 1, date.toJSON())),
-  fc.uint8Array().map((bytes) => sample(Buffer.from(bytes), 1, { type: 'Buffer', data: [...bytes] })),
+  fc.string().map((text) => sample(Object.assign(new Instance(), { toJSON: () => text }), 1, text)),
   fc
     .tuple(fc.constantFrom(...arrayTypes), fc.uint8Array({ minLength: 64, maxLength: 64 }), fc.nat(8))
     .map(([Type, bytes, from]) => sample(new Type(new Uint8Array(bytes).buffer).subarray(from), 6)),
-  fc.constantFrom(
-    sample(Object.create({ inherited: 1 }), 1, {}),
-    sample(new Bits(99), 6, Object.assign(new Uint8Array(99), { used: 3 })),
-    sample(runInNewContext('Int16Array.of(-2)'), 6, Int16Array.of(-2)),
-    sample(
-      Uint8Array.from({ length: 70_000 }, (_, at) => at % 251),
-      6,
-    ),
-  ),
+  // Each use gets a new array, because an object that is in two places is refused.
+  fc
+    .constantFrom<() => Sample>(
+      () => sample(Object.assign(new Uint8Array(99), { used: 3 }), 6),
+      () => sample(runInNewContext('Int16Array.of(-2)'), 6, Int16Array.of(-2)),
+      () =>
+        sample(
+          Uint8Array.from({ length: 70_000 }, (_, at) => at % 251),
+          6,
+        ),
+    )
+    .map((make) => make()),
   fc.constantFrom(...lossy.map((value) => sample(value, refused))),
 );
 
 const samples = fc.letrec<{ any: Sample }>((tie) => {
-  const around = (level: number, make: (entries: [string, unknown][]) => unknown, makeBack = make) =>
+  const around = (level: number, make: (entries: [string, unknown][]) => unknown) =>
     fc.uniqueArray(fc.tuple(texts, tie('any')), { maxLength: 3, selector: ([key]) => key }).map((entries) => ({
       given: make(entries.map(([key, { given }]) => [key, given])),
-      back: makeBack(entries.map(([key, { back }]) => [key, back])),
+      back: make(entries.map(([key, { back }]) => [key, back])),
       level: Math.max(level, ...entries.map(([, one]) => one.level)),
     }));
   return {
@@ -96,12 +105,8 @@ const samples = fc.letrec<{ any: Sample }>((tie) => {
       { maxDepth: 3 },
       { arbitrary: leaves, weight: 5 },
       around(1, (entries) => entries),
-      around(1, (entries) => ({ 'a function of the state'() {}, ...Object.fromEntries(entries) }), Object.fromEntries),
-      around(
-        1,
-        (entries) => Object.setPrototypeOf(Object.fromEntries(entries), Instance.prototype),
-        Object.fromEntries,
-      ),
+      around(1, Object.fromEntries),
+      around(refused, (entries) => Object.setPrototypeOf(Object.fromEntries(entries), Instance.prototype)),
       around(4, (entries) => new Map(entries)),
       around(4, (entries) => new Set(entries)),
     ),
@@ -131,12 +136,6 @@ async function roundTrip(form: string, value: unknown, logLevel = 1) {
   return { back, level: reader.leveled.level() };
 }
 
-const warnings: string[] = [];
-beforeEach(() => {
-  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((message) => void warnings.push(String(message)));
-  return () => spy.mockRestore();
-});
-
 describe.each([
   ['of one value', 1],
   ['with a version', 4],
@@ -163,21 +162,40 @@ describe.each([
   });
 });
 
-test('warnings name the data that a snapshot cannot keep', async () => {
-  class Wallet extends Instance {}
-  await roundTrip('of one value', [new Wallet(), Object.assign(new Map(), { limit: 1 })]);
-  expect(warnings).toContainEqual(expect.stringMatching(/Wallet has no fields.*WeakMap.*will be lost/));
-  expect(warnings).toContainEqual(expect.stringContaining('a Map with the field limit'));
-});
-
-test('without format levels, a snapshot is plain JSON, but fails if it would lose private fields', () => {
+test('without format levels, a snapshot is plain JSON, and fails if that would change it', () => {
   const snapshotOf = (value: unknown) =>
     typedStateMachine({ apply() {}, snapshot: () => ({ value }), restore() {} }, jsonCodec).snapshot();
-  expect(snapshotOf([Uint32Array.of(7), Object.create({ seats: 5 })])).toEqual(
-    jsonCodec.encode({ value: [{ 0: 7 }, {}] }),
+  expect(snapshotOf([7, { seats: 5 }])).toEqual(jsonCodec.encode({ value: [7, { seats: 5 }] }));
+  for (const value of [Uint32Array.of(7), new Private(), Buffer.of(1), Number.NaN]) {
+    expect(() => snapshotOf(value)).toThrow('value is');
+  }
+});
+
+test.each([true, false])('rows without a prototype are taken only from a database: %s', (isDatabase) => {
+  const machine = { isDatabase, apply() {}, snapshot: () => [Object.create(null) as object], restore() {} };
+  const { stateMachine } = valueMachine(machine, { codec: jsonCodec, report() {} });
+  const write = (): unknown => stateMachine.snapshot();
+  if (isDatabase) expect(write).not.toThrow();
+  else expect(write).toThrow('without a prototype');
+});
+
+// The digests are those that 0.9.0 calculates. It has sent the first four results as `JSON.stringify` writes them.
+test.each<[result: unknown, digest: number]>([
+  [new Map([[1, 2]]), digestOf({}, false)],
+  [{ mean: Number.NaN }, digestOf({ mean: null }, false)],
+  [{ bits: Uint8Array.of(7) }, digestOf({ bits: { 0: 7 } }, false)],
+  [{ id: 1, run() {} }, digestOf({ id: 1 }, false)],
+  [1n, 2],
+  [Promise.resolve(), 2],
+])('the result %o is refused at the caller, and keeps its digest', (result, digest) => {
+  const machine = { apply: () => result, query: () => result, snapshot() {}, restore() {} };
+  const { stateMachine, checked } = valueMachine(machine, { codec: jsonCodec, report() {} });
+  const response = stateMachine.apply(jsonCodec.encode(1), 1);
+  expect(() => decodeValue(response, jsonCodec, 'command')).toThrow(
+    expect.objectContaining({ code: 'RAFT_ANSWER_LOST' }),
   );
-  expect(() => snapshotOf(new Private())).toThrow('only private fields');
-  expect(snapshotOf([Buffer.of(1), Number.NaN])).toEqual(jsonCodec.encode({ value: [Buffer.of(1), null] }));
+  expect(checked.outcome?.()).toBe(digest);
+  expect(() => stateMachine.query?.(jsonCodec.encode(1))).toThrow(/as JSON|promise/);
 });
 
 test.each(arrayTypes)('a read returns a copy of a %o', (Type) => {

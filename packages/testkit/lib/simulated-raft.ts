@@ -96,10 +96,12 @@ export function simulatedServer(host: SimulatedHost, options: SimulatedOptions):
   const founding: FounderOptions = { self: { name, address }, cluster: [], hasSeeds: false, ...options.founder };
   const folder = simulatedFolder(host, options.server.group, marks, options.path);
   const network = new RaftNetwork({ streams, clock, logger });
-  // A request that carries the sender's state (`from`) is a poll. A poll is harmless if it arrives late, so the last
-  // argument lets the network reuse its stream after a timeout.
-  const ask = async (to: string, request: Request, timeoutMs: number): Promise<never> =>
-    parseRecord(await network.requests.ask(to, encodeJson(request), timeoutMs, 'from' in request)) as never;
+  // A request that carries the sender's state (`from`) is a poll, which is harmless if it arrives late.
+  const ask = async (to: string, request: Request, timeoutMs: number): Promise<never> => {
+    const isChange = request.ask === 'change' || request.ask === 'transfer';
+    const response = await network.requests.ask(to, encodeJson(request), timeoutMs, 'from' in request, isChange);
+    return parseRecord(response) as never;
+  };
   /** The address that was last passed to the network, for each combination of group and server id. */
   const learned = new Map<string, string>();
 

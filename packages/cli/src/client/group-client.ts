@@ -192,7 +192,9 @@ export class GroupClient {
         // nodes that are down, and a leader that is out of space or overloaded explains more than a follower's redirect
         // to it.
         const isRedirect = lastError instanceof GrpError && lastError.code === 'RAFT_NOT_LEADER';
-        const cause = (reason === 'no-quorum' && noLeader) || (isRedirect && outOfCapacity) || lastError;
+        const refusal = (reason === 'no-quorum' && noLeader) || (isRedirect && outOfCapacity) || lastError;
+        // If the last attempt may have been executed, the refusal of an earlier one says nothing about the outcome.
+        const cause = reason === 'unknown' && !isUnreachable(refusal) ? undefined : refusal;
         if (cause instanceof GrpError && otherClusterProblem !== undefined) {
           return reworded(cause, { message: `${cause.message} ${otherClusterProblem}.`, hint: cause.hint });
         }

@@ -11,16 +11,6 @@ const texts = {
     message: '$call has no option $name.',
     hint: '$advice',
   },
-  VALUE_CHANGED: {
-    kind: 'usage',
-    message: 'The state will differ after a restore from JSON, because $value.',
-    hint: 'Keep plain data in the state, and each object in one place. Or rebuild the rest in restore.',
-  },
-  VALUE_EMPTY: {
-    kind: 'usage',
-    message: 'An instance of the class $name has no fields, so JSON writes {} for it.',
-    hint: 'Inherited fields and hidden data, as in a WeakMap or a closure, will be lost. To keep them, give the class a method toJSON.',
-  },
   KEY_AMBIGUOUS: {
     kind: 'usage',
     message: 'A key string of $length characters can be read in two ways: as its own bytes, or as an encoded key.',

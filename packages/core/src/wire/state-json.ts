@@ -37,10 +37,9 @@ interface EncodedState {
 }
 
 /**
- * Encodes a state in the oldest format that can hold it.
+ * Encodes a state in the oldest format that can hold it. Throws if the state would not come back as it is.
  * @param level the format level of the previous snapshot. The result does not fall back to an older format than that.
- * @param isExport the value holds rows exported from a database. Their prototypes and object identities do not matter,
- *   so there is no warning that JSON loses them.
+ * @param isExport the value holds rows exported from a database, which may share objects and lack a prototype
  * @throws GrpError VALUE_NOT_JSON
  */
 export function encodeState(
@@ -48,21 +47,21 @@ export function encodeState(
   level = 1,
   { isExport = false }: { readonly isExport?: boolean } = {},
 ): EncodedState {
-  const needed = checkedLevel(state, { level: typedArrayLevel, changes: isExport ? undefined : new StateChanges() });
+  const needed = checkedLevel(state, { level: typedArrayLevel, changes: new StateChanges({ areRows: isExport }) });
   return encodeAt(state, Math.max(needed, stateLevelAt(level)));
 }
 
 /**
  * Encodes a state in a format of at most level 4. Initial states and the digests of gms depend on exactly these bytes.
- * A typed array becomes a plain object, with a warning unless `isQuiet` is set, and some values are accepted that
- * `encodeState` rejects.
+ * Unlike `encodeState`, this accepts instances of classes and shared objects. With `isQuiet`, it also drops functions,
+ * and writes a typed array as a plain object.
  * @throws GrpError VALUE_NOT_JSON
  */
 export function encodeOlderState(
   state: unknown,
   { isQuiet = false }: { readonly isQuiet?: boolean } = {},
 ): EncodedState {
-  return encodeAt(state, checkedLevel(state, { level: extendedLevel, isQuiet }));
+  return encodeAt(state, checkedLevel(state, { level: extendedLevel, isLenient: isQuiet }));
 }
 
 /** Rounds a format level down to 1, 4 or 6, because the other levels did not change how states are encoded. */

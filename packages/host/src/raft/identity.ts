@@ -142,11 +142,16 @@ export async function storedName(dataDir: string): Promise<string | undefined> {
   return undefined;
 }
 
+/** The path of the empty file that shows that the server in a group's directory has run with a key. */
+export function sealedMark(folder: string): string {
+  return join(folder, 'sealed');
+}
+
 /**
- * Creates the empty file `sealed` in a group's directory. It tells a node of 0.9.0, should the operator go back to that
- * release, never to accept unencrypted streams for this group. A failure, such as on a full disk, must not keep the
- * server from starting, and is harmless, because the group's format level rules out such streams too.
+ * Creates the `sealedMark`. It makes a recovery ask for the key. It also tells a node of 0.9.0, should the operator go
+ * back to that release, never to accept unencrypted streams for this group. A failure, such as on a full disk, must not
+ * keep the server from starting, and the next start tries again.
  */
 export async function markSealed(folder: string): Promise<void> {
-  await writeFile(join(folder, 'sealed'), '', { flag: 'wx', mode: 0o600, flush: true }).catch(() => {});
+  await writeFile(sealedMark(folder), '', { flag: 'wx', mode: 0o600, flush: true }).catch(() => {});
 }

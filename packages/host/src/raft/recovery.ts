@@ -15,6 +15,7 @@
 // that it no longer uses but must not delete. A "store record" says which group owns the content.
 //
 // Modules are loaded before `openDataDirAsOwner`, because that call may switch to a user who cannot read them.
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { systemClock, systemRandom } from '@grp/core';
 import { defined, checkOptions, checkValue, is, required } from '@grp/core/internal';
@@ -27,7 +28,7 @@ import { forgetPeers } from '../data/peers-file.ts';
 import type { OfflineState, ReplicatedFacts, Role } from '../roles/role.ts';
 import { readKeyFile } from '../options/secrets.ts';
 import { raftFactsOf, readBackup, recoveryError } from './backup.ts';
-import { groupFolder, isFolderOfProgram, lineageOfFork, logFolder, saveLabelOfFork } from './identity.ts';
+import { groupFolder, isFolderOfProgram, lineageOfFork, logFolder, saveLabelOfFork, sealedMark } from './identity.ts';
 import { writeNewGroups, type NewGroup } from './new-groups.ts';
 
 /** The roles, or their factories, whose groups may be in a data directory. */
@@ -174,8 +175,6 @@ export interface SurvivorFacts extends Remains {
   };
   /** The directory in which the recovery preserves the group's stored files. Absent if its role stores none. */
   readonly contentKeptIn?: string;
-  /** The servers of the old group that are running and have a longer log than this one, the longest first. */
-  readonly ahead?: readonly { readonly id: string; readonly address: string; readonly lastIndex: number }[];
   /** The addresses of the old group's servers that did not respond. These servers may still be running. */
   readonly silent?: readonly string[];
 }
@@ -186,7 +185,7 @@ export interface GoOnOptions {
   readonly dataDir: string;
   /** Required if the directory contains several groups. */
   readonly group?: string | undefined;
-  /** The key file of the cluster. Without it, the servers of a cluster with a key do not respond. */
+  /** The key file of the cluster. It is required if the cluster has a key, to ask the old group's servers. */
   readonly keyFile?: string | undefined;
   /** Called with the findings before anything is changed. Throw to cancel the recovery. */
   readonly confirm: (facts: SurvivorFacts) => Promise<void>;
@@ -202,7 +201,8 @@ export interface ContinuedGroup extends SurvivorFacts {
  * lacks are lost. The group gets a new lineage, so that servers of the old group cannot join it with their logs.
  *
  * The call can be repeated after any of the errors below.
- * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED,
+ * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RAFT_SURVIVOR_BEHIND if a running server has
+ * more data; RAFT_OLD_GROUP_UNCHECKED if the key is missing or wrong; RECOVERY_NO_SERVER, RECOVERY_GROUP_NEEDED,
  * RECOVERY_ROLE_UNKNOWN, NODE_DATA_DIR_LOCKED, RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE, RAFT_SNAPSHOT_UNSAVED,
  * RAFT_RECOVERY_UNFINISHED
  */
@@ -212,8 +212,8 @@ export async function continueFromSurvivor(
 ): Promise<ContinuedGroup> {
   // Load everything that is needed before locking the data directory.
   const group = await findGroup(path, wanted);
-  const { continueAlone, dialRequests, finishSwap, pollOldGroup, randomDigits, refuseLeader } =
-    await import('@grp/raft/internal/node');
+  const { continueAlone, finishSwap, randomDigits, requireOldGroupGone } = await import('@grp/raft/internal/node');
+  const { raftError } = await import('@grp/raft/internal');
   const { askNode } = await import('./rpc.ts');
   const keys = defined({ keys: keyFile === undefined ? undefined : await readKeyFile(keyFile) });
   const lineage = randomDigits();
@@ -226,7 +226,7 @@ export async function continueFromSurvivor(
     const identity = await folder.readIdentity();
     if (identity === undefined) throw noServer(path, group, [group]);
 
-    const hint = `Nothing was changed. A recovery would stop that group permanently. If this server only lacks data, run "grp node set-aside". For a separate cluster from a copy, run "grp raft fork --single-copy".`;
+    const leaderHint = `Nothing was changed. A recovery would stop that group permanently. If this server only lacks data, run "grp node set-aside". For a separate cluster from a copy, run "grp raft fork --single-copy".`;
     let facts: SurvivorFacts | undefined;
     // `continueAlone` replays the old log, calls `prepare`, and then atomically swaps in a new identity and log.
     await continueAlone(folder, {
@@ -236,23 +236,32 @@ export async function continueFromSurvivor(
       replacesGroup: true,
       // Runs after the log has been replayed and before it is replaced, so throwing here cancels the recovery.
       async prepare(remains, addresses) {
-        // Ask the old group's servers, and refuse to go on if one of them leads. `remains` describes our own log.
-        const polled = { remains, addresses, lineage: identity.lineage };
-        const oldGroup = await dialRequests('goOnFromSurvivor', keys, (requests) =>
-          pollOldGroup(folder, { ...polled, ask: (...asked) => askNode(requests, ...asked) }),
-        );
-        refuseLeader(group, oldGroup, hint);
+        // Servers with a key ignore a request without it, so they would look as if they were gone.
+        const mark = sealedMark(folder.path);
+        const hasOthers = [...remains.voters, ...remains.learners].some((id) => id !== remains.id);
+        if (keyFile === undefined && hasOthers && existsSync(mark)) {
+          const hint = `Nothing was changed. Add --key-file. If the cluster no longer has a key, delete ${mark}.`;
+          throw raftError('RAFT_OLD_GROUP_UNCHECKED', { context: { group, problem: 'its servers have a key' }, hint });
+        }
+        const silent = await requireOldGroupGone(folder, {
+          remains,
+          addresses,
+          lineage: identity.lineage,
+          call: 'goOnFromSurvivor',
+          keys,
+          askThrough: (requests) => (to, request, timeoutMs) => askNode(requests, to, request, timeoutMs),
+          leaderHint,
+        });
 
-        const { silent, ahead } = oldGroup;
         const ownFacts = steps.factsOf(remains, dataDir);
-        facts = { ...ownFacts, ...(silent.length > 0 && { silent }), ...(ahead.length > 0 && { ahead }) };
+        facts = { ...ownFacts, ...(silent.length > 0 && { silent }) };
         await confirm(facts);
 
         // Preserve the content even if the log is intact. The log may lag behind the lost majority, and so not refer to
         // some files that this server already stores.
         await steps.keepContent(dataDir, ownFacts.contentKeptIn);
         await steps.renewStoreRecord(dataDir);
-        return steps.lastCommands(ownFacts);
+        return steps.lastCommands();
       },
     });
     return { ...(facts as unknown as SurvivorFacts), lineage };
@@ -309,11 +318,7 @@ async function survivorSteps(roles: RecoveredRoles, group: string, suffix: strin
       if (content !== undefined) await renewStoreRecord(dataDir.file(content));
     },
     /** Returns the commands that the role adds to the old log. For example, dfs marks all file servers down. */
-    lastCommands({ lost }: SurvivorFacts): readonly Uint8Array[] {
-      // A log that has lost entries must be replaced by a snapshot, which only the role's state machine can write.
-      if (lost !== undefined && state === undefined) {
-        throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
-      }
+    lastCommands(): readonly Uint8Array[] {
       return state?.lastCommands?.() ?? [];
     },
   };
@@ -397,8 +402,12 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
           throw recoveryError('RECOVERY_COPY_INCOMPLETE', { context: { folder: folder.path, entries } });
         }
       } else {
-        // The content is preserved only if the log has lost entries.
         const { remains } = await inspectRemains(folder, identity);
+        // A log that has lost entries must be replaced by a snapshot, which only the role's state machine can write.
+        if (remains.lost !== undefined && steps.state === undefined) {
+          throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
+        }
+        // The content is preserved only if the log has lost entries.
         await steps.keepContent(dataDir, steps.factsOf(remains, dataDir).lost?.contentKeptIn);
       }
     }
@@ -410,9 +419,9 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
     for (const { folder, identity, steps } of servers) {
       if (steps === undefined) await forkWithOthers(folder, identity);
       else {
-        const prepare = async (remains: Remains): Promise<readonly Uint8Array[]> => {
+        const prepare = async (): Promise<readonly Uint8Array[]> => {
           for (const file of (await steps.state?.lackedFiles?.(dataDir.folder)) ?? []) lackedFiles.push(file);
-          return steps.lastCommands(steps.factsOf(remains, dataDir));
+          return steps.lastCommands();
         };
         // If the role is known, a snapshot replaces the entries, and with them the original cluster's addresses.
         const survivor = await steps.survivor(folder, dataDir);

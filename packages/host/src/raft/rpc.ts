@@ -72,7 +72,8 @@ export async function askNode<Request extends NodeRequest>(
   timeoutMs: number,
 ): Promise<Responses[Request['ask']]> {
   const isPoll = request.ask === 'server' && 'from' in request;
-  const response = parseRecord(await requests.ask(to, encodeJson(request), timeoutMs, isPoll));
+  const isChange = request.ask === 'change' || request.ask === 'transfer';
+  const response = parseRecord(await requests.ask(to, encodeJson(request), timeoutMs, isPoll, isChange));
   if (response === undefined || !isResponse[request.ask](response)) {
     throw raftError('RAFT_ANSWER_INVALID', { context: { address: to, question: request.ask } });
   }

@@ -739,7 +739,14 @@ function classifyFailure(server: string, cause: unknown): Setback {
 
   const noQuorum = cause.code === 'KV_UNAVAILABLE';
   const problem = `${cause.message.replace(/\.$/, '')} (${server})`;
-  return { type: 'setback', outcome: 'refused', problem, noQuorum, isLasting };
+  return {
+    type: 'setback',
+    outcome: 'refused',
+    problem,
+    noQuorum,
+    isLasting,
+    mayBeDone: !mayRetry(cause, { canFailOver: true }),
+  };
 }
 
 /** Removes the fields `schema` and `revision`, which the server adds to the response message. */

@@ -440,7 +440,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       return this.#sendTo(leader as Address | undefined, asked);
     }
     if (this.#waiting.length >= waitingMax) {
-      return asked.fail(raftError('RAFT_OVERLOADED', { context: { id: 'client' } }));
+      return asked.fail(unlessUncertain(raftError('RAFT_OVERLOADED', { context: { id: 'client' } }), asked));
     }
     this.#waiting.push(asked);
   }
@@ -589,10 +589,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     if (untried !== undefined) return this.#retry(asked, untried);
     const errorCode = finalRefusals[reason];
     if (errorCode !== undefined) {
-      const cause = raftError(errorCode, { context: { group: this.#group, address } });
-      // This error would claim that nothing was changed, but an earlier attempt may have reached a former leader.
-      const mayBeApplied = asked.payload.type === 'command' && asked.isUncertain;
-      return asked.fail(mayBeApplied ? raftError('RAFT_OUTCOME_UNKNOWN', { cause }) : cause);
+      return asked.fail(unlessUncertain(raftError(errorCode, { context: { group: this.#group, address } }), asked));
     }
 
     // The refusal is temporary. Retry, at the leader if the server has named a different one.
@@ -747,15 +744,24 @@ function asSlowLinkError({ code, kind, traits, context, hint }: GrpError, addres
 }
 
 /**
+ * Returns an error that says that nothing was changed, unless an earlier attempt of the command may have reached a
+ * former leader.
+ */
+function unlessUncertain(cause: GrpError, { payload, isUncertain }: Asked): GrpError {
+  return payload.type === 'command' && isUncertain ? raftError('RAFT_OUTCOME_UNKNOWN', { cause }) : cause;
+}
+
+/**
  * Converts a `session-refused` response to an error. Servers also use that response for other final refusals, with a
  * reason of the form `name:detail`, because clients of every release stop retrying when they get it.
  */
-function sessionError(reason: string, { payload, isUncertain }: Asked): GrpError {
+function sessionError(reason: string, asked: Asked): GrpError {
+  const { payload, isUncertain } = asked;
   const [name] = reason.split(':', 1);
   const detail = reason.slice(reason.indexOf(':') + 1);
   if (name === frames.finalReasons.answerLost) return answerLost(new Error(detail));
   if (name === frames.finalReasons.version) {
-    return raftError('RAFT_VERSION_UNAVAILABLE', { context: { problem: detail } });
+    return unlessUncertain(raftError('RAFT_VERSION_UNAVAILABLE', { context: { problem: detail } }), asked);
   }
   if (name === frames.finalReasons.full) return raftError('RAFT_FULL', { context: { problem: detail } });
   if (name === frames.finalReasons.tooLong && payload.type === 'command') {

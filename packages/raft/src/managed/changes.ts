@@ -7,7 +7,7 @@
 // An operator may name a server by its id or by the name of its node. The two can differ. For example, a founding
 // voter has its node's name as its id, but if the node loses its disk, it comes back with a new server id.
 import { GrpError, type Clock, type Millis } from '@grp/core';
-import { defined, sleep, mayRetry, retryUntil } from '@grp/core/internal';
+import { defined, sleep, mayRetry, retryUntil, type RetryOptions } from '@grp/core/internal';
 import { raftError } from '../errors.ts';
 import { wasConnected } from '../network/peer-requests.ts';
 import type { MembershipStep } from '../protocol/effects.ts';
@@ -78,7 +78,7 @@ export function changeServers(
     backoffMs,
     retriesAfter: (error: GrpError) => signal?.aborted !== true && (isTooEarly(error) ? retries : mayRetry(error)),
   };
-  return retryUntil(retry, async () => unwrapStatus(await changeOnce(server, change)));
+  return retryAtLeader(retry, () => changeOnce(server, change));
 }
 
 /** Transfers the leadership to the server `to`. If that is undefined, the leader chooses the best successor. */
@@ -90,7 +90,33 @@ export async function transferLeadership(server: ChangingServer, to: string | un
   };
   const retriesAfter = (error: GrpError): boolean => !isTooEarly(error) && mayRetry(error);
   const retry = { clock: server.clock, timeoutMs: transferRetryMs, backoffMs, retriesAfter };
-  return retryUntil(retry, async () => unwrapStatus(await once()) as Handover);
+  return retryAtLeader(retry, once) as Promise<Handover>;
+}
+
+/**
+ * Repeats a request until a leader executes it. If a connection to a leader breaks, that leader may have executed the
+ * request. The next leader then usually confirms it, but no refusal can prove any more that nothing was changed.
+ */
+async function retryAtLeader(
+  retry: RetryOptions & Required<Pick<RetryOptions, 'retriesAfter'>>,
+  once: () => Promise<ChangeResponse>,
+): Promise<object> {
+  let mayBeDone = false;
+  const attempt = async (): Promise<object> => {
+    const response = await once().catch((cause: unknown) => {
+      mayBeDone ||= cause instanceof GrpError && cause.code === 'RAFT_PEER_SILENT';
+      throw cause;
+    });
+    return unwrapStatus(response);
+  };
+  // A leader that has closed the connection has probably crashed, so retry as if there were none.
+  const retriesAfter = (error: GrpError): boolean =>
+    retry.retriesAfter(wasConnected(error) ? raftError('RAFT_NO_LEADER') : error);
+  return retryUntil({ ...retry, retriesAfter }, attempt).catch((cause: unknown) => {
+    if (!mayBeDone) throw cause;
+    const hint = 'The leader got the request, but did not respond. The status of the group shows what has happened.';
+    throw raftError('RAFT_OUTCOME_UNKNOWN', { cause, hint });
+  });
 }
 
 /** Whether the request was refused for a reason that goes away by itself, but may last much longer than an election. */

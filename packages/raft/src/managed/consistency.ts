@@ -4,7 +4,7 @@
 //   server's release supports the new level.
 // - The version (level/group-version.ts) does the same for the application's state machine.
 // - The replica check (check/replica-check.ts) compares digests between servers and raises an alarm if they differ. A
-//   server that differs from the majority can be quarantined ("stands aside"): it serves no reads and does not lead.
+//   server that differs from the majority is quarantined ("stands aside"): it serves no reads and does not lead.
 //
 // `ManagedServer` creates one instance for its server. All three mechanisms talk to peers through the `server` request
 // of rpc.ts. See docs/adr/0020-format-levels.md and docs/adr/0026-replicas-check-each-other.md.
@@ -38,7 +38,7 @@ export interface ConsistentState {
   /** Needed if the state depends on the entries that raise the format level. */
   readonly leveled?: LeveledState | undefined;
   readonly versioned?: VersionedState | undefined;
-  /** How replicas are compared. By default, the bytes of responses are compared, and a difference is only a warning. */
+  /** How replicas are compared. By default, the bytes of responses are compared. */
   readonly checked?: CheckedState | undefined;
   /** Set if the state is kept on disk across restarts. Otherwise, the state starts empty. */
   readonly onDisk?: DiskState | undefined;
@@ -67,8 +67,6 @@ export class ReplicaConsistency implements ReplicaGuard {
   readonly level: GroupLevel;
   readonly versions: GroupVersion;
   readonly check: ReplicaCheck;
-  /** Whether a server that differs from the majority is quarantined. */
-  readonly isStrict: boolean;
   readonly admit: ReplicaGuard['admit'];
   readonly #ports: ConsistencyPorts;
   /** The newest version of the state machine that this server's code knows. */
@@ -79,12 +77,11 @@ export class ReplicaConsistency implements ReplicaGuard {
   /** How many of this server's snapshots have failed, and the cause of the last failure. */
   snapshotFailures: { readonly count: number; readonly cause?: unknown } = { count: 0 };
 
-  constructor(ports: ConsistencyPorts, { leveled, versioned, admit, checked = { isStrict: false } }: ConsistentState) {
+  constructor(ports: ConsistencyPorts, { leveled, versioned, admit, checked = {} }: ConsistentState) {
     const { group, clock, isEmbedded } = ports;
     const raft = () => group().raft;
     this.#ports = ports;
     this.#known = versioned?.known ?? 1;
-    this.isStrict = checked.isStrict;
     this.level = new GroupLevel({ ...ports, state: leveled });
     this.versions = new GroupVersion({
       state: versioned ?? unversioned,
@@ -185,7 +182,7 @@ export class ReplicaConsistency implements ReplicaGuard {
       return this.#server?.emit({ type: 'agree' });
     }
     const fields = { group: group().name, problem: differenceText(difference), isAside, hint: problem.hint ?? '' };
-    logger.log(this.isStrict ? 'error' : 'warn', 'raft.replicas-differ', fields);
+    logger.log('error', 'raft.replicas-differ', fields);
     this.#server?.emit({ type: 'differ', difference, isAside });
     if (isNews) reporterOf({ onError })(problem);
   }

@@ -47,7 +47,11 @@ export function addRaftMetrics(registry: Registry, all: () => readonly MeasuredS
     ],
     grp_raft_replicas_differ: [
       '1 if the servers of the Raft group have different states or outcomes.',
-      each((_, { consistency }) => Number(consistency.isStrict && consistency.check.difference !== undefined)),
+      each((_, { consistency }) => Number(consistency.check.difference !== undefined)),
+    ],
+    grp_raft_snapshot_failures_total: [
+      'Snapshots that have failed. Until one succeeds, the log keeps growing.',
+      each((_, { consistency }) => consistency.snapshotFailures.count),
     ],
     grp_raft_voters: ['Servers that vote.', each(({ configuration }) => configuration.voters.length)],
     grp_raft_failures_tolerated: [

@@ -14,6 +14,7 @@ export interface NotReady {
   /**
    * - `starting`: the server is reading its log or checking its group.
    * - `stopping`: it has been closed.
+   * - `unfounded`: the group does not exist yet, and is created only when all listed servers respond.
    * - `no-leader`: it knows no leader, usually because it cannot reach a majority.
    * - `behind`: it is catching up with the leader.
    * - `recovering`: its disk has lost entries, which it must fetch from the other servers.
@@ -25,6 +26,7 @@ export interface NotReady {
   readonly code:
     | 'starting'
     | 'stopping'
+    | 'unfounded'
     | 'no-leader'
     | 'behind'
     | 'recovering'
@@ -75,6 +77,14 @@ export function notReadyBy(
     return { code: 'no-leader', reason: `there is no leader: ${needed} must run` };
   }
   return isCaughtUp ? undefined : { code: 'behind', reason: 'it has not caught up with the leader yet' };
+}
+
+/** Returns the reason for a first voter of a listed group, while the servers `awaited` have not responded. */
+export function notReadyByFounders(awaited: readonly ServerId[], group: string): NotReady {
+  return {
+    code: 'unfounded',
+    reason: `the Raft group ${group} is created only when every listed server responds, in case one of them has data; it waits for ${awaited.join(', ')}; to do without a server, take it off the list and empty the directories of the waiting servers`,
+  };
 }
 
 /** Describes what a server that has lost log entries is doing or waiting for. */

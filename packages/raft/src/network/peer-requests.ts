@@ -132,6 +132,8 @@ export class PeerRequests {
    * Sends a request to the node at the address `to`, and resolves to its response.
    * @param isPoll Set this if the request is harmless even when it arrives after its timeout, and after a later
    *   request. Its stream is then kept for reuse after a timeout, instead of being aborted.
+   * @param isChange Set this if the request changes something. It is then sent at most once, on a new stream, so that
+   *   an error with `isConnected: false` proves that it has not arrived.
    * @throws GrpError RAFT_PEER_SILENT if the node cannot be reached, closes the stream or does not respond in time
    */
   async ask(
@@ -139,8 +141,9 @@ export class PeerRequests {
     request: Uint8Array,
     timeoutMs: Millis = responseTimeoutMs,
     isPoll = false,
+    isChange = false,
   ): Promise<Uint8Array> {
-    const pooled = this.#idle.get(to)?.pop();
+    const pooled = isChange ? undefined : this.#idle.get(to)?.pop();
     try {
       if (pooled !== undefined) return await pooled(request, timeoutMs, isPoll);
     } catch (cause) {

@@ -1,6 +1,6 @@
 // Outgoing connections to Raft servers over the sockets of Node.js: `connectRaft` for clients, and `dialRequests` for
 // recovery commands that have to query running servers.
-import { jsonCodec, systemClock, type Address, type OpenOptions } from '@grp/core';
+import { jsonCodec, systemClock, type Address, type OpenOptions, type StreamHandlers, type Streams } from '@grp/core';
 import { checkOptions, is, type OptionChecks } from '@grp/core/internal';
 import { resolveSeeds } from '@grp/transport-udp';
 import { dialStreams } from '@grp/transport-udp/internal';
@@ -21,14 +21,42 @@ export async function resolve(address: string): Promise<readonly Address[]> {
  * Calls `use` with a `PeerRequests` that can query running servers, and closes its connections afterwards. This is for
  * code that works on a stopped server, and therefore has no network of its own.
  * @param call the name of the calling function, for error messages
+ * @param use also gets the addresses that have refused the key so far
  */
 export async function dialRequests<Value>(
   call: string,
   keys: KeyOptions,
-  use: (requests: PeerRequests) => Promise<Value>,
+  use: (requests: PeerRequests, refusingKey: ReadonlySet<string>) => Promise<Value>,
 ): Promise<Value> {
-  const [streams, clock] = [protection(call, keys)(dialStreams()), systemClock()];
-  return use(new PeerRequests({ dial: dialer({ streams, clock }, resolve), clock })).finally(() => streams.close());
+  // A server that refuses the key replies to the handshake, but the encrypted stream never opens. A TCP forwarder in
+  // front of a stopped server accepts the connection too, but sends nothing.
+  const [refusingKey, opened] = [new Set<string>(), new Set<string>()];
+  const plain = withHandlers(dialStreams(), (to, handlers) => ({
+    onData(bytes) {
+      if (!opened.has(to)) refusingKey.add(to);
+      handlers.onData?.(bytes);
+    },
+  }));
+  const streams = withHandlers(protection(call, keys)(plain), (to, handlers) => ({
+    onOpen() {
+      opened.add(to);
+      refusingKey.delete(to);
+      handlers.onOpen?.();
+    },
+  }));
+  const clock = systemClock();
+  const requests = new PeerRequests({ dial: dialer({ streams, clock }, resolve), clock });
+  return use(requests, refusingKey).finally(() => streams.close());
+}
+
+/** Wraps `streams`, and replaces some handlers of each outgoing stream by those that `replace` returns. */
+function withHandlers(streams: Streams, replace: (to: Address, handlers: StreamHandlers) => StreamHandlers): Streams {
+  return {
+    self: streams.self,
+    dial: (to, handlers, options) => streams.dial(to, { ...handlers, ...replace(to, handlers) }, options),
+    onAccept: (accept) => streams.onAccept(accept),
+    close: () => streams.close(),
+  };
 }
 
 /** The options of `connectRaft`. */

@@ -53,7 +53,7 @@ import type { GroupOptions, Surroundings } from '../managed/group/state.ts';
 import { lineageToAdopt, wireGroup } from '../managed/lineage.ts';
 import { ownStoreOf } from '../managed/own-store.ts';
 import type { AskServer, GroupResponses, GroupRequest } from '../managed/rpc.ts';
-import { notReadyBy, notReadyByConflict, roleNews, type NotReady } from '../managed/readiness.ts';
+import { notReadyBy, notReadyByConflict, notReadyByFounders, roleNews, type NotReady } from '../managed/readiness.ts';
 import { statusOf } from '../managed/status.ts';
 import type { RaftNetwork } from '../network/network.ts';
 import { allVoters } from '../protocol/configurations.ts';
@@ -97,8 +97,8 @@ export interface ServerPorts {
   readonly ownBytes: () => MemorySize;
   /**
    * Called when the log has been opened, and again each time an empty server reopens it with another id or lineage.
-   * `origin` is `founded` for a first voter of a group that is being created, `new` for a server that waits to be
-   * added, and `stored` for a server that continues with what its directory has.
+   * `origin` is `founded` or `agreed` for a first voter of a group that is being created, `new` for a server that
+   * waits to be added, and `stored` for a server that continues with what its directory has.
    */
   readonly onOpen: (raft: Raft, origin: Origin) => void;
   /** Called at least once a second, because conflicts and readiness change without an event. */
@@ -312,6 +312,9 @@ export class ManagedServer {
       return { code: 'differs', reason: `in the Raft group ${this.group}, ${differenceText(difference)}` };
     }
 
+    const awaited = this.manager.awaitedFounders() ?? [];
+    if (awaited.length > 0) return notReadyByFounders(awaited, this.group);
+
     // Without a leader, the reason names the voters that do not respond.
     const running = status.leader === undefined ? this.manager.running() : [];
     const voters = status.configuration.voters.map((id) => ({
@@ -370,7 +373,7 @@ export class ManagedServer {
     if (count === 0) return this.#openLog(wanted, 'new', signal);
 
     // A sole first voter has nobody to ask.
-    const mayBeFirst = (): Promise<boolean> => this.#untilAborted(signal, () => this.manager.mayBeFirstVoter(count));
+    const mayBeFirst = (): Promise<boolean> => this.#untilAborted(signal, () => this.manager.mayBeFirstVoter());
     const isFirst = isAgreed || (count === 1 ? neverVotes !== true : await mayBeFirst());
     if (!isFirst) return this.#openLog(this.#newIdentity(), 'new', signal);
 
@@ -379,7 +382,7 @@ export class ManagedServer {
     if (!this.#isStopped && !this.#hasOrphanedLog) {
       this.#ports.logger.log('info', 'raft.begins-empty', { group, folder: dataDir, hint });
     }
-    return this.#openLog(wanted, 'founded', signal);
+    return this.#openLog(wanted, isAgreed ? 'agreed' : 'founded', signal);
   }
 
   /** Hands over the leadership to another voter, if this server leads. It may take the leadership back later. */
@@ -421,7 +424,12 @@ export class ManagedServer {
     const { name: node, address: peer } = this.#options;
     // `consistency.answer` adopts the sender's format level, and records it in a "mark" file in the directory.
     const levels = this.#isOtherGroup(request.finalId) ? undefined : this.consistency.answer(request);
-    if (levels !== undefined) return { ...this.#withExtraFacts(this.manager.answer(request)), ...levels };
+    if (levels !== undefined) {
+      const { view, ...facts } = this.#withExtraFacts(this.manager.answer(request));
+      // By this term, a recovery tells whether this server has more data than the one that is being recovered.
+      const lastTerm = view && this.status() && this.#open?.log.entries.term(view.lastIndex);
+      return { ...facts, view: view && { ...view, lastTerm }, ...levels };
+    }
     // Either the sender belongs to another group, or this server cannot yet mark its directory with the sender's format
     // level. A response without an id makes the sender hold back its entries and ask again.
     return this.#withExtraFacts({

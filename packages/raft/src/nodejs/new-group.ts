@@ -3,21 +3,17 @@
 //
 // - `restoreInto` starts the new group from a backup.
 // - `continueAlone` starts it from the data that this server still has, called its "remains". Before that,
-//   `inspectRemains` describes the remains, and `pollOldGroup` checks whether the old group still runs. This is a
+//   `inspectRemains` describes the remains, and old-group.ts checks whether the old group still runs. This is a
 //   "recovery" if the new group replaces the old one, and a "fork" if it starts from a copy and runs beside it.
 //
 // The new group gets a new "lineage": eight hex digits that are appended to the group's name in messages, so that
 // servers of the old and the new group cannot mix their logs. The lineage is part of the server's "identity", which is
 // stored beside the log together with its id. The work on the log itself is in server/offline.ts.
 import { join } from 'node:path';
-import type { Millis } from '@grp/core';
 import { inspectLog, type Log, type LogInspection } from '@grp/storage';
 import { newestLevel } from '@grp/storage/internal';
-import { raftError } from '../errors.ts';
 import { levelInEntry, levelMin } from '../managed/level/rules.ts';
 import { groupKey } from '../managed/group/identity.ts';
-import { wireGroup } from '../managed/lineage.ts';
-import type { AskServer } from '../managed/rpc.ts';
 import { lossOf, lossText } from '../server/loss.ts';
 import {
   beginFromSnapshot,
@@ -35,9 +31,6 @@ import type { Identity, ServerFolder } from './server-folder.ts';
 
 /** The subdirectory in which a restore writes the new log. If it exists at a start, a restore was interrupted. */
 export const draftName = 'log.restoring';
-const responseTimeoutMs: Millis = 2_000;
-/** The maximum number of addresses that `pollOldGroup` contacts. */
-const addressesMax = 256;
 /**
  * Log settings for the new log of a recovery. It holds only a snapshot, and must fit on the disk beside the old log.
  */
@@ -296,58 +289,4 @@ function fencingOf(identity: Identity, { voters, learners }: Remains): Pick<Iden
   const others = [...voters, ...learners].filter((other) => other !== id);
   if (others.length === 0 && former !== undefined) return { former, formerLineage };
   return { former: others, formerLineage: lineage };
-}
-
-/** The result of `pollOldGroup`. */
-interface OldGroup {
-  /** The addresses at which nobody responds. */
-  readonly silent: readonly string[];
-  /** The running servers whose logs are longer than that of the stopped server, with the longest first. */
-  readonly ahead: readonly { readonly id: string; readonly address: string; readonly lastIndex: number }[];
-  readonly leader: { readonly id: string; readonly address: string } | undefined;
-}
-
-/**
- * Asks the servers of a stopped server's group for their status. Starts with the given addresses, and also follows the
- * addresses of voters in the responses. The request says nothing about its sender, so it changes nothing on those
- * servers.
- */
-export async function pollOldGroup(
-  folder: ServerFolder,
-  old: Finding & { readonly ask: AskServer; readonly lineage: string | undefined },
-): Promise<OldGroup> {
-  const { ask, lineage, addresses, remains } = old;
-  const { groupId } = await folder.readMemory();
-  const request = { ask: 'server', group: wireGroup(folder.group, lineage) } as const;
-  const asked = new Set<string>();
-  const silent: string[] = [];
-  const ahead = new Map<string, OldGroup['ahead'][number]>();
-  let leader: OldGroup['leader'];
-
-  const follow = async (address: string): Promise<void> => {
-    if (asked.has(address) || asked.size >= addressesMax) return;
-    asked.add(address);
-    const response = await ask(address, request, responseTimeoutMs).catch(() => undefined);
-    if (response === undefined) return void silent.push(address);
-    const { id, view } = response;
-    // `view` is what the server reports about its group. Ignore a server that has no group, or that belongs to another
-    // group which has taken over the address.
-    if (view === undefined || (groupId?.state === 'final' && view.groupId?.value !== groupId.value)) return;
-    if (id !== null && view.leader === id) leader = { id, address };
-    if (id !== null && view.lastIndex > remains.lastIndex) ahead.set(id, { id, address, lastIndex: view.lastIndex });
-    await Promise.all(view.voters.map(follow));
-  };
-  await Promise.all(addresses.map(follow));
-
-  return {
-    silent: silent.toSorted(),
-    ahead: [...ahead.values()].toSorted((a, b) => b.lastIndex - a.lastIndex),
-    leader,
-  };
-}
-
-/** @throws GrpError RAFT_GROUP_RUNS if the old group still has a leader */
-export function refuseLeader(group: string, { leader }: OldGroup, hint?: string): void {
-  if (leader === undefined) return;
-  throw raftError('RAFT_GROUP_RUNS', { context: { group, leader: leader.id, address: leader.address }, hint });
 }

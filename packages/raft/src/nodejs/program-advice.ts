@@ -59,9 +59,6 @@ function adviceOn({ code }: NotReady, server: ManagedServer, options: Advised) {
       if (server.conflict?.advice.action === 'wait') {
         return 'this group continues if the other one stays without a leader';
       }
-      if (code === 'other-group' && isRestoredAlone(server)) {
-        return `this directory was restored or recovered; to continue with its data, stop all servers, move the directories of the others away, and start this server first; to join the other group instead, ${refill}`;
-      }
       return `this directory may hold writes that the other side lacks; to join that group, ${refill}; to continue with its data instead, stop all servers, call recoverRaft on this one, start it, and then start the others with empty directories`;
     default:
       return undefined;
@@ -90,11 +87,6 @@ function isLeaderless({ manager }: ManagedServer): boolean {
 
 function votersOf(server: ManagedServer): readonly string[] {
   return server.status()?.configuration.voters ?? [];
-}
-
-/** Whether this server is still the only voter after a restore or a recovery. */
-function isRestoredAlone(server: ManagedServer): boolean {
-  return server.identity?.lineage !== undefined && votersOf(server).length === 1;
 }
 
 /**

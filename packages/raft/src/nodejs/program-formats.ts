@@ -134,7 +134,7 @@ export function programAsk(requests: PeerRequests, group: string): AskServer {
     const { ask, group: _wireName, ...question } = asked;
     const request = encodeJson(ask === 'server' ? { group, question } : asked);
     const isPoll = ask === 'server' && 'from' in asked;
-    const response = parseRecord(await requests.ask(to, request, timeoutMs, isPoll));
+    const response = parseRecord(await requests.ask(to, request, timeoutMs, isPoll, /* isChange */ ask !== 'server'));
     if (response === undefined || !isGroupResponse(ask, response)) {
       throw raftError('RAFT_ANSWER_INVALID', { context: { address: to } });
     }

@@ -17,7 +17,7 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GrpError, jsonCodec, systemClock } from '@grp/core';
-import { checkOptions, guardedLogger, is, reporterOf, required, warnThrough } from '@grp/core/internal';
+import { checkOptions, guardedLogger, is, reporterOf, required } from '@grp/core/internal';
 import {
   backupParts,
   claimVolumes,
@@ -35,9 +35,9 @@ import { indexAfterLoss, offlineError } from '../server/offline.ts';
 import { isDatabase } from '../state/database-members.ts';
 import { SessionedStateMachine, type StateMachine } from '../state/state-machine.ts';
 import { valueMachine, type ValueMachine } from '../state/value-machine.ts';
-import { dialRequests } from './connect-raft.ts';
 import { finishSwap } from './log-swap.ts';
-import { continueAlone, inspectRemains, pollOldGroup, refuseLeader, restoreInto, type Remains } from './new-group.ts';
+import { continueAlone, inspectRemains, restoreInto, type Remains } from './new-group.ts';
+import { requireOldGroupGone } from './old-group.ts';
 import { fileFailure, firstVoter, ownRecord, programAsk, programFormat } from './program-formats.ts';
 import { checkedOptions, type CheckedOptions, type OpenRaftOptions } from './program-options.ts';
 import { ServerFolder } from './server-folder.ts';
@@ -123,7 +123,8 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
  * directories.
  * @param options the same options as for `openRaft`, with the same requirements for the state machine. The recovery
  * replays the log into that state machine, unless `acceptDataLoss` is false or the old group still runs
- * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE,
+ * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RAFT_SURVIVOR_BEHIND if a running server has
+ * more data; RAFT_OLD_GROUP_UNCHECKED if one refuses the key; RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE,
  * RAFT_FOLDER_TAKEN, RAFT_FILE_FAILED, RAFT_SNAPSHOT_UNSAVED, RAFT_RECOVERY_UNFINISHED, DISK_LOCKED. The call can be
  * repeated after each of them. Use a fresh state machine for that if its `snapshot` fails on the initial state
  */
@@ -133,7 +134,7 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
 ): Promise<RaftRemains> {
   const checked = checkedOptions('recoverRaft', options);
   const { acceptDataLoss } = checkOptions('recoverRaft', how, { acceptDataLoss: required(is.boolean) });
-  const { id, group, servers, signal, logger } = checked;
+  const { id, group, servers, signal } = checked;
   const { stateMachine, onDisk } = offlineMachine(checked);
   // Check that the directory exists. If its name is mistyped, taking the lock would create it.
   await stat(checked.dataDir).catch(fileFailure(checked.dataDir));
@@ -144,18 +145,17 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
     await ownRecord(folder, checked); // only a check: throws if the directory belongs to another server or group
     const identity = (await folder.readIdentity()) ?? firstVoter(checked);
     const { remains, addresses, hasSnapshot } = await inspectRemains(folder, identity);
-
-    // 2. Poll the old group. Refuse if it still has a leader, and warn about running servers that have longer logs.
-    const pollInput = { remains, lineage: identity.lineage, addresses: [...Object.values(servers), ...addresses] };
-    const oldGroup = await dialRequests('recoverRaft', checked, (requests) =>
-      pollOldGroup(folder, { ...pollInput, ask: programAsk(requests, group) }),
-    );
-    if (acceptDataLoss) refuseLeader(group, oldGroup);
-    for (const server of oldGroup.ahead) {
-      const context = { ...server, ownIndex: remains.lastIndex };
-      warnThrough(logger, 'raft.survivor-behind', raftError('RAFT_SURVIVOR_BEHIND', { context }));
-    }
     if (!acceptDataLoss) return remains;
+
+    // 2. Refuse if the old group still has a leader, or a running server with more data.
+    await requireOldGroupGone(folder, {
+      remains,
+      lineage: identity.lineage,
+      addresses: [...Object.values(servers), ...addresses],
+      call: 'recoverRaft',
+      keys: checked,
+      askThrough: (requests) => programAsk(requests, group),
+    });
     signal?.throwIfAborted();
 
     // 3. Prepare for a failure. The program may then retry with the same state machine, which would apply the log

@@ -22,7 +22,7 @@ import {
   systemClock,
   systemRandom,
   type Cancel,
-  type GrpError,
+  GrpError,
   type IterateOptions,
   type Millis,
   type Report,
@@ -549,7 +549,10 @@ class RaftNode implements Raft {
     const problem = reason.replace(/[\d-]+\.snapshot\.\d+\.tmp/g, '');
     if (problem === last.reason && clock.now() < last.reportedAt + snapshotReportMs) return;
     this.#snapshotProblem = { reason: problem, reportedAt: clock.now() };
-    this.#report(raftError('RAFT_SNAPSHOT_FAILED', { context: { id: this.#options.id, reason }, cause }));
+    const context = { id: this.#options.id, reason };
+    const isUnwritable = cause instanceof GrpError && cause.code === 'VALUE_NOT_JSON';
+    const hint = isUnwritable ? `${cause.hint} No data is lost, but the log grows until then.` : undefined;
+    this.#report(raftError('RAFT_SNAPSHOT_FAILED', { context, cause, hint }));
   }
 
   /** Collects what `serveClient` needs to handle requests from remote clients. Also attaches the budget, if any. */

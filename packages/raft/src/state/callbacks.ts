@@ -190,12 +190,14 @@ export function checkedMachine(machine: StateMachine, report: Report): StateMach
 export function bytesFrom(what: string, result: unknown): Uint8Array {
   // `callNow` throws CALLBACK_ASYNC for a promise, which is more helpful than the error about a wrong type.
   if (!(result instanceof Uint8Array)) {
-    checkValue(
-      what,
-      'its result',
-      callNow(what, () => result),
-      is.bytes,
-    );
+    callNow(what, () => result);
+    try {
+      checkValue(what, 'its result', result, is.bytes);
+    } catch (cause) {
+      // The usual hint says that nothing was done, but the function has already run, and may have applied a command.
+      const { code, kind, message, context } = cause as GrpError;
+      throw new GrpError({ code, kind, message, context, hint: `Let ${what} return a Uint8Array.` });
+    }
   }
   return result as Uint8Array;
 }

@@ -7,10 +7,7 @@ import type { VersionedStateMachine } from './state-machine.ts';
 export interface StateFunctions<State, Command, Answer> {
   /** The state of a new group, in the form of version 1. It must be an object or an array, and is copied. */
   readonly initial: State;
-  /**
-   * The newest version of the state machine that this code knows, starting at 1. If it is set, a node whose state
-   * differs from the majority's stops serving reads.
-   */
+  /** The newest version of the state machine that this code knows, starting at 1. */
   readonly version?: number;
   /** Returns the version that a command needs (default 1). The first command to need it raises the group's version. */
   versionOf?(command: Command): number | undefined;
@@ -35,8 +32,8 @@ export function machineOfState<State, Command, Answer>(
   functions: StateFunctions<State, Command, Answer>,
 ): VersionedStateMachine<Command, Answer, never> & { readonly state: () => State } {
   // Pass the initial state through the snapshot encoding, so that it looks the same before and after the first restore.
-  // This uses the older encoding, in which a typed array becomes a plain object, because every release must apply the
-  // log to the same initial state.
+  // This uses the older encoding, because every release must apply the log to the same initial state. It refuses a
+  // typed array, which a server of 0.9.0 would turn into a plain object.
   const { bytes } = encodeOlderState(functions.initial);
   const initial = (): State => decodeState(bytes).state as State;
   let state = initial();

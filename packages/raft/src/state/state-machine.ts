@@ -239,8 +239,8 @@ export interface TypedStateMachine<Command = unknown, Answer = unknown, Query = 
 /** A `TypedStateMachine` for `openRaft`, which can also have versions and take snapshots in parts. */
 export interface VersionedStateMachine<Command = unknown, Answer = unknown, Query = Command, Result = Answer> {
   /**
-   * The newest version of the state machine that this code knows, starting at 1. If it is set, the functions get the
-   * group's version as their last argument, and a server whose state differs from the majority's stops serving reads.
+   * The newest version of the state machine that this code knows (default 1). The functions get the group's version as
+   * their last argument.
    */
   readonly version?: number;
   /** Returns the version that a command needs (default 1). The first command to need it raises the group's version. */

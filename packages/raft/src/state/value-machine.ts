@@ -85,8 +85,8 @@ const decoder = new TextDecoder();
 
 /**
  * Turns a state machine for values into the state machine for bytes that a server needs. With `jsonCodec`, a snapshot
- * fails if the state contains a `Map`, a `Set` or a `bigint`, and a typed array comes back as a plain object, with a
- * warning. Use `openRaft` or a role to store such values.
+ * fails if the state contains a `Map`, a `Set`, a `bigint`, `NaN` or a typed array. Use `openRaft` or a role to store
+ * such values.
  * @throws GrpError ARGUMENT_INVALID
  */
 export function typedStateMachine<Command, Answer, Query = Command, Result = Answer>(
@@ -140,8 +140,7 @@ export function valueMachine<Command, Answer, Query, Result>(
   options: ValueMachineOptions,
 ): ValueMachine<Result, Query> {
   const { codec, report, answers = markedResults, isPlain = false } = options;
-  const isJson = codec === jsonCodec;
-  const encode = isJson ? lenientJson(report) : (value: unknown) => encoded(value, codec);
+  const encode = (value: unknown): Uint8Array => encoded(value, codec);
   // A machine without `snapshot` or `restore` can run, but each attempt to take a snapshot fails with this error.
   const incompleteError = lackOf(machine);
   if (incompleteError !== undefined) report(incompleteError);
@@ -189,9 +188,6 @@ export function valueMachine<Command, Answer, Query, Result>(
     leveled: { level: () => numbers.level, raise: (to) => void (numbers.level = to) },
     versioned: { known: numbers.known, current: () => numbers.version, neededBy: commands.neededBy },
     checked: {
-      // If the machine declares a version, a replica that differs from the majority stops serving reads. Otherwise, the
-      // difference is only reported.
-      isStrict: declared !== undefined,
       outcome: commands.outcome,
       ...(incompleteError === undefined && { digests: () => computeDigests(captureState(), codec) }),
       ...(digest && { digests: ownDigests(digest, report), hasOwnDigest: true }),
@@ -295,7 +291,9 @@ function commandsOf<Command>(
       recordOutcome(undefined, result);
       return response;
     } catch (thrown) {
-      recordOutcome(outcomes.lost);
+      // A server of 0.9.0 sends what `JSON.stringify` makes of a result such as a `Map`, and digests that result. With
+      // another digest here, a group that has servers of both releases would quarantine a healthy one.
+      recordOutcome(codec === jsonCodec && canStringify(result) ? undefined : outcomes.lost, result);
       return answers.lost(thrown);
     }
   }
@@ -431,28 +429,14 @@ export function checkVersioned(call: string, machine: object): void {
   }
 }
 
-/**
- * Returns a JSON encoder for responses that falls back to `JSON.stringify` if `jsonCodec` rejects a value, and reports
- * this once. For example, `apply: (key) => map.set(key, 1)` returns a `Map` by accident, which should not make the call
- * fail.
- */
-function lenientJson(report: Report): (value: unknown) => Uint8Array {
-  let hasReported = false;
-  return (value) => {
-    try {
-      return jsonCodec.encode(value);
-    } catch (cause) {
-      let text: string | undefined;
-      try {
-        text = JSON.stringify(value);
-      } catch {
-        throw cause;
-      }
-      if (!hasReported) report(raftError('RAFT_ANSWER_CHANGED', { context: { reason: causeText(cause) }, cause }));
-      hasReported = true;
-      return encoder.encode(text ?? '');
-    }
-  };
+/** Whether a result is not a promise, and `JSON.stringify` accepts it, even if it drops parts of it. */
+function canStringify(result: unknown): boolean {
+  try {
+    JSON.stringify(result);
+    return !isThenable(result);
+  } catch {
+    return false;
+  }
 }
 
 /** The default format of responses: one byte of `marks`, followed by the encoded value or the text of the error. */

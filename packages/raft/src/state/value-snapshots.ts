@@ -28,6 +28,7 @@ import {
 } from '@grp/core/internal';
 import { decoded, encoded, failureOf } from './callbacks.ts';
 import { raftError } from '../errors.ts';
+import { isDatabase } from './database-members.ts';
 import type { DiskState } from './disk-state.ts';
 import type { PiecePlace, SnapshotPieces } from './state-machine.ts';
 import { onePart, PartsFeed, partsOf, PartsReader, writeParts, type Parts, type PartsHeader } from './state-parts.ts';
@@ -65,6 +66,8 @@ export class ValueSnapshots {
   readonly #ports: SnapshotPorts;
   /** True if the application's `restore` is an `async` function, which gets parts as a stream instead of an array. */
   readonly #readsOneByOne: boolean;
+  /** True if the state is in a database, so that a snapshot consists of exported rows. */
+  readonly #isExport: boolean;
   #reader = new PartsReader();
   /** The values decoded so far, if `restore` gets all of them in one call. */
   #values: unknown[] = [];
@@ -80,6 +83,7 @@ export class ValueSnapshots {
     this.#numbers = numbers;
     this.#ports = ports;
     this.#readsOneByOne = tagOf(machine.restore) === 'AsyncFunction';
+    this.#isExport = isDatabase(machine);
   }
 
   /**
@@ -102,8 +106,9 @@ export class ValueSnapshots {
   write(state: unknown): Uint8Array | SnapshotPieces {
     const { codec, isPlain, onDisk } = this.#ports;
     const { level, version } = this.#numbers;
+    const isExport = this.#isExport;
     if (isPlain) {
-      if (codec === jsonCodec) checkPlainState(state);
+      if (codec === jsonCodec) checkPlainState(state, { isExport });
       return encoded(state, codec);
     }
 
@@ -112,7 +117,7 @@ export class ValueSnapshots {
     if (codec !== jsonCodec) return encoded(state, codec);
 
     // Passing `level` prevents a return to an older format, even if the state would now fit into it.
-    return encodeState(state, level).bytes;
+    return encodeState(state, level, { isExport }).bytes;
   }
 
   /** Writes a snapshot in the parts format. If `parts` is undefined, `state` becomes its only value. */
@@ -121,7 +126,7 @@ export class ValueSnapshots {
     const level = Math.max(extendedLevel, stateLevelAt(this.#numbers.level));
     const { version } = this.#numbers;
     const header = { level, version, isInParts: parts !== undefined, applied: onDisk?.appliedIndex() };
-    const isExport = onDisk !== undefined;
+    const isExport = this.#isExport;
     const encode = (value: unknown): Uint8Array =>
       codec === jsonCodec ? encodeState(value, /* lowest level */ 1, { isExport }).bytes : encoded(value, codec);
 

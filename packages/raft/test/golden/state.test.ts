@@ -14,7 +14,7 @@ const users = new Map<unknown, unknown>([
 const state = { users, text: '$n1', list: ['$set', null], since: new Date(0).toISOString() };
 
 test('a state of level 4 is written and read as in the golden file', () => {
-  expect(Buffer.from(encodeState({ ...state, since: new Date(0) }).bytes)).toEqual(golden);
+  expect(Buffer.from(encodeState(state).bytes)).toEqual(golden);
   expect(decodeState(golden)).toEqual({ state, level: 4 });
 });
 

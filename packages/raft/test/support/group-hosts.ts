@@ -324,7 +324,7 @@ export class Platform {
           voters: { min: Math.max(votersMin, expect, listed.length), max: this.mistakes.votersMax ?? votersMax },
           stateMachine,
           isUnused: () => flags.isUnused === true,
-          state: { checked: { isStrict: true } },
+          state: {},
           raft: { clients: true, config: defined({ quorumTimeoutMs, formatLevelMax, caughtUpEntries }) },
           log: flags.hasSmallLog === true ? smallLog : {},
           recoverCommand: 'grp raft recover',

@@ -114,7 +114,7 @@ const RaftRecover = command(GrpCommand, {
 
 WHAT MAY BE LOST: commands that other servers acknowledged but this server had not received yet, usually those from just before the failure.
 
-The command refuses to run if a leader of the old group responds. Never use it to make a staging copy, because the old group stops permanently when it meets the new one. Use "grp raft fork" for that.
+The command refuses to run if a leader of the old group responds, or if a running server has more data. If the cluster has a key, it needs --key-file to check this. Never use it to make a staging copy, because the old group stops permanently when it meets the new one. Use "grp raft fork" for that.
 
 1. Stop all remaining servers. Make sure that the lost ones cannot start again with their old data.
 2. Run this command on each remaining server, and do not confirm. Choose the server with the highest term, and among those the one with the highest entry number.
@@ -130,10 +130,7 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
   flags: {
     'data-dir': verbatim('data directory of this server, which must not be running', 'DIR'),
     group: text('Raft group: chat, dfs-meta, kv or raft; required if the directory has more than one', 'NAME'),
-    'key-file': verbatim(
-      'file with the cluster key, needed to ask the old group whether it still has a leader',
-      'FILE',
-    ),
+    'key-file': verbatim('file with the cluster key; required if the cluster has one', 'FILE'),
     'accept-data-loss': toggle('do not ask for confirmation'),
   },
   oneNode: false,
@@ -153,8 +150,8 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
       keyFile: flags['key-file'],
       confirm,
     });
-    const { group, id, voters, lastIndex, lastTerm, lineage, lost, ahead, logKeptIn, contentKeptIn } = continued;
-    const details = defined({ lost, ahead, logKeptIn, contentKeptIn });
+    const { group, id, voters, lastIndex, lastTerm, lineage, lost, logKeptIn, contentKeptIn } = continued;
+    const details = defined({ lost, logKeptIn, contentKeptIn });
     const recovered = { dataDir, group, id, lastIndex, lastTerm, formerVoters: voters, lineage, ...details };
     const steps = await nextStepsText({ group, name: nodeOfServer(id), dataDir });
     return this.show(
@@ -223,12 +220,11 @@ async function confirmByGroupName(
 /**
  * Describes what the surviving server has and what a recovery would lose. `raft recover` shows this first.
  * - `isCut`: the log has corrupt entries after `lastIndex`. `lost` is set if that is more than a torn last write.
- * - `ahead`: the servers of the old group that are still running and have a longer log.
  * - `silent`: the addresses of the old group's servers that did not respond.
  */
 function factsText(facts: SurvivorFacts): string {
   const { group, id, voters, learners, lastIndex, lastTerm, isCut, lost, logKeptIn, contentKeptIn } = facts;
-  const { silent, ahead = [] } = facts;
+  const { silent } = facts;
   const others = voters.filter((voter) => voter !== id);
   return [
     `${id} has the group ${group} up to term ${lastTerm}, entry ${lastIndex}${isCut ? '; what came after it cannot be read' : ''}.`,
@@ -239,10 +235,6 @@ function factsText(facts: SurvivorFacts): string {
           `Corrupt: ${lost.files.join(', ')}.`,
           `WARNING: if you continue, you give up ${lost.entries}, with all writes in them.`,
         ]),
-    ...ahead.map(
-      (other) =>
-        `WARNING: ${sanitizeText(other.id)} still runs and has more data, up to entry ${other.lastIndex} (at ${sanitizeText(other.address)}). Keep its directory. Stop it, and recover there instead, unless its term is lower.`,
-    ),
     ...(logKeptIn === undefined ? [] : [`The old log stays in ${logKeptIn} until you delete it.`]),
     ...(contentKeptIn === undefined ? [] : [`The content of all files stays in ${contentKeptIn} until you delete it.`]),
     ...(others.length === 0 && lost === undefined ? ['It is the only voter: just start it. Nothing is lost.'] : []),
@@ -254,7 +246,7 @@ function factsText(facts: SurvivorFacts): string {
     ...(silent === undefined
       ? []
       : [
-          `Nobody responds at ${silent.join(', ')}; a cluster with a key responds only with --key-file. If the old group still runs, it stops permanently when it meets this one. For a copy beside a running cluster, use: ${grp} raft fork --single-copy`,
+          `Nobody responds at ${silent.join(', ')}. If the old group still runs, it stops permanently when it meets this one. For a copy beside a running cluster, use: ${grp} raft fork --single-copy`,
         ]),
   ].join('\n');
 }

@@ -10,10 +10,9 @@
 //   theirs.
 //
 // A difference raises an alarm (`#difference`), which is stored on disk and spreads to the other servers. Servers with
-// the same digest form a "side", and a server that disagrees with a majority of the voters is "odd". If the state
-// machine is "strict" (`CheckedState.isStrict`), an odd server quarantines itself (`isAside`): it neither serves reads
-// nor leads. The alarm ends when an operator clears it, or when only one side is left in the group. An alarm about
-// states also ends when a later comparison finds them equal.
+// the same digest form a "side", and a server that disagrees with a majority of the voters is "odd". An odd
+// server quarantines itself (`isAside`): it neither serves reads nor leads. The alarm ends when an operator clears it,
+// or when only one side is left in the group. An alarm about states also ends when a later comparison finds them equal.
 //
 // A `Span` is a range of log entries that excludes `after` and includes `through`.
 import type { Cancel, Clock, Millis } from '@grp/core';
@@ -70,7 +69,7 @@ const roundMs: Millis = 1_000;
 const pollMs: Millis = 50;
 /**
  * The pause between comparisons of the state. `short` applies to the first comparison after startup, and while the
- * states of a strict state machine differ.
+ * states differ.
  */
 const pausesMs = { short: 60_000, long: 600_000 } as const;
 /**
@@ -144,7 +143,7 @@ export class ReplicaCheck {
   /** Restores the alarm that was last passed to `save`. Call this before the log is opened. */
   resume(alarm: Alarm | undefined): void {
     this.#difference = alarm?.difference;
-    this.#isQuarantined = alarm?.isAside === true && this.#ports.state.isStrict;
+    this.#isQuarantined = alarm?.isAside === true;
     this.#cleared = alarm?.cleared ?? 0;
   }
 
@@ -293,13 +292,13 @@ export class ReplicaCheck {
 
   /**
    * Whether this server should begin a new comparison of the states. Normally only the leader does, and only if
-   * commands were applied since `mark`. While the states of a strict state machine differ, any server does, to find out
-   * whether the alarm can end.
+   * commands were applied since `mark`. While the states differ, any server does, to find out whether
+   * the alarm can end.
    */
   #isComparisonDue(status: RaftStatus, mark: { readonly index: LogIndex; readonly at: Millis }): boolean {
-    const { clock, state } = this.#ports;
+    const { clock } = this.#ports;
     if (this.#digest?.value === 'pending') return false;
-    const isSuspect = this.#difference?.kind === 'state' && state.isStrict;
+    const isSuspect = this.#difference?.kind === 'state';
     const hasNews = status.role === 'leader' && this.#outcomes.span.through > mark.index;
     const pauseMs = isSuspect || mark.index === 0 ? pausesMs.short : pausesMs.long;
     const isDue = clock.now() >= mark.at + Math.max(pauseMs, pauseFactor * (this.#digest?.tookMs ?? 0));
@@ -429,7 +428,7 @@ export class ReplicaCheck {
     const odd = [...new Set([...(known?.odd ?? []), ...verdict.odd])];
     // An alarm about outcomes keeps its kind, so that equal states cannot end it later.
     const kind = known?.kind === 'outcome' ? known.kind : where.kind;
-    this.#setAlarm({ ...where, kind, sides: verdict.sides, odd }, this.#isQuarantined || this.#isOdd(verdict, self));
+    this.#setAlarm({ ...where, kind, sides: verdict.sides, odd }, this.#isQuarantined || verdict.odd.includes(self));
   }
 
   /**
@@ -441,7 +440,7 @@ export class ReplicaCheck {
     if (reported === undefined || this.#isSettled(reported)) return;
     if (!isOpen(reported, this.#ports.raft().status().configuration)) return;
     if (known === undefined || (known.odd.length === 0 && reported.odd.length > 0)) {
-      this.#setAlarm(reported, this.#isOdd(reported, self));
+      this.#setAlarm(reported, reported.odd.includes(self));
     }
   }
 
@@ -470,11 +469,6 @@ export class ReplicaCheck {
     });
   }
 
-  /** Whether this server is odd and the state machine is strict, which makes it a candidate for quarantine. */
-  #isOdd({ odd }: Pick<ReplicaDifference, 'odd'>, self: ServerId): boolean {
-    return this.#ports.state.isStrict && odd.includes(self);
-  }
-
   /**
    * Limits the quarantine to a minority of the voters. With a nondeterministic state machine, several servers can each
    * find themselves odd, but a majority must keep serving. So an odd voter stays in quarantine only if the quarantined
@@ -483,7 +477,7 @@ export class ReplicaCheck {
    */
   async #decideQuarantine({ id: self, configuration }: RaftStatus): Promise<void> {
     const known = this.#difference;
-    if (known === undefined || !this.#isOdd(known, self) || !configuration.voters.includes(self)) return;
+    if (known === undefined || !known.odd.includes(self) || !configuration.voters.includes(self)) return;
     const responses = await Promise.all(
       configuration.voters.filter((id) => id < self).map((id) => this.#askIfSupported(id, {})),
     );

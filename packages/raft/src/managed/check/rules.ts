@@ -3,7 +3,7 @@
 //
 // Servers compare two kinds of digest: that of each command's result (its "outcome"), and that of the whole state.
 // Servers with the same digest form a "side". If one side holds a majority of the voters, all servers outside it are
-// "odd". An odd server may be quarantined, which means that it neither serves reads nor leads.
+// "odd". An odd server is quarantined, which means that it neither serves reads nor leads.
 import { isRecord } from '@grp/core/internal';
 import { allServers } from '../../protocol/configurations.ts';
 import type { Configuration, LogIndex, ServerId, Term } from '../../protocol/types.ts';
@@ -12,8 +12,6 @@ import type { Span } from './outcomes.ts';
 
 /** How a state machine's replicas are compared. Digests must not depend on the snapshot that a server started from. */
 export interface CheckedState {
-  /** If true, a server that differs from the majority is quarantined. If false, a difference only causes a warning. */
-  readonly isStrict: boolean;
   /** Returns the digest of the last command's outcome. The default is the digest of the response's bytes. */
   readonly outcome?: () => number;
   /**

@@ -39,14 +39,15 @@ export interface LeaderList {
   readonly ids: readonly string[];
 }
 
-/** Records that a restored or recovered group has permanently replaced a server's group. */
+/** Records that another group has permanently replaced a server's group. */
 export interface Replacement {
   /**
    * - `superseded`: the new group was recovered from a server of the old group.
-   * - `other-group`: the new group took over while the old group had no quorum.
+   * - `other-group`: the new group took over while the old group had no quorum, or a restored or recovered group lost
+   *   to a group that works.
    */
   readonly cause: 'superseded' | 'other-group';
-  /** A node of the new group. */
+  /** A node of the group that continues. */
   readonly node: string;
   /** The lineage that was replaced. Forking the directory gives it a new lineage, so that it can serve again. */
   readonly lineage?: string | undefined;
@@ -66,6 +67,8 @@ export interface GroupMemory {
    * presence shows that the group does not come from a preview.
    */
   readonly firstLevel?: number | undefined;
+  /** Set on a founder if all first voters have agreed to create the group (../founding.ts), instead of being listed. */
+  readonly isAgreed?: boolean | undefined;
   /** Set if this server's group was replaced. The server then no longer serves, even after a restart. */
   readonly gaveWay?: Replacement | undefined;
   /** The id and lineage (`groupKey`) of each group that this group has replaced. */
@@ -89,6 +92,8 @@ export interface GroupFacts extends GroupMemory {
   /** Absent for a group that was never restored, recovered or forked. */
   readonly lineage?: string | undefined;
   readonly lastIndex: LogIndex;
+  /** The term of the entry at `lastIndex`. Only responses have it, and none of 0.9.0. */
+  readonly lastTerm?: number | undefined;
   /** The last command that the server or its leader has applied, or 0 if the group has no data (see unused.ts). */
   readonly commandIndex?: LogIndex | undefined;
   /** The leader that the server knows, which may be the server itself. */
@@ -233,8 +238,8 @@ function isGroupFacts(value: unknown): boolean {
     phases.includes(phase) &&
     typeof label === 'string' &&
     [lineage, value['leader']].every((text) => isOptional(text, isText)) &&
-    [value['commandIndex'], value['leaderlessMs'], value['configurationIndex'], value['startedAt']].every((count) =>
-      isOptional(count, isWhole),
+    ['commandIndex', 'leaderlessMs', 'configurationIndex', 'startedAt', 'lastTerm'].every((name) =>
+      isOptional(value[name], isWhole),
     ) &&
     [lastIndex, votersMin, runningCount].every(isWhole) &&
     isListOf(voters, isText, referralsMax) &&

@@ -45,9 +45,6 @@ import {
   type ServerIdentity,
 } from './state.ts';
 
-/** How long a majority of the listed first voters waits for the rest, one of which may already have a group. */
-const listTimeoutMs: Millis = 3_000;
-
 /** A group that has had no leader for this long is assumed to have lost its quorum. An election takes less time. */
 export const noQuorumMs: Millis = 10_000;
 
@@ -120,6 +117,8 @@ export function admits(state: GroupState, from: ServerId, greeting: string): boo
   const { status, memory } = state;
   if (status === undefined) return false;
   if (mayHaveLostDisk(state) && !hasConfirmedNonVoter(state, from)) return false;
+  // Without Raft messages, nobody is elected. A sender with entries shows that the group has been created already.
+  if (awaitedFounders(state) !== undefined && (peerOf(state, from)?.facts.view?.lastIndex ?? 0) === 0) return false;
   // No other server can lead a group whose only voter is this server, so an unknown sender must be from another group.
   // This check works even before the group has an id. It is skipped while this server recovers from losing log entries
   // (`loss`).
@@ -128,6 +127,29 @@ export function admits(state: GroupState, from: ServerId, greeting: string): boo
   const own = greetingOf(memory);
   if (own === '' || greeting === '' || own.slice(1) === greeting.slice(1)) return true;
   return own.startsWith('?') && greeting.startsWith('?');
+}
+
+/**
+ * While a group whose first voters come from a list must not begin, returns the voters that it waits for. The list is
+ * empty while they all respond, and agree on the group's id. Returns undefined if the group may begin or has begun.
+ *
+ * A majority of empty servers must not be enough, because a silent server may have the data of an existing group, which
+ * the new, empty group would fence. So the group waits for its final id, which takes every first voter.
+ */
+export function awaitedFounders({ status, memory, peers }: GroupState): readonly ServerId[] | undefined {
+  if (status?.lastIndex !== 0 || status.loss !== undefined) return undefined;
+  if (memory.groupId?.state !== 'founded' || memory.isAgreed === true) return undefined;
+
+  const { voters, addresses } = status.configuration;
+  const others = voters.filter((id) => id !== status.id);
+  const responding = [...peers.values()].filter(({ reach }) => reach === 'answers');
+  const viewOf = (id: ServerId): GroupFacts | undefined =>
+    responding.find(({ address, facts }) => facts?.id === id || address === addresses[id])?.facts?.view;
+  const missing = others.filter((id) => viewOf(id)?.phase !== 'member');
+  // A listed server that only wants to be added never helps to make the id final, but it has shown that it has no data.
+  const isEmpty = (id: ServerId): boolean => viewOf(id)?.phase === 'new' && viewOf(id)?.groupId === undefined;
+  const mayBegin = others.length === 0 || (missing.length > 0 && missing.every(isEmpty));
+  return mayBegin ? undefined : missing.filter((id) => !isEmpty(id));
 }
 
 /**
@@ -266,7 +288,7 @@ export function foreignServersOf(state: GroupState): readonly KnownPeer[] {
   );
 }
 
-function hasData({ commandIndex = 0 }: GroupFacts): boolean {
+export function hasData({ commandIndex = 0 }: GroupFacts): boolean {
   return commandIndex > 0;
 }
 
@@ -442,7 +464,7 @@ function isUndecided(state: GroupState, address: string): boolean {
  * must not vote again under the same id (Ongaro 2014, §11.7.2).
  */
 export function listedBeginning(state: GroupState): 'first-voter' | 'new-server' | undefined {
-  const { surroundings, peers, now, startedAt, search } = state;
+  const { surroundings, peers } = state;
   const hasGroup = knownPeers(state).some(
     ({ isInvited, facts: { view }, verdict }) =>
       isInvited &&
@@ -452,14 +474,10 @@ export function listedBeginning(state: GroupState): 'first-voter' | 'new-server'
   );
   if (hasGroup) return 'new-server';
 
-  // Wait until each contact has responded or has failed to.
+  // Wait until each contact has responded or has failed to. The log then stays empty until the silent ones respond too
+  // (`awaitedFounders`), and if one of them has the group, `mustStartOver` applies.
   const contacts = surroundings.contacts.map((address) => peers.get(address));
-  if (contacts.some((peer) => peer === undefined || peer.reach === 'unknown')) return undefined;
-  const presentCount = 1 + contacts.filter((peer) => peer?.reach === 'answers' && peer.facts !== undefined).length;
-  // A minority cannot elect a leader, so the log stays empty. If the group turns up later, `mustStartOver` applies.
-  if (presentCount < majority(search?.listedCount ?? 1)) return 'first-voter';
-  const isMissing = surroundings.contacts.some((address) => isUndecided(state, address));
-  return isMissing && now - startedAt < listTimeoutMs ? undefined : 'first-voter';
+  return contacts.some((peer) => peer === undefined || peer.reach === 'unknown') ? undefined : 'first-voter';
 }
 
 /**

@@ -68,16 +68,13 @@ import {
   type ServerIdentity,
   type Surroundings,
 } from './state.ts';
-import { voterAddressesOfRivalGroups, nextReplaced, replacementIn } from './takeover.ts';
+import { voterAddressesOfRivalGroups, nextReplaced, noteDefeat, replacementIn } from './takeover.ts';
 import { isUnused, reportedCommandIndex } from './unused.ts';
 
 /** An input of `ManagerMachine`. */
 export type GroupInput =
-  /**
-   * The directory is empty, so look for the group. If a list names this server as a first voter, `listedCount` is the
-   * length of that list.
-   */
-  | { readonly type: 'look'; readonly listedCount: number | undefined }
+  /** The directory is empty, so look for the group. */
+  | { readonly type: 'look' }
   /** This server has an identity, and is about to open its log. `hasChecked` skips the check for rival groups. */
   | {
       readonly type: 'identified';
@@ -131,7 +128,7 @@ export class ManagerMachine implements Machine<GroupInput, GroupEffect> {
       wallOffsetMs: wallMs - now,
       now,
       identity: undefined,
-      search: undefined,
+      isLooking: false,
       status: undefined,
       surroundings: { contacts: [], members: [] },
       memory: {},
@@ -158,7 +155,7 @@ export class ManagerMachine implements Machine<GroupInput, GroupEffect> {
     const { state } = this;
     state.now = now;
     for (const input of inputs) handleInput(state, input);
-    const hasBegun = state.identity !== undefined || state.search !== undefined;
+    const hasBegun = state.identity !== undefined || state.isLooking;
     if (hasBegun && !(inputs.length === 1 && inputs[0]?.type === 'glanced')) {
       const isPoll = inputs.some((input) => input.type === 'observed' && input.surroundings !== undefined);
       decide(state, isPoll);
@@ -179,7 +176,7 @@ function handleInput(state: GroupState, input: GroupInput | Wake): void {
       state.effects.push({ type: 'observe' });
       break;
     case 'look':
-      state.search = { listedCount: input.listedCount };
+      state.isLooking = true;
       break;
     case 'identified':
       state.identity = input.identity;
@@ -189,7 +186,7 @@ function handleInput(state: GroupState, input: GroupInput | Wake): void {
       state.hasChecked = input.hasChecked;
       state.hasCheckedMove = input.mayBeCopy !== true;
       state.openedAt = undefined;
-      state.search = undefined;
+      state.isLooking = false;
       state.status = undefined;
       notifyPeers(state, needsMemory);
       break;
@@ -386,6 +383,7 @@ function decide(state: GroupState, isPoll: boolean): void {
   if (status !== undefined && !isChecking(state)) state.hasChecked = true;
   if (isPoll) findPeers(state);
   searchForOriginal(state);
+  noteDefeat(state, () => viewOf(state));
   if (state.gaveWay !== undefined) return rememberGivingWay(state);
   askPeers(state);
 

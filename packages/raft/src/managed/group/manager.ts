@@ -43,6 +43,7 @@ import { type GroupFacts, type GroupMemory, type PeerAnswer, type PeerFacts, typ
 import {
   addingGroup,
   admits,
+  awaitedFounders,
   greetingOf,
   groupKey,
   invitedMembers,
@@ -96,10 +97,11 @@ export interface ManagerPorts {
 /**
  * Where a server's identity comes from.
  * - `founded`: the server is one of the first voters of a group that is being created now.
+ * - `agreed`: the same, but all first voters have already agreed to create the group (../founding.ts).
  * - `stored`: the identity was in the directory, or the server cannot know whether the group exists.
  * - `new`: the server waits to be added to an existing group.
  */
-export type Origin = 'founded' | 'stored' | 'new';
+export type Origin = 'founded' | 'agreed' | 'stored' | 'new';
 
 /**
  * A "greeting" is the group id that a server sends when a Raft stream opens. This one matches no group, so that the
@@ -238,6 +240,11 @@ export class GroupManager {
     return isCountedAsVoter(this.#state);
   }
 
+  /** The listed servers for which the creation of the group waits, or undefined if it does not wait. */
+  awaitedFounders(): readonly ServerId[] | undefined {
+    return awaitedFounders(this.#state);
+  }
+
   /** For a new server: returns the view of the group that it has chosen, as soon as that group has added it. */
   addingGroup(): GroupFacts | undefined {
     return addingGroup(this.#state);
@@ -266,15 +273,15 @@ export class GroupManager {
 
   /** Starts to look for the group while the directory is empty. Peers see this server in the phase `looking`. */
   look(): void {
-    this.#push({ type: 'look', listedCount: undefined });
+    this.#push({ type: 'look' });
   }
 
   /**
-   * For a server with an empty directory that is on a list of `count` first voters: asks the other nodes, and resolves
+   * For a server with an empty directory that is on a list of first voters: asks the other nodes, and resolves
    * to false if the group already exists. The server must then join as a new server.
    */
-  async mayBeFirstVoter(count: number): Promise<boolean> {
-    this.#push({ type: 'look', listedCount: count });
+  async mayBeFirstVoter(): Promise<boolean> {
+    this.look();
     this.notice();
     await this.#until(() => listedBeginning(this.#state) !== undefined);
     return listedBeginning(this.#state) === 'first-voter';
@@ -285,11 +292,8 @@ export class GroupManager {
    * @param stored what was last passed to `ManagerPorts.save`
    */
   async identify(identity: ServerIdentity, origin: Origin, stored: GroupMemory = {}): Promise<void> {
-    const memory: GroupMemory = {
-      founded: { groupId: newGroupId(this.#state, 'founded'), firstLevel: levelMin },
-      new: {},
-      stored,
-    }[origin];
+    const founded = { groupId: newGroupId(this.#state, 'founded'), firstLevel: levelMin };
+    const memory: GroupMemory = { founded, agreed: { ...founded, isAgreed: true }, new: {}, stored }[origin];
     if (origin !== 'stored') await this.#save(memory);
 
     // Only a stored directory needs the startup checks. Without automatic changes, it is checked for rival groups only

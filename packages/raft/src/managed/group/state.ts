@@ -178,8 +178,8 @@ export interface GroupState {
   now: Millis;
   /** Undefined if the directory is empty or has not been read yet. */
   identity: ServerIdentity | undefined;
-  /** Set in the phase `looking`. If a list names this server as a first voter, `listedCount` is the list's length. */
-  search: { readonly listedCount: number | undefined } | undefined;
+  /** True in the phase `looking`. */
+  isLooking: boolean;
   /** Undefined while the log is not open. */
   status: RaftStatus | undefined;
   surroundings: Surroundings;
@@ -226,12 +226,14 @@ export interface GroupState {
   isRemoved: boolean;
   /** Set as soon as this server learns that its group was replaced. `memory.gaveWay` follows once that is on disk. */
   gaveWay: Replacement | undefined;
+  /** On a restored or recovered server: since when its group has been losing to a group that works (takeover.ts). */
+  losingSince?: Millis | undefined;
   /** The effects that the current step has produced so far. */
   effects: GroupEffect[];
 }
 
-export function phaseOf({ identity, search, status }: GroupState): Phase {
-  if (identity === undefined) return search === undefined ? 'starting' : 'looking';
+export function phaseOf({ identity, isLooking, status }: GroupState): Phase {
+  if (identity === undefined) return isLooking ? 'looking' : 'starting';
   if (status === undefined) return 'starting';
   // A server that has lost its log to corruption may look empty, but must keep its id and its lineage.
   if (status.loss !== undefined) return 'member';

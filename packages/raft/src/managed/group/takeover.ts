@@ -8,9 +8,28 @@
 //    group does not serve until that list is on disk (`unreplacedRival`).
 // 3. The old group's servers find their group in the `replaced` list that the winner sends with its facts. They store
 //    that as `gaveWay`, and pass it on to each other (`replacementIn`).
+//
+// The opposite result is final too. A restored or recovered group that loses to a working group stores `gaveWay` itself
+// (`noteDefeat`). Otherwise, a forgotten rehearsal of a restore would replace production at its next outage.
+import type { Millis } from '@grp/core';
 import { replacedMax, type GroupFacts, type PeerFacts, type Replacement } from './facts.ts';
-import { compareGroups, groupKey, hasQuorum, maySucceed, rivalOf, foreignServersOf, viewNow } from './identity.ts';
+import {
+  compareGroups,
+  groupKey,
+  hasData,
+  hasQuorum,
+  maySucceed,
+  rivalOf,
+  foreignServersOf,
+  viewNow,
+} from './identity.ts';
 import { knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
+
+/**
+ * A defeat is final once the winner has kept its leader for this long. A server whose majority has just been lost still
+ * names a leader until its election timeout, and a restore must be able to replace that server's group.
+ */
+const defeatMs: Millis = 1_000;
 
 /** Returns the servers of other groups that this group could replace, and that appear to have no quorum. */
 function candidatesOf(state: GroupState, own: GroupFacts): readonly KnownPeer[] {
@@ -69,6 +88,29 @@ export function nextReplaced(state: GroupState, ownView: () => GroupFacts): read
  */
 export function unreplacedRival(state: GroupState, own: GroupFacts): KnownPeer | undefined {
   return candidatesOf(state, own).find((peer) => compareGroups({ ...viewNow(state, peer), leaderlessMs: 0 }, own) < 0);
+}
+
+/**
+ * Returns a server of a working group that beats this restored or recovered group at its full strength. A group that
+ * loses while it starts, or while one of its voters is down, may win a moment later.
+ */
+function workingRival(state: GroupState, ownView: () => GroupFacts): KnownPeer | undefined {
+  if (state.identity?.lineage === undefined || foreignServersOf(state).length === 0) return undefined;
+  const own = ownView();
+  const isAtFullStrength = own.leader !== undefined && hasData(own) && own.runningCount >= own.voters.length;
+  const rival = isAtFullStrength ? rivalOf(state, own) : undefined;
+  const view = rival?.reach === 'answers' ? rival.facts.view : undefined;
+  // Ids decide a tie. Before both are final, each side could see itself as the loser.
+  const areIdsFinal = own.groupId?.state === 'final' && view?.groupId?.state === 'final';
+  return areIdsFinal && view.leader !== undefined ? rival : undefined;
+}
+
+/** Sets `gaveWay` if this restored or recovered group has been losing to a working group for `defeatMs`. */
+export function noteDefeat(state: GroupState, ownView: () => GroupFacts): void {
+  const rival = workingRival(state, ownView);
+  state.losingSince = rival && (state.losingSince ?? state.now);
+  if (rival === undefined || rival.heardAt < (state.losingSince ?? Infinity) + defeatMs) return;
+  state.gaveWay ??= { cause: 'other-group', node: rival.facts.node, lineage: state.identity?.lineage };
 }
 
 /**
