@@ -247,7 +247,7 @@ class Backlog<Event> {
   async #watchReader(): Promise<void> {
     this.#pace = 'catching-up';
     this.#idleTurns = 0;
-    while (this.size > bufferMaxDefault && this.#idleTurns++ < idleTurnsMax) await Promise.resolve();
+    for (; this.size > bufferMaxDefault && this.#idleTurns < idleTurnsMax; this.#idleTurns++) await Promise.resolve();
     this.#pace = this.size > bufferMaxDefault ? 'slow' : 'fast';
   }
 

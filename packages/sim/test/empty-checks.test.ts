@@ -78,7 +78,7 @@ test('a run of 0 ms is valid, and so is an action for a time in the past', async
 });
 
 test('everyNode asks a node whose start returns nothing, but not one that is still starting', () => {
-  const one = createWorld<unknown>({ seed: 1, nodes: ['a'], start() {} });
+  const one = createWorld({ seed: 1, nodes: ['a'], start: (): unknown => undefined });
   expect([one.everyNode(() => true), one.everyNode(() => false)]).toEqual([true, false]);
   one.addNode('b', () => new Promise(() => {}));
   expect(one.everyNode(() => true)).toBe(false);
