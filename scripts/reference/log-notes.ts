@@ -172,10 +172,6 @@ export const logNotes: Readonly<Record<string, Note>> = {
     'A run is still in progress, and the next one has been waiting for a minute.',
     'Check whether the run hangs. If it can, give the job a time limit.',
   ],
-  'job.schedule-unclear': [
-    "The job's schedule is ambiguous, and may not mean what you intended.",
-    'Read `text`, and [clarify the schedule](../jobs.md#cron-schedule-and-time-zone).',
-  ],
   'job.taken-over': [
     'Another host crashed, hung or was cut off during a run, so this host starts the run again.',
     'Check the other host. Part of the work may be done twice.',
@@ -330,8 +326,8 @@ export const logNotes: Readonly<Record<string, Note>> = {
     'Make sure that all members use compatible codecs.',
   ],
   'ordering.warning': [
-    'A view number was reused, or the members disagree about a view or the settings. **They may hang, or deliver in different orders.**',
-    'Give all members the same list and settings, and give each new list a higher number.',
+    'The members disagree about a view or the settings. **They may hang, or deliver in different orders.**',
+    'Give all members the same list and settings.',
   ],
   'raft.change': [
     "The group's servers were changed as requested, but the result has a drawback.",
