@@ -192,7 +192,7 @@ grp node forget n3 # again
 grp swim leave --node n2
 grp node stop --node n1
 grp cluster down
-grp raft recover --data-dir .grp/nodes/n1/data --group kv --accept-data-loss
+grp raft recover --data-dir .grp/nodes/n1/data --group kv --key-file cluster.key --accept-data-loss
 grp raft refill --data-dir .grp/nodes/n2/data --group raft --accept-data-loss
 grp node set-aside --data-dir .grp/nodes/n2/data
 grp raft fork --data-dir .grp/nodes/n3/data --label staging

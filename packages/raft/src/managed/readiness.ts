@@ -83,7 +83,7 @@ export function notReadyBy(
 export function notReadyByFounders(awaited: readonly ServerId[], group: string): NotReady {
   return {
     code: 'unfounded',
-    reason: `the Raft group ${group} is created only when every listed server responds, in case one of them has data; it waits for ${awaited.join(', ')}; to do without a server, take it off the list and empty the directories of the waiting servers`,
+    reason: `there is no leader yet: the Raft group ${group} is created only when every listed server responds, in case one of them has data; it waits for ${awaited.join(', ')}; to do without a server, take it off the list and empty the directories of the waiting servers`,
   };
 }
 
