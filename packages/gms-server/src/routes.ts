@@ -139,7 +139,7 @@ interface Multicasts {
 }
 
 /**
- * Multicasts the same payload `count` times, and resolves when the last message has been delivered on this node.
+ * Multicasts the same payload `count` times, and resolves when the last message has its receipt.
  * `timeoutMs` applies to all messages together. Returns the receipts of the first and the last message.
  */
 async function multicastMany(group: Group, { payload, count, signal, timeoutMs }: Multicasts) {

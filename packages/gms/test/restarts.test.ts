@@ -50,7 +50,7 @@ async function withExcludedMember(): Promise<Lists> {
 test('an excluded member that reaches nobody creates no second group', async () => {
   const lists = await withExcludedMember();
   await lists.world.run(60_000);
-  expect(await lists.send('c', 'tea')).toBe('GMS_NOT_JOINED');
+  expect(await outcome(lists.world, lists.send('c', 'tea'))).toBe('GMS_NOT_JOINED');
 });
 
 test.each([[[]], [['c']]])('an excluded member keeps the last state if a restarts with the seeds %j', async (seeds) => {

@@ -52,8 +52,8 @@ With --watch, the output is updated until Ctrl-C. If there is no terminal, or wi
   }),
   'gms:mcast': command(GrpCommand, {
     summary: gmsApi.mcast.summary,
-    description: `All members deliver the group's messages in the same order. The command exits when the node in --node has delivered this message.
-Exit code 7 means that the node cannot reach a majority of the group. Exit code 5 means that the message was not delivered within --timeout (default: 10s), but it may still be delivered later.`,
+    description: `All members deliver the group's messages in the same order. The command exits when the node in --node has delivered this message, and a majority of the group has it.
+Exit code 7 means that the node cannot reach a majority of the group. Exit code 5 means that this did not happen within --timeout (default: 10s), but the message may still be delivered later.`,
     examples: {
       'Send from the first node of the local cluster': 'grp gms mcast hello',
       'Send a thousand messages from the second node, and print JSON':
