@@ -64,7 +64,7 @@ export interface BucketCondition {
   readonly created: string;
   /** S3's versioning state, `Enabled` or `Suspended`. It is absent if the bucket has never had versioning. */
   readonly versioning?: string | undefined;
-  /** If true, the bucket must contain neither files nor unfinished uploads. */
+  /** If true, the bucket must contain no files. A leader of 0.9.0 also requires that it has no unfinished uploads. */
   readonly isEmpty?: boolean | undefined;
 }
 

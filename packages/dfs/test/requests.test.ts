@@ -192,6 +192,14 @@ describe('a write into a bucket', () => {
     expect(run(...(isFirst ? both : both.toReversed()))).toEqual(['committed', 'conflict']);
   });
 
+  test('that begins an upload does not keep the bucket from being deleted', () => {
+    const { put, run } = withBucket();
+    run({ kind: 'remove', name, requestId: 'p', erase: 0 });
+    const deletion = { kind: 'remove', name: record, requestId: 'q', erase: 0 } as const;
+    expect(run(put({ name: '/s3/upload/photos/a', ifBucket: seen }))).toEqual(['committed']);
+    expect(run({ ...deletion, ifBucket: { ...seen, isEmpty: true } })).toEqual(['committed']);
+  });
+
   test('of attributes undoes no other one, also not as a delayed duplicate', () => {
     const { state, run } = withBucket();
     const version = state.newest(name)?.version ?? 0;

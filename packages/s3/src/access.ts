@@ -86,6 +86,11 @@ export interface Bucket {
   /** The rights of other users, by user name. The name `*` stands for everybody, including anonymous clients. */
   readonly rights?: Readonly<Record<string, Right>> | undefined;
   readonly acl?: CannedAcl | undefined;
+  /**
+   * If true, no ACL of the bucket or its objects grants anything, and S3 requests that set such an ACL are refused. S3
+   * calls this `BucketOwnerEnforced`. It has no effect on `rights`.
+   */
+  readonly ignoresAcls?: boolean | undefined;
   readonly cors?: readonly CorsRule[] | undefined;
   /** The region that the client named when it created the bucket. It is reported back, and has no other effect. */
   readonly location?: string | undefined;
@@ -155,6 +160,11 @@ const grantsByAcl: Readonly<Record<CannedAcl, readonly (Right | 'list')[]>> = {
   'authenticated-read': ['list'],
 };
 
+/** Returns the ACL that applies to a bucket, or to an object in it, given the ACL that is stored for it. */
+export function aclInForce({ ignoresAcls }: Bucket, stored: CannedAcl = 'private'): CannedAcl {
+  return ignoresAcls === true ? 'private' : stored;
+}
+
 /**
  * Whether `user` has this right to the bucket, as its owner, through its `rights` or through its ACL. In `rights`,
  * `owner` includes `write`, which includes `read`, which includes `list`. Pass an empty `user` for an anonymous client.
@@ -163,7 +173,8 @@ export function hasRight(bucket: Bucket, user: string, right: Right | 'list'): b
   checkValue('hasRight', 'bucket', bucket, isBucket);
   checkValue('hasRight', 'user', user, is.string);
   checkValue('hasRight', 'right', right, isRightOrList);
-  const { owner, rights = {}, acl = 'private' } = bucket;
+  const { owner, rights = {} } = bucket;
+  const acl = aclInForce(bucket, bucket.acl);
   if (grantsByAcl[acl].includes(right) && (acl !== 'authenticated-read' || user !== '')) return true;
   // `person` is the right that this user has by name, as opposed to the right that everybody has.
   const person = user === '' ? undefined : user === owner ? 'owner' : rights[user];
@@ -172,7 +183,7 @@ export function hasRight(bucket: Bucket, user: string, right: Right | 'list'): b
 
 /** Whether `user` may read this version of an object, either through its own ACL or through a right to the bucket. */
 export function mayRead(bucket: Bucket, user: string, version: StoredVersion): boolean {
-  const { acl = 'private' } = parseInfo(version);
+  const acl = aclInForce(bucket, parseInfo(version).acl);
   return (
     acl.startsWith('public-read') || (acl === 'authenticated-read' && user !== '') || hasRight(bucket, user, 'read')
   );
@@ -284,7 +295,10 @@ export class Access {
     checkValue('createBucket', 'owner', record.owner, is.string);
     if (adopts !== undefined) checkValue('createBucket', 'adopts', adopts, is.boolean);
     const created = { ...record, createdAt: this.#clock.wallMs() };
+    if ((await findBucket(this.#store, name)) !== undefined) return undefined;
     if (!adopts && !(await this.isEmpty(name, /* history */ true))) return undefined;
+    // A server may have crashed while it deleted an earlier bucket with this name.
+    await eraseOrphanedUploads(this.#store, name);
     try {
       await this.#write(bucketPrefix + name, created, /* ifVersion */ 0);
       return { name, ...created };
@@ -463,6 +477,14 @@ export class Access {
 export async function findBucket(store: ObjectStore, name: string): Promise<Bucket | undefined> {
   const file = await store.find(bucketPrefix + name);
   return file && bucketOf(file);
+}
+
+/** Erases the unfinished multipart uploads of a bucket that no longer exists. Does nothing if the bucket exists. */
+export async function eraseOrphanedUploads(store: ObjectStore, bucket: string): Promise<void> {
+  const uploads = await filesWith(store, `${uploadPrefix}${bucket}/`);
+  // Look for the bucket after the listing, so that no listed upload can belong to a new bucket with the same name.
+  if (uploads.length === 0 || (await findBucket(store, bucket)) !== undefined) return;
+  for (const { name } of uploads) await store.remove(name, { erase: 0 });
 }
 
 function keyOf(file: StoredVersion): SecretKey {

@@ -69,3 +69,13 @@ export function parseAcl(call: Call): CannedAcl | undefined {
   if (acl === 'aws-exec-read' || acl === 'log-delivery-write') throw onlyCanned(call);
   throw new S3Error('InvalidArgument', `The ACL ${acl.slice(0, 64)} is none of ${cannedAcls.join(', ')}.`);
 }
+
+/**
+ * Returns the ACL that a request wants to give to a bucket or to an object in it, if the bucket allows that ACL.
+ * @throws S3Error AccessControlListNotSupported
+ */
+export function allowedAcl<Acl extends CannedAcl | undefined>({ name, ignoresAcls }: Bucket, acl: Acl): Acl {
+  if (ignoresAcls !== true || (acl ?? 'private') === 'private') return acl;
+  const how = `Leave out the ACL, or give rights to the whole bucket: grp dfs bucket ${name} --allow USER=read`;
+  throw new S3Error('AccessControlListNotSupported', `The bucket ${name} has ACLs turned off. ${how}`);
+}

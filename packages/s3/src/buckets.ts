@@ -9,15 +9,15 @@
 // `S3` holds the dependencies that all requests share, and a `Call` is one authenticated request. Its `user` is empty
 // if the request is anonymous. `bucketFor` returns the request's bucket, or throws if the user lacks the given right. A
 // bucket's `versioning` is undefined if versioning has never been enabled.
+import { GrpError } from '@grp/core';
 import { defined } from '@grp/core/internal';
-import { bucketNameRule, isBucketName, hasRight, orConflict, type Bucket } from './access.ts';
+import { bucketNameRule, eraseOrphanedUploads, isBucketName, hasRight, orConflict, type Bucket } from './access.ts';
 import { parseInfo, type CannedAcl } from './attributes.ts';
-import { parseAcl, bucketFor } from './authorization.ts';
+import { allowedAcl, parseAcl, bucketFor } from './authorization.ts';
 import { header, parseNumber, type S3Response, type Call, type S3 } from './calls.ts';
 import { browse, parseEncoding, lastOf, listedTime } from './paging.ts';
 import { writeTo } from './destination.ts';
 import { isConflict, S3Error } from './errors.ts';
-import { expireUploads } from './multipart.ts';
 import { etagOf, versionIdOf } from './object-info.ts';
 import { aclAsked, aclDocument, readContent, readDocument, lookUp, numberOfId } from './objects.ts';
 import { versionsWith, type StoredVersion } from './ports.ts';
@@ -57,7 +57,8 @@ const supportedBucketHeaders = {
 
 /**
  * Creates a bucket. Many clients do this before every upload, so it is not an error if the user already owns the
- * bucket, even with an access key that cannot create buckets. The request then only sets the ACL, if it names one.
+ * bucket, even with an access key that cannot create buckets. The request then only sets the ACL and the object
+ * ownership, if it names them.
  */
 export async function createBucket(s3: S3, call: Call): Promise<S3Response> {
   const { bucket: name, user } = call;
@@ -85,7 +86,8 @@ export async function createBucket(s3: S3, call: Call): Promise<S3Response> {
     );
   }
   const acl = parseAcl(call);
-  const wanted = { name, owner: user, ...defined({ acl, location }) };
+  const ignoresAcls = parseOwnership(call, acl);
+  const wanted = { name, owner: user, ...defined({ acl, ignoresAcls, location }) };
   const created = call.createsBuckets ? await s3.access.createBucket(wanted, /* adopts */ false) : undefined;
 
   // `created` is undefined if the bucket already exists, or if the store has files under its name. In the second case,
@@ -98,10 +100,26 @@ export async function createBucket(s3: S3, call: Call): Promise<S3Response> {
     );
   }
   checkOwner(bucket, user);
-  if (created === undefined && acl !== undefined) {
-    await s3.access.changeBucket(name, (current) => withAcl(current, user, acl));
+  if (created === undefined && (acl ?? ignoresAcls) !== undefined) {
+    await s3.access.changeBucket(name, (current) => {
+      checkOwner(current, user);
+      const ownership = defined({ ignoresAcls });
+      return { ...ownership, ...(acl !== undefined && withAcl({ ...current, ...ownership }, acl)) };
+    });
   }
   return { status: 200, headers: { location: `/${name}` } };
+}
+
+/**
+ * Returns whether `x-amz-object-ownership` turns ACLs off, or undefined if the request has no such header.
+ * @throws S3Error InvalidBucketAclWithObjectOwnership if it does, and the request's `acl` grants access
+ */
+function parseOwnership(call: Call, acl: CannedAcl = 'private'): boolean | undefined {
+  const ownership = header(call, 'x-amz-object-ownership')?.toLowerCase();
+  if (ownership !== 'bucketownerenforced') return ownership === undefined ? undefined : false;
+  if (acl === 'private') return true;
+  const problem = `BucketOwnerEnforced turns ACLs off, so the bucket cannot be ${acl}. Leave out one of the two.`;
+  throw new S3Error('InvalidBucketAclWithObjectOwnership', problem);
 }
 
 function checkOwner({ owner }: Bucket, user: string): void {
@@ -112,42 +130,57 @@ function checkOwner({ owner }: Bucket, user: string): void {
  * Returns the change to make when an existing bucket is created again with an ACL. An ACL cannot revoke a right that an
  * operator has granted to `*`, so a request for a non-public ACL fails rather than leave the bucket silently open.
  */
-function withAcl(bucket: Bucket, user: string, acl: CannedAcl): Partial<Bucket> {
-  checkOwner(bucket, user);
+function withAcl(bucket: Bucket, acl: CannedAcl): Partial<Bucket> {
   if (!acl.startsWith('public-') && bucket.rights?.['*'] !== undefined) {
     throw new S3Error(
       'BucketAlreadyOwnedByYou',
       `You have this bucket already, and it is open to everybody. To close it: grp dfs bucket ${bucket.name} --allow '*=none'`,
     );
   }
-  return acl === (bucket.acl ?? 'private') ? {} : { acl };
+  return allowedAcl(bucket, acl) === (bucket.acl ?? 'private') ? {} : { acl };
 }
 
-/** Deletes a bucket that has no objects, and aborts its unfinished multipart uploads. */
+/**
+ * Deletes a bucket that has no objects, and then erases its unfinished multipart uploads. It erases nothing while the
+ * bucket exists, because a concurrent put can still make the request fail.
+ */
 export async function deleteBucket(s3: S3, call: Call): Promise<S3Response> {
   const to = { bucket: await bucketFor(s3, call, 'owner') };
   const notEmpty = new S3Error('BucketNotEmpty', 'The bucket still has objects or old versions.');
 
   // `ifBucket` is a condition that makes the store reject a change if the bucket has been replaced, or its versioning
   // has changed. After a change of versioning, `writeTo` updates `to.bucket` and runs all these steps again.
-  await writeTo(s3, to, async (ifBucket) => {
+  const removedFiles = await writeTo(s3, to, async (ifBucket) => {
     const { name, versioning } = to.bucket;
     if (!(await s3.access.isEmpty(name, /* history */ versioning !== undefined))) throw notEmpty;
-    // Even without versioning, a file removed by `grp dfs rm` keeps its old versions for a while. Erase them, because
-    // they would prevent a new bucket with this name from being created. `erase: 0` erases all versions of a file.
-    if (versioning === undefined) {
-      for await (const { name: file, version, isDeleted } of versionsWith(s3.store, `${name}/`, /* mayLag */ false)) {
-        if (isDeleted) await orConflict(s3.store.remove(file, { erase: 0, ifVersion: version, ifBucket }));
-      }
-    }
-    // The condition protects the uploads of a newer bucket with this name, which this server may not have seen yet.
-    await expireUploads(s3, /* before */ Infinity, name, { ifBucket });
+    const markers = versioning === undefined ? await deletionMarkers(s3, name) : [];
     // The store checks again, atomically, that the bucket is empty, because a put may have finished in the meantime.
     await s3.access.removeBucket(name, { ifBucket: { ...ifBucket, isEmpty: true } });
+    return markers;
   }).catch((cause: unknown) => {
     throw isConflict(cause) ? notEmpty : cause;
   });
+
+  try {
+    // Even without versioning, a file removed by `grp dfs rm` keeps its old versions for a while. Erase them, because
+    // they would prevent a new bucket with this name from being created. `erase: 0` erases all versions of a file.
+    for (const { name, version } of removedFiles) {
+      await orConflict(s3.store.remove(name, { erase: 0, ifVersion: version }));
+    }
+    await eraseOrphanedUploads(s3.store, to.bucket.name);
+  } catch (cause) {
+    // The bucket is gone, so the request has succeeded even if the store is unavailable now. What is left expires.
+    if (!(cause instanceof GrpError)) throw cause;
+  }
   return { status: 204 };
+}
+
+async function deletionMarkers({ store }: S3, bucket: string): Promise<readonly StoredVersion[]> {
+  const markers: StoredVersion[] = [];
+  for await (const version of versionsWith(store, `${bucket}/`, /* mayLag */ false)) {
+    if (version.isDeleted) markers.push(version);
+  }
+  return markers;
 }
 
 export async function headBucket(s3: S3, call: Call): Promise<S3Response> {
@@ -183,7 +216,7 @@ export async function bucketVersioning(s3: S3, call: Call): Promise<S3Response> 
 export async function bucketAcl(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'owner');
   if (call.method === 'GET') return { body: aclDocument(bucket, bucket.acl) };
-  const acl = await aclAsked(call, bucket);
+  const acl = allowedAcl(bucket, await aclAsked(call, bucket));
   await s3.access.changeBucket(bucket.name, () => ({ acl }));
   return { status: 200 };
 }

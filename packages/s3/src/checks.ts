@@ -30,6 +30,7 @@ export const bucketChecks = {
   versioning: is.oneOf('Enabled', 'Suspended'),
   rights: is.recordOf(is.such(isRight.wanted, (value) => value === undefined || isRight.holds(value))),
   acl: is.oneOf(...cannedAcls),
+  ignoresAcls: is.boolean,
   cors: is.listOf(
     is.options({
       id: is.string,

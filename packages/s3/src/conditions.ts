@@ -8,13 +8,18 @@ import type { ByteRange, StoreCondition, StoredVersion } from './ports.ts';
 
 /**
  * Parses a `Range` header for an object of size `bytes`. Returns undefined, which means the whole object, if the header
- * is missing or is not a single valid range.
- * @throws S3Error InvalidRange if the range selects no byte of the object
+ * is missing or is not a single valid range, or if it asks for the last bytes of an empty object.
+ * @throws S3Error InvalidRange if any other range selects no byte of the object
  */
 export function parseRange(text: string | undefined, bytes: number): ByteRange | undefined {
-  const range = parseByteRange(/^bytes=(.*)$/.exec(text?.trim() ?? '')?.[1] ?? '', bytes);
+  const asked = /^bytes=(.*)$/.exec(text?.trim() ?? '')?.[1] ?? '';
+  const range = parseByteRange(asked, bytes);
   if (range !== 'outside') return range === 'invalid' ? undefined : range;
-  throw new S3Error('InvalidRange', 'The range is outside of the object.', { 'content-range': `bytes */${bytes}` });
+  if (bytes === 0 && /^-0*[1-9]/.test(asked)) return undefined;
+  // Amazon's CRT client starts each download with a range, and recognizes an empty object by `ActualObjectSize`.
+  const fields = { RangeRequested: `bytes=${asked}`, ActualObjectSize: String(bytes) };
+  const headers = { 'content-range': `bytes */${bytes}` };
+  throw new S3Error('InvalidRange', 'The range is outside of the object.', headers, fields);
 }
 
 /** Returns the range to read, or undefined for the whole object. `Range` is ignored if `If-Range` does not match. */

@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { defined, sleep } from '@grp/core/internal';
 import { parseInfo, type ObjectInfo } from './attributes.ts';
-import { parseAcl, requireBucket, checkListable, checkReadable } from './authorization.ts';
+import { allowedAcl, parseAcl, requireBucket, checkListable, checkReadable } from './authorization.ts';
 import { parseChoice, header, nameOf, type S3Response, type Call, type S3 } from './calls.ts';
 import { checkRead } from './conditions.ts';
 import { destinationOf, type Destination } from './destination.ts';
@@ -45,7 +45,7 @@ const directives = ['COPY', 'REPLACE'] as const;
 
 /**
  * Returns the metadata of the copy. The content type, headers and user metadata come from the request if `isReplaced`
- * is set, and otherwise from the source. Tags have a directive of their own. The source's ACL is never copied.
+ * is set, and otherwise from the source. Tags have a directive of their own.
  */
 function infoOfCopy(call: Call, source: StoredVersion, isReplaced: boolean): ObjectInfo {
   const given = parseInfoHeaders(call.headers);
@@ -54,7 +54,7 @@ function infoOfCopy(call: Call, source: StoredVersion, isReplaced: boolean): Obj
   const { tags } =
     (parseChoice(call, 'x-amz-tagging-directive', directives) ?? defaultDirective) === 'REPLACE' ? given : known;
   const { contentType, headers, metadata } = isReplaced ? given : known;
-  return { contentType, headers, metadata, tags, acl: parseAcl(call) };
+  return { contentType, headers, metadata, tags };
 }
 
 export async function copyObject(s3: S3, call: Call): Promise<S3Response> {
@@ -72,7 +72,8 @@ async function copyVersion(s3: S3, call: Call, to: Destination): Promise<S3Respo
   if (source.name === name && changesNothing) {
     throw new S3Error('InvalidRequest', 'To copy an object to itself, replace its metadata.');
   }
-  const given = infoOfCopy(call, source, isReplaced);
+  // The source's ACL is never copied.
+  const given = { ...infoOfCopy(call, source, isReplaced), acl: allowedAcl(to.bucket, parseAcl(call)) };
   // A version id is normally derived from the store's version number, which is known only after the write. If the
   // response has to start earlier, `earlyHeaders` makes up an id, and `info` stores it with the version. The id starts
   // with 0, which is never a version number. If `info` has already been called by then, it is too late to store an id,

@@ -5,6 +5,7 @@ import { GrpError, type ErrorKind } from '@grp/core';
 
 /** The S3 error codes that this server uses, each with its HTTP status. */
 const statuses = {
+  AccessControlListNotSupported: 400,
   AccessDenied: 403,
   AccessForbidden: 403,
   AuthorizationHeaderMalformed: 400,
@@ -21,6 +22,7 @@ const statuses = {
   InternalError: 500,
   InvalidAccessKeyId: 403,
   InvalidArgument: 400,
+  InvalidBucketAclWithObjectOwnership: 400,
   InvalidBucketName: 400,
   InvalidDigest: 400,
   InvalidPart: 400,
@@ -59,12 +61,20 @@ export class S3Error extends Error {
   readonly status: number;
   /** Additional headers for the error response. */
   readonly headers: Readonly<Record<string, string>>;
+  /** Additional elements for the error document. */
+  readonly fields: Readonly<Record<string, string>>;
 
-  constructor(code: S3Code, message: string, headers: Readonly<Record<string, string>> = {}) {
+  constructor(
+    code: S3Code,
+    message: string,
+    headers: Readonly<Record<string, string>> = {},
+    fields: Readonly<Record<string, string>> = {},
+  ) {
     super(message);
     this.code = code;
     this.status = statuses[code];
     this.headers = headers;
+    this.fields = fields;
   }
 }
 

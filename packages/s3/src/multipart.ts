@@ -23,7 +23,7 @@ import {
   type ObjectChecksum,
   type ObjectInfo,
 } from './attributes.ts';
-import { parseAcl, bucketFor } from './authorization.ts';
+import { allowedAcl, parseAcl, bucketFor } from './authorization.ts';
 import { parseChoice, header, nameOf, parseNumber, type S3Response, type Call, type S3 } from './calls.ts';
 import { parseRange } from './conditions.ts';
 import { destinationOf, writeTo, type Destination } from './destination.ts';
@@ -34,7 +34,7 @@ import { isConflict, S3Error } from './errors.ts';
 import { checksumElement, checksumHeaders, checksumXml, parseInfoHeaders } from './object-info.ts';
 import { givesIds, putVersion, readDocument, store, versionHeader, whileReplaced, type Stored } from './objects.ts';
 import { copied, type Payload } from './payload.ts';
-import { filesWith, versionWith, type StoreCondition, type StoredVersion } from './ports.ts';
+import { filesWith, versionWith, type StoredVersion } from './ports.ts';
 import { textIn, texts, xmlDocument, type XmlElement } from './xml.ts';
 
 interface Upload {
@@ -88,7 +88,7 @@ export async function createUpload(s3: S3, call: Call): Promise<S3Response> {
   const attributes = encodeAttributes({
     ...parseInfoHeaders(call.headers),
     wantedChecksum,
-    acl: parseAcl(call),
+    acl: allowedAcl(to.bucket, parseAcl(call)),
     initiator: call.user,
   });
   const parts = { prefix: `${partPrefix}${id}/`, bytes: 0 };
@@ -478,22 +478,4 @@ export async function listUploads(s3: S3, call: Call): Promise<S3Response> {
 function splitKeyAndId(text: string): readonly string[] {
   const at = text.lastIndexOf('\0');
   return [text.slice(0, at), text.slice(at + 1)];
-}
-
-/**
- * Deletes the incomplete uploads that began before the Unix time `before` (in ms), in one bucket or by default in all.
- * Returns how many it deleted. DeleteBucket uses this, whereas the periodic cleanup is in expiry.ts.
- * @param condition is checked by the store with each removal
- */
-export async function expireUploads(
-  { store }: Pick<S3, 'store'>,
-  before: number,
-  bucket = '',
-  condition: StoreCondition = {},
-): Promise<number> {
-  let count = 0;
-  for (const { name, at } of await filesWith(store, uploadPrefix + (bucket === '' ? '' : `${bucket}/`))) {
-    if (at < before && (await store.remove(name, { ...condition, erase: 0 })) !== undefined) count++;
-  }
-  return count;
 }

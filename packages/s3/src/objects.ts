@@ -18,9 +18,17 @@
 import { Readable } from 'node:stream';
 import { GrpError } from '@grp/core';
 import { defined } from '@grp/core/internal';
-import type { Bucket } from './access.ts';
+import { aclInForce, type Bucket } from './access.ts';
 import { encodeAttributes, parseInfo, type CannedAcl, type ObjectChecksum, type ObjectInfo } from './attributes.ts';
-import { parseAcl, bucketFor, requireBucket, checkListable, checkReadable, onlyCanned } from './authorization.ts';
+import {
+  allowedAcl,
+  parseAcl,
+  bucketFor,
+  requireBucket,
+  checkListable,
+  checkReadable,
+  onlyCanned,
+} from './authorization.ts';
 import { checkKey, parseChoice, header, nameOf, parseNumber, type S3Response, type Call, type S3 } from './calls.ts';
 import { changeIf, checkRead, checkRemoval, rangeFor } from './conditions.ts';
 import { destinationOf, refresh, writeTo, type Destination } from './destination.ts';
@@ -206,7 +214,7 @@ export async function putVersion<Result extends { readonly version: number }>(
 /** Handles PutObject. */
 export async function putObject(s3: S3, call: Call): Promise<S3Response> {
   const to = await destinationOf(s3, call);
-  const requestInfo = { ...parseInfoHeaders(call.headers), acl: parseAcl(call) };
+  const requestInfo = { ...parseInfoHeaders(call.headers), acl: allowedAcl(to.bucket, parseAcl(call)) };
   const { signal, payload } = call;
   const content = {
     to,
@@ -582,7 +590,7 @@ export async function objectAcl(s3: S3, call: Call): Promise<S3Response> {
   if (call.method === 'GET') {
     return { headers: existingVersionHeader(bucket, version), body: aclDocument(bucket, parseInfo(version).acl) };
   }
-  await annotate(s3, call, { bucket, version }, { acl: await aclAsked(call, bucket) });
+  await annotate(s3, call, { bucket, version }, { acl: allowedAcl(bucket, await aclAsked(call, bucket)) });
   return { status: 200 };
 }
 
@@ -691,7 +699,9 @@ export async function aclAsked(call: Call, { owner }: Bucket): Promise<CannedAcl
 }
 
 /** Renders a canned ACL as an XML document, with its grants to groups and full control for the bucket's owner. */
-export function aclDocument({ owner }: Bucket, acl = 'private'): string {
+export function aclDocument(bucket: Bucket, stored: CannedAcl | undefined): string {
+  const { owner } = bucket;
+  const acl = aclInForce(bucket, stored);
   const schema = 'xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"';
   const group = acl === 'authenticated-read' ? 'AuthenticatedUsers' : 'AllUsers';
   const groupPermissions = acl === 'private' ? [] : acl === 'public-read-write' ? ['READ', 'WRITE'] : ['READ'];

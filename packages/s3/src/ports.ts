@@ -91,7 +91,7 @@ export interface StoreCondition {
         readonly created: string;
         /** The bucket's S3 versioning status, `Enabled` or `Suspended`, or undefined if it was never set. */
         readonly versioning?: string | undefined;
-        /** If true, the bucket must contain neither files nor multipart uploads. */
+        /** If true, the bucket must contain no files. It may have unfinished multipart uploads. */
         readonly isEmpty?: boolean | undefined;
       }
     | undefined;

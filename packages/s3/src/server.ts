@@ -532,7 +532,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
    * unless the client has disconnected and may thereby have caused them.
    */
   #buildRefusal(request: IncomingMessage, cause: unknown, id: string, disconnected: AbortSignal): Refusal {
-    const { code, message, status, headers } = s3ErrorOf(cause);
+    const { code, message, status, headers, fields: details } = s3ErrorOf(cause);
     if (status === 403) this.#listener?.refused(request.socket.remoteAddress, 'denied', code);
     if (status >= 500 && !disconnected.aborted) {
       const problem = cause instanceof Error ? (cause.stack ?? cause.message) : causeText(cause);
@@ -541,7 +541,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
         this.#report(callbackError(`The S3 request ${id}`, cause));
       }
     }
-    const fields = { Code: code, Message: message, Resource: request.url, RequestId: id, HostId: 'grp' };
+    const fields = { Code: code, Message: message, ...details, Resource: request.url, RequestId: id, HostId: 'grp' };
     return { status, headers, body: xmlDocument('Error', fields, /* isPlain */ true) };
   }
 

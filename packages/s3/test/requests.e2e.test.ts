@@ -147,14 +147,62 @@ test('a cache that has got a time in the future gets the newest version', async 
   );
 });
 
+test('a range outside of an object names its size, and the last bytes of an empty object are no content', async () => {
+  const bucket = await newBucket();
+  await ann.send('PUT', `${bucket}/empty`, { body: '' });
+  await ann.send('PUT', `${bucket}/full`, { body: 'content' });
+  const read = async (name: string, range: string) => {
+    const { status, text, all } = await ann.send('GET', `${bucket}/${name}`, { headers: { range } });
+    return status === 416 ? [...all('RangeRequested'), ...all('ActualObjectSize')] : [status, text];
+  };
+  expect(await read('empty', 'bytes=0-8388607')).toEqual(['bytes=0-8388607', '0']);
+  expect(await read('empty', 'bytes=-8')).toEqual([200, '']);
+  expect(await read('full', 'bytes=7-')).toEqual(['bytes=7-', '7']);
+  expect(await read('full', 'bytes=-0')).toEqual(['bytes=-0', '7']);
+  expect(await read('full', 'bytes=-2')).toEqual([206, 'nt']);
+});
+
 describe('a bucket', () => {
   const create = (bucket: string, acl?: string) =>
     codeOf(ann.send('PUT', bucket, { headers: acl === undefined ? {} : { 'x-amz-acl': acl } }));
   const isPublic = async (bucket: string) => (await fetch(`http://127.0.0.1:${port}${bucket}`)).ok;
 
-  test('can be created with the ownership that is the default of AWS', async () => {
-    const headers = { 'x-amz-object-ownership': 'BucketOwnerEnforced' };
-    expect(await codeOf(ann.send('PUT', '/enforced', { headers }))).toBe('200');
+  const enforced = { 'x-amz-object-ownership': 'BucketOwnerEnforced' };
+  const published = { 'x-amz-acl': 'public-read' };
+
+  test('with ACLs turned off refuses every ACL that grants access, and takes the others', async () => {
+    const both = { headers: { ...enforced, ...published } };
+    expect(await codeOf(ann.send('PUT', '/enforced', both))).toBe('400 InvalidBucketAclWithObjectOwnership');
+    expect(await codeOf(ann.send('PUT', '/enforced', { headers: enforced }))).toBe('200');
+    for (const acl of ['private', 'bucket-owner-full-control']) {
+      expect(await codeOf(ann.send('PUT', '/enforced/a', { headers: { 'x-amz-acl': acl }, body: 'x' }))).toBe('200');
+    }
+    const refused = await Promise.all(
+      [
+        ann.send('PUT', '/enforced/b', { headers: published, body: 'x' }),
+        ann.send('PUT', '/enforced/b', { headers: { ...published, 'x-amz-copy-source': '/enforced/a' } }),
+        ann.send('POST', '/enforced/b', { headers: published, query: { uploads: '' } }),
+        ann.send('PUT', '/enforced/a', { headers: published, query: { acl: '' } }),
+        ann.send('PUT', '/enforced', { headers: published, query: { acl: '' } }),
+        ann.send('PUT', '/enforced', { headers: published }),
+      ].map(codeOf),
+    );
+    expect(refused).toEqual(refused.map(() => '400 AccessControlListNotSupported'));
+    expect([await isPublic('/enforced'), await isPublic('/enforced/a')]).toEqual([false, false]);
+  });
+
+  test('stops publishing when its ACLs are turned off, but keeps the rights that an operator has given', async () => {
+    const bucket = await newBucket({ acl: 'public-read' });
+    await ann.send('PUT', `${bucket}/a`, { headers: published, body: 'x' });
+    const open = async () => [await isPublic(bucket), await isPublic(`${bucket}/a`)];
+    expect(await open()).toEqual([true, true]);
+    expect(await codeOf(ann.send('PUT', bucket, { headers: enforced }))).toBe('200');
+    expect(await codeOf(ann.send('PUT', bucket))).toBe('200');
+    expect(await open()).toEqual([false, false]);
+    expect((await ann.send('GET', `${bucket}/a`, { query: { acl: '' } })).all('Permission')).toEqual(['FULL_CONTROL']);
+
+    await server.access.changeBucket(bucket.slice(1), () => ({ rights: { '*': 'read' } }));
+    expect(await open()).toEqual([true, true]);
   });
 
   test('that is created again gets the ACL of the request, if that has one', async () => {

@@ -7,7 +7,6 @@ import { freePorts } from '@grp/testkit/free-ports';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { GrpError, silentLogger, systemClock, type Logger } from '@grp/core';
 import { Access } from '../src/access.ts';
-import { expireUploads } from '../src/multipart.ts';
 import type { ObjectStore, StoredVersion } from '../src/ports.ts';
 import { S3Server } from '../src/server.ts';
 import { TestClient } from '@grp/testkit/s3-client';
@@ -318,18 +317,48 @@ describe('a multipart upload', () => {
     expect([...store.files.keys()].filter((name) => name.includes(uploadId))).toEqual([]);
   });
 
-  test('that is aborted or too old is deleted with its parts', async () => {
-    const key = `${await newBucket()}/big`;
-    const ends = [
-      (uploadId: string) => ann.send('DELETE', key, { query: { uploadId } }),
-      () => expireUploads({ store }, Date.now() + 1_000),
+  test('outlives a DeleteBucket that a concurrent put makes fail, as do the versions of a removed file', async () => {
+    const bucket = await newBucket();
+    const uploadId = await begin(`${bucket}/big`);
+    const removedFile = `${bucket.slice(1)}/removed`;
+    await store.put(removedFile, Buffer.from('x'), {});
+    await store.remove(removedFile, {});
+    const remove = store.remove.bind(store);
+    const racing = vi.spyOn(store, 'remove').mockImplementation(async (name, removal) => {
+      if (removal.ifBucket?.isEmpty !== true) return remove(name, removal);
+      throw new GrpError({ code: 'TEST_CONFLICT', kind: 'conflict', message: 'The bucket is not empty.' });
+    });
+    onTestFinished(() => racing.mockRestore());
+    const left = async () => [
+      (await ann.send('GET', bucket, { query: { uploads: '' } })).all('UploadId'),
+      store.files.has(removedFile),
     ];
-    for (const end of ends) {
-      const uploadId = await begin(key);
-      await sendPart(key, uploadId, '1', Buffer.from('x'));
-      await end(uploadId);
-      expect([...store.files.keys()].filter((name) => name.includes(uploadId))).toEqual([]);
-    }
+    expect(await codeOf(ann.send('DELETE', bucket))).toBe('409 BucketNotEmpty');
+    expect(await left()).toEqual([[uploadId], true]);
+
+    racing.mockRestore();
+    expect([await codeOf(ann.send('DELETE', bucket)), await codeOf(ann.send('PUT', bucket))]).toEqual(['204 ', '200 ']);
+    expect(await left()).toEqual([[], false]);
+  });
+
+  test('that a crash has left behind is not in a new bucket, but stays if its bucket is created again', async () => {
+    const bucket = await newBucket();
+    const uploadId = await begin(`${bucket}/big`);
+    const afterCreating = async () => {
+      await ann.send('PUT', bucket);
+      return (await ann.send('GET', bucket, { query: { uploads: '' } })).all('UploadId');
+    };
+    expect(await afterCreating()).toEqual([uploadId]);
+    await server.access.removeBucket(bucket.slice(1));
+    expect(await afterCreating()).toEqual([]);
+  });
+
+  test('that is aborted is deleted with its parts', async () => {
+    const key = `${await newBucket()}/big`;
+    const uploadId = await begin(key);
+    await sendPart(key, uploadId, '1', Buffer.from('x'));
+    await ann.send('DELETE', key, { query: { uploadId } });
+    expect([...store.files.keys()].filter((name) => name.includes(uploadId))).toEqual([]);
   });
 });
 

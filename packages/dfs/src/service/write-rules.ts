@@ -13,7 +13,7 @@ import type { BucketCondition, MetaRequest } from '../messages.ts';
 import type { Command, CommandOf } from '../meta/commands.ts';
 import { keepsAll } from '../meta/records.ts';
 import type { MetaState } from '../meta/state.ts';
-import { bucketNameOf, bucketPrefix, uploadPrefix } from '../names.ts';
+import { bucketNameOf, bucketPrefix } from '../names.ts';
 
 /**
  * A readers-writer lock on the file whose attributes a decision reads. It is exclusive if the write also changes them.
@@ -53,9 +53,7 @@ export function isAllowed(state: MetaState, request: MetaRequest): boolean {
 function bucketMatches(state: MetaState, { name, created, versioning, isEmpty = false }: BucketCondition): boolean {
   const bucket = readBucket(state, name);
   if (bucket?.created !== created || bucket.versioning !== versioning) return false;
-
-  const isUnused = (prefix: string): boolean => state.namesWith(prefix, prefix).next().done === true;
-  return !isEmpty || (isUnused(`${name}/`) && isUnused(`${uploadPrefix}${name}/`));
+  return !isEmpty || state.namesWith(`${name}/`, `${name}/`).next().done === true;
 }
 
 /**
