@@ -104,7 +104,7 @@ function commit(state: MetaState, command: CommandOf<'put'>, holders: readonly S
   if (command.content !== undefined && state.rules.keepsInline) state.inline.add(blob, command.content);
   state.addVersion(name, record, keep);
   const outcome: Remembered = { kind: 'committed', version, holders: record.holders };
-  state.remember(command.requestId, outcome, name);
+  state.remember(command.requestId, outcome, name, sha256);
   return outcome;
 }
 
@@ -242,7 +242,7 @@ function applyRemove(state: MetaState, command: CommandOf<'remove'>): Result {
   else if (erase === 0) state.forgetFile(name);
   else state.forgetVersion(name, erase);
   const outcome: Remembered = { kind: 'committed', version, holders: [] };
-  state.remember(requestId, outcome, name);
+  state.remember(requestId, outcome, name, marker.sha256);
   return outcome;
 }
 

@@ -268,3 +268,21 @@ export function isIdOfOtherFile({ requests, files, blobs }: MetaState, request: 
   if (result?.kind !== 'committed' || restoredVersion !== undefined) return false;
   return files.version(name, result.version) === undefined && blobs.hasVersion(result.version);
 }
+
+/**
+ * Whether the request's id was already used for a different change of the same file: a put of other content, or a
+ * removal instead of a put or the reverse. As in `isIdOfOtherFile`, the log has ignored such a request.
+ */
+export function isIdOfOtherContent({ requests, files }: MetaState, request: MetaRequest): boolean {
+  if (request.kind !== 'commit-put' && request.kind !== 'remove') return false;
+  const { requestId, name } = request;
+  // A deletion marker has an empty SHA-256.
+  const sha256 = request.kind === 'commit-put' ? request.sha256 : '';
+  const differs = requests.hasOtherContent(requestId, sha256);
+  if (differs !== undefined) return differs;
+
+  // A result from a snapshot can be checked only while the store still has its version.
+  const first = requests.get(requestId);
+  const stored = first?.kind === 'committed' ? files.version(name, first.version) : undefined;
+  return stored !== undefined && stored.sha256 !== sha256;
+}

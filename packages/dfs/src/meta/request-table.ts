@@ -22,6 +22,8 @@ interface Chunk {
    * must not influence the result of a command.
    */
   readonly names: Uint32Array;
+  /** For a committed write, its `fingerprintOf`. As with `names`, 0 means unknown, and snapshots do not contain it. */
+  readonly contents: Uint32Array;
   /** For a commit, the servers that held the content. For a conflict, whether the file had been removed. */
   readonly outcomes: (readonly ServerId[] | boolean)[];
 }
@@ -70,8 +72,19 @@ export class RequestTable {
     return hash === 0 ? undefined : hash !== fnv1a(name) >>> 0;
   }
 
+  /**
+   * Whether the id was used to commit other content. Returns undefined if the table does not know the content.
+   * @param sha256 that of a put's content, or empty for a removal
+   */
+  hasOtherContent(requestId: string, sha256: string): boolean | undefined {
+    const slot = this.#slotOf(requestId);
+    if (slot === undefined) return undefined;
+    const fingerprint = this.#chunks[Math.floor(slot / chunkSlots)]?.contents[slot % chunkSlots];
+    return fingerprint === 0 ? undefined : fingerprint !== fingerprintOf(sha256);
+  }
+
   /** Adds the result for an id that is not in the table yet. Evicts the oldest result if the table is full. */
-  add(requestId: string, outcome: Remembered, name?: string): void {
+  add(requestId: string, outcome: Remembered, name?: string, sha256?: string): void {
     this.addedCount++;
     const slot = this.#slotAfter(this.size);
     const isPacked = packedId.test(requestId);
@@ -80,6 +93,7 @@ export class RequestTable {
     chunk.words.set(isPacked ? wordsOf(requestId) : [fnv1a(requestId), 0, 0, 0], at * idWords);
     if (!isPacked) this.#texts.set(slot, requestId);
     chunk.names[at] = name === undefined ? 0 : fnv1a(name);
+    chunk.contents[at] = sha256 === undefined ? 0 : fingerprintOf(sha256);
     chunk.versions[at] = outcome.version;
     chunk.outcomes[at] = outcome.kind === 'committed' ? outcome.holders : outcome.deleted;
     this.#index.add(this.#wordAt(slot), slot);
@@ -124,18 +138,24 @@ export class RequestTable {
   }
 }
 
+/** Shortens a SHA-256 to 32 bits, of which one is always set. */
+function fingerprintOf(sha256: string): number {
+  return (fnv1a(sha256) | 1) >>> 0;
+}
+
 function newChunk(): Chunk {
   return {
     words: new Uint32Array(chunkSlots * idWords),
     versions: new Float64Array(chunkSlots),
     names: new Uint32Array(chunkSlots),
+    contents: new Uint32Array(chunkSlots),
     outcomes: [],
   };
 }
 
-/** Copies a chunk for `capture`. `names` is not copied, because a snapshot never reads it. */
-function copyOf({ words, versions, names, outcomes }: Chunk): Chunk {
-  return { words: words.slice(), versions: versions.slice(), names, outcomes: [...outcomes] };
+/** Copies a chunk for `capture`. `names` and `contents` are not copied, because a snapshot never reads them. */
+function copyOf({ words, versions, names, contents, outcomes }: Chunk): Chunk {
+  return { words: words.slice(), versions: versions.slice(), names, contents, outcomes: [...outcomes] };
 }
 
 function outcomeAt(chunks: readonly (Chunk | undefined)[], slot: number): Remembered {

@@ -310,8 +310,8 @@ export class MetaState {
   }
 
   /** Stores the result of a request, so that a retry gets the same result. */
-  remember(requestId: string, outcome: Remembered, name?: string): void {
-    this.requests.add(requestId, outcome, name);
+  remember(requestId: string, outcome: Remembered, name?: string, sha256?: string): void {
+    this.requests.add(requestId, outcome, name, sha256);
   }
 
   /**

@@ -28,7 +28,17 @@ import type { ServiceConfig } from '../config.ts';
 import { conflictOf, fullness, limitOf } from '../meta/apply.ts';
 import { decodeResults, encodeCommands, type Command, type Result } from '../meta/commands.ts';
 import type { DfsMeta } from '../meta/meta.ts';
-import { browse, isIdOfOtherFile, listFiles, lookup, stat, versionsOf, viewOf, type FreeBytes } from '../meta/reads.ts';
+import {
+  browse,
+  isIdOfOtherContent,
+  isIdOfOtherFile,
+  listFiles,
+  lookup,
+  stat,
+  versionsOf,
+  viewOf,
+  type FreeBytes,
+} from '../meta/reads.ts';
 import { writeQuorumOf } from '../meta/records.ts';
 import type { MetaState } from '../meta/state.ts';
 import { failed, type MetaReply, type MetaRequest, type RequestOf } from '../messages.ts';
@@ -458,6 +468,12 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     if (result.kind === 'too-old') return { kind: 'too-old', position };
     if (isIdOfOtherFile(this.#state, request)) {
       return failed('DFS_REQUEST_INVALID', 'its requestId was already used for another name');
+    }
+    if (isIdOfOtherContent(this.#state, request)) {
+      return failed(
+        'DFS_REQUEST_INVALID',
+        'its requestId was already used for other content. Use a new id for each change',
+      );
     }
     if (result.kind === 'conflict' && refusal !== undefined) return refusal;
 

@@ -88,7 +88,8 @@ export interface PutFileOptions
   readonly keep?: number | undefined;
   /**
    * Makes a retry safe: a repeated put with the same id returns the version that the first put created. Each change
-   * needs its own id (default: a random id).
+   * needs its own id (default: a random id). With another name or other content, the put fails with
+   * `DFS_REQUEST_INVALID`.
    */
   readonly requestId?: string | undefined;
   /**
