@@ -19,8 +19,7 @@ export const dfsServerConfig = defineConfig({
   backupStallMs: setting(600_000, 'ms', [100, 86_400_000]),
   /**
    * The pause between two scrubs. A scrub reads all content on this node to find corruption, which ordinary reads also
-   * detect. After a restart, the scrub starts over from the first replica, so if your nodes restart more often than a
-   * scrub takes, run `grp dfs repair` from time to time.
+   * detect. After a restart and this pause, an interrupted scrub continues where it stopped.
    */
   dfsScrubIntervalMs: setting(3_600_000, 'ms', [100, 2_147_483_647]),
   /**

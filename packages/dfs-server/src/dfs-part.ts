@@ -94,6 +94,7 @@ import { unrepairableVersions } from './replicas/gone.ts';
 import { DfsPeers } from './servers/peers.ts';
 import { tapOrders } from './replicas/record.ts';
 import type { S3Summary } from './http/s3-routes.ts';
+import { ScrubPosition } from './replicas/scrub-position.ts';
 import { createScrubber } from './replicas/scrubber.ts';
 import { SlowServer } from './servers/slow-server.ts';
 import { smallFile } from './small-file.ts';
@@ -167,14 +168,14 @@ export class DfsPart {
   hasStarted = false;
 
   /**
-   * @param marks the paths of the small files in which `NewDisk` (`newDisk`), `UnnamedContent` (`unnamed`, `record`)
-   *   and `CorruptReplicas` (`corrupt`) keep their state across restarts
+   * @param marks the paths of the small files in which `NewDisk` (`newDisk`), `UnnamedContent` (`unnamed`, `record`),
+   *   `CorruptReplicas` (`corrupt`) and `ScrubPosition` (`scrub`) keep their state across restarts
    */
   constructor(
     context: DfsContext,
     swim: Swim,
     store: BlobStore,
-    marks: Readonly<Record<'newDisk' | 'unnamed' | 'record' | 'corrupt', string>>,
+    marks: Readonly<Record<'newDisk' | 'unnamed' | 'record' | 'corrupt' | 'scrub', string>>,
   ) {
     const { name, clock, random, logger, own, recorder, report: onError } = context;
     this.#context = context;
@@ -245,7 +246,7 @@ export class DfsPart {
     this.registration = this.#openRegistration(corrupt);
     this.leaderPort = this.#openLeaderPort();
     this.slowServer = this.#openSlowServer();
-    this.scrubber = this.#openScrubber();
+    this.scrubber = this.#openScrubber(new ScrubPosition(marks.scrub));
     this.#inline = this.#openInlineWriter(corrupt);
     this.#newDisk = this.#openNewDisk(marks.newDisk);
     store.onFailed = (cause) => context.fail(cause);
@@ -592,7 +593,7 @@ export class DfsPart {
     });
   }
 
-  #openScrubber(): ReturnType<typeof createScrubber> {
+  #openScrubber(position: ScrubPosition): ReturnType<typeof createScrubber> {
     const { config, clock, logger } = this.#context;
     const { dfsScrubIntervalMs: intervalMs, dfsScrubBytesPerSecond: bytesPerSecond } = config;
     const { store, registration } = this;
@@ -602,7 +603,7 @@ export class DfsPart {
       const missing = missingCopies(this.meta.state, this.#context.name, registration.incarnation);
       return missing?.versions === 0 && missing.lost === 0 && !this.unnamed.isKeeping;
     };
-    return createScrubber({ store, registration, isComplete, intervalMs, bytesPerSecond, clock, logger });
+    return createScrubber({ store, registration, position, isComplete, intervalMs, bytesPerSecond, clock, logger });
   }
 
   /** Returns the address of the leader's dfs port, or undefined if it is unknown. */

@@ -61,6 +61,7 @@ export async function openDfsRole(host: InternalRoleContext, own: DfsRoleOptions
     newDisk: newDiskFile,
     // The replicas that are known to be corrupt.
     corrupt: dataDir.file('dfs-corrupt'),
+    scrub: dataDir.file('dfs-scrub'),
     // With these two files, the node detects and remembers that its blobs may not belong to its metadata. It then keeps
     // the "unnamed" blobs, to which no version refers, instead of deleting them.
     unnamed: dataDir.file('dfs-names-lost'),

@@ -7,15 +7,17 @@
 //   operator can request a "check" with `grp dfs repair`, which is a pass that starts immediately and runs at full
 //   speed. If the request has an id, the result is kept under that id, so that the command can poll for it.
 // - `watchFiles` looks for "lost files": files that the blob store has open, but that somebody has removed or replaced.
-//   The store writes their content again.
+//   The store writes their content again. This loop also saves the position of the pass, at which a restart resumes it.
 import type { Clock, Logger, Millis } from '@grp/core';
 import { causeText, sleep } from '@grp/core/internal';
 import { type Registration, scrub } from '@grp/dfs/internal/node';
 import type { BlobStore } from '@grp/dfs/node';
+import type { ScrubPosition } from './scrub-position.ts';
 
 interface ScrubberOptions {
   readonly store: BlobStore;
   readonly registration: Registration;
+  readonly position: ScrubPosition;
   /** Returns true only if it is certain that no version lacks a replica that could be on this server's disk. */
   readonly isComplete?: () => boolean;
   readonly intervalMs: number;
@@ -58,7 +60,7 @@ const checksMax = 64;
 const damagedBlobsMax = 1_000;
 
 export function createScrubber(options: ScrubberOptions) {
-  const { store, registration, intervalMs, bytesPerSecond, clock, logger } = options;
+  const { store, registration, position, intervalMs, bytesPerSecond, clock, logger } = options;
   const counts: Counts = { passes: 0, errors: 0, bytes: 0 };
   const stopping = new AbortController();
   /** Aborted to request a check, or to stop. This ends the pause or the slow pass that is in progress. */
@@ -97,6 +99,7 @@ export function createScrubber(options: ScrubberOptions) {
       if (stopping.signal.aborted) return;
       await store.checkFiles().catch(() => {}); // the store logs why, and the next iteration tries again
       noteLostFiles();
+      await position.save();
     }
   }
 
@@ -125,6 +128,7 @@ export function createScrubber(options: ScrubberOptions) {
       stopping.abort();
       next.abort();
       await running;
+      await position.save();
     },
   };
 }
@@ -134,7 +138,7 @@ export function createScrubber(options: ScrubberOptions) {
  * sends the master the list of all replicas, from which the master learns which ones are missing.
  */
 async function runPass(
-  { store, registration, isComplete, logger }: ScrubberOptions,
+  { store, registration, position, isComplete, logger }: ScrubberOptions,
   counts: Counts,
   speed: number,
   signal: AbortSignal,
@@ -145,11 +149,14 @@ async function runPass(
     if (damagedBlobs.length < damagedBlobsMax) damagedBlobs.push(blob);
     registration.damaged(blob);
   };
-  const { blobs, bytes, damaged } = await scrub(store, { bytesPerSecond: speed, onDamaged, signal });
+  const onChecked = (blob: string): void => void (position.after = blob);
+  const how = { bytesPerSecond: speed, after: position.after, onChecked, onDamaged, signal };
+  const { blobs, bytes, damaged } = await scrub(store, how);
   counts.bytes += bytes;
   const found = { copies: blobs, damaged, blobs: damagedBlobs };
   if (signal.aborted) return { ...found, problem: 'the node stops' };
 
+  position.after = '';
   registration.scrubbed();
   await registration.report();
   // Delete the files on disk that the blob store has no record of. If anything is damaged or missing, keep them,

@@ -51,12 +51,18 @@ export interface ScrubOptions extends Pick<OpenOptions, 'onError'> {
   readonly bytesPerSecond?: number;
   /** Called for each corrupt blob. */
   readonly onDamaged: (blob: string) => void;
+  /** The scrub begins after the blob with this id, and wraps around (default: it begins at the first blob). */
+  readonly after?: string;
+  /** Called for each blob that has been read, intact or not. Pass the last id as `after` to resume a scrub. */
+  readonly onChecked?: (blob: string) => void;
   readonly signal?: AbortSignal;
 }
 
 const scrubChecks: OptionChecks<ScrubOptions> = {
   bytesPerSecond: is.number({ min: 1, max: Infinity }),
   onDamaged: is.function,
+  after: is.string,
+  onChecked: is.function,
   onError: openChecks.onError,
   signal: is.signal,
 };
@@ -75,14 +81,13 @@ const pauseMsMax = 60_000;
 /**
  * Reads every blob of a store once, at a limited rate, and checks it against its CRCs and its SHA-256. If `signal` is
  * aborted, it resolves early with the counts so far.
- *
- * Each call starts at the first blob, so if scrubs are always interrupted, the last blobs are never checked.
  */
 export async function scrub(store: BlobStore, given: ScrubOptions): Promise<ScrubReport> {
   checkValue('scrub', 'store', store, isStore);
   const options = checkOptions('scrub', given, scrubChecks);
   const { bytesPerSecond = bytesPerSecondDefault, signal } = options;
   const onDamaged = guarded(reporterOf(options), 'onDamaged', options.onDamaged);
+  const onChecked = options.onChecked && guarded(reporterOf(options), 'onChecked', options.onChecked);
   const report = { blobs: 0, bytes: 0, damaged: 0 };
   const startedAt = performance.now();
   const pace = async (bytes: number): Promise<void> => {
@@ -92,20 +97,33 @@ export async function scrub(store: BlobStore, given: ScrubOptions): Promise<Scru
   };
   // A file that was deleted while it was open still reads correctly, so the checksums would not reveal the loss.
   await store.checkFiles();
-  for (let after = ''; ;) {
-    const page = store.list(pageBlobs, after);
-    for (const { blob } of page) {
-      if (signal?.aborted === true) return report;
-      const isGood = await isIntact(store, blob, pace);
-      if (isGood === undefined) continue;
-      report.blobs++;
-      if (isGood) continue;
-      report.damaged++;
-      onDamaged(blob);
-    }
-    const last = page.at(-1);
-    if (last === undefined) return report;
-    after = last.blob;
+  for (const blob of blobsAround(store, options.after ?? '')) {
+    if (signal?.aborted === true) break;
+    const isGood = await isIntact(store, blob, pace);
+    if (isGood === undefined) continue;
+    report.blobs++;
+    onChecked?.(blob);
+    if (isGood) continue;
+    report.damaged++;
+    onDamaged(blob);
+  }
+  return report;
+}
+
+/** Yields the ids of all blobs: first those after `start`, and then those up to it. */
+function* blobsAround(store: BlobStore, start: string): Generator<string, void, void> {
+  yield* blobsAfter(store, start);
+  for (const blob of blobsAfter(store, '')) {
+    if (blob > start) return;
+    yield blob;
+  }
+}
+
+function* blobsAfter(store: BlobStore, start: string): Generator<string, void, void> {
+  for (let after: string | undefined = start; after !== undefined;) {
+    const page: readonly string[] = store.list(pageBlobs, after).map(({ blob }) => blob);
+    yield* page;
+    after = page.at(-1);
   }
 }
 
