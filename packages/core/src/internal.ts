@@ -35,6 +35,8 @@ export { bypassesProxy, httpModule } from './edge/http.ts';
 export { keyBytes, keyCheck } from './edge/keys.ts';
 export { PendingMap } from './edge/pending-map.ts';
 export { isInsecure, requireEncryption, requireProtection } from './edge/protection.ts';
+export { AdmittedBody, type BodyRefusal } from './edge/admitted-body.ts';
+export { RequestAllowance, smallRequestBytes } from './edge/request-allowance.ts';
 export { mayRetry, retryUntil, sharedTraits } from './edge/retry.ts';
 export { lookupUsualMs, resolveEarly, type EarlySeeds } from './edge/seeds.ts';
 export type { MemorySize } from './edge/sized-state.ts';

@@ -10,9 +10,11 @@
 // Two budgets keep one client from starving the others. Buffered bytes are charged to the connection's `MemoryShare`,
 // and the call fails if that is exhausted. CPU time is handed out in short "turns" (see `Turns` in server.ts), and a
 // client whose turn is over must wait for its next one.
+import { smallRequestBytes } from '@grp/core/internal';
 import { literalHeader, type Headers } from './http2/headers.ts';
 import type { Http2Stream, MemoryShare, StreamHandlers } from './http2/stream.ts';
 import { StatusError, status, trailersOf, type GrpcStatus } from './status.ts';
+import { UploadCharge, type Uploads } from './upload-charge.ts';
 import { constants } from 'node:buffer';
 import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -58,6 +60,7 @@ export interface CallOptions {
   readonly requestBytesMax: number;
   /** The connection's share of the server's memory. `take` charges bytes to it, and `free` refunds them. */
   readonly memory: MemoryShare;
+  readonly uploads?: Uploads | undefined;
   /**
    * Runs `unpack` after the connection's earlier decompressions have finished, so that only one runs at a time. Despite
    * the name, this is unrelated to the turns in which CPU time is shared.
@@ -69,6 +72,18 @@ export interface CallOptions {
   readonly isLate: () => boolean;
   /** The application's function that converts an error to the status for the client. */
   readonly errorOf: (cause: unknown, path: string, peer?: string) => GrpcStatus;
+}
+
+/** The reader of each call that has received a message in several pieces. */
+const unfinishedReaders = new WeakMap<GrpcCall, MessageReader>();
+/** The server checks every 10 s, so this is a minute. */
+const stalledChecksMax = 6;
+
+/** Counts one check, and fails the call if its client has long stopped in the middle of a message, which holds memory. */
+export function endIfStalled(call: GrpcCall): void {
+  const reader = unfinishedReaders.get(call);
+  if (reader?.isIncomplete !== true || ++reader.stalledChecks <= stalledChecksMax) return;
+  call.fail(refusal(status.DEADLINE_EXCEEDED, 'the rest of the request has not arrived'));
 }
 
 /**
@@ -92,7 +107,7 @@ export class GrpcCall implements StreamHandlers {
   constructor(stream: Http2Stream, options: CallOptions) {
     this.#stream = stream;
     this.#options = options;
-    this.#messages = new MessageReader(options);
+    this.#messages = new MessageReader(options, stream);
   }
 
   /** The client's IP address. */
@@ -205,6 +220,7 @@ export class GrpcCall implements StreamHandlers {
     } catch (cause) {
       this.fail(cause);
     }
+    if (this.#messages.isIncomplete) unfinishedReaders.set(this, this.#messages);
     if (!this.isOver) return taken;
     // The call has ended meanwhile. Free whatever the reader has buffered since, and discard the remaining bytes.
     this.#messages.close();
@@ -309,14 +325,20 @@ const partBytes = 128;
 
 /** Splits the bytes of a request stream into messages. */
 class MessageReader {
-  readonly #options: Pick<CallOptions, 'requestBytesMax' | 'memory' | 'isLate'>;
+  readonly #options: CallOptions;
+  readonly #stream: Http2Stream;
+  /** Created on demand, because most messages are small. */
+  #charge: UploadCharge | undefined;
+  /** How many times `endIfStalled` has run since the last chunk arrived. */
+  stalledChecks = 0;
   /** The chunks of the incomplete message, which add up to `#bytes`. */
   #parts: Buffer[] = [];
   #bytes = 0;
   /** How many bytes must be buffered before parsing resumes: the prefix at first, and then the whole message. */
   #neededBytes = messageHeadBytes;
 
-  constructor(options: Pick<CallOptions, 'requestBytesMax' | 'memory' | 'isLate'>) {
+  constructor(options: CallOptions, stream: Http2Stream) {
+    this.#stream = stream;
     this.#options = options;
   }
 
@@ -360,12 +382,18 @@ class MessageReader {
   /** Discards the buffered chunks and frees their memory. The reader can still be used afterwards. */
   close(): void {
     this.#options.memory.free(this.#bytes + this.#parts.length * partBytes);
+    this.#charge?.refund();
     this.#bytes = 0;
     this.#parts = [];
     this.#neededBytes = messageHeadBytes;
   }
 
   #hold(bytes: Buffer): void {
+    this.stalledChecks = 0;
+    if (this.#neededBytes - messageHeadBytes > smallRequestBytes) {
+      this.#charge ??= new UploadCharge(this.#options.uploads, this.#stream.headers.get(':path') ?? '');
+      this.#charge.growTo(this.#bytes + bytes.length);
+    }
     if (!this.#options.memory.take(bytes.length + partBytes)) throw noMemory();
     this.#parts.push(Buffer.from(bytes));
     this.#bytes += bytes.length;

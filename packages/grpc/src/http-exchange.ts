@@ -8,6 +8,7 @@ import { duplexPair } from 'node:stream';
 import type { CallOptions } from './call.ts';
 import { literalHeader, type Headers } from './http2/headers.ts';
 import { noTrailers, type Http2Stream, type MemoryShare, type StreamHandlers } from './http2/stream.ts';
+import { UploadCharge } from './upload-charge.ts';
 
 /** Hop-by-hop headers apply to a single connection, so they are not forwarded in either direction. */
 const hopHeaders = new Set([
@@ -37,8 +38,15 @@ export class HttpExchange implements StreamHandlers {
   #request: ClientRequest | undefined;
   #response: IncomingMessage | undefined;
   #heldBytes = 0;
+  #bodyBytes = 0;
+  readonly #charge: UploadCharge;
 
-  constructor(stream: Http2Stream, server: Server, { memory, ...client }: Client & Pick<CallOptions, 'memory'>) {
+  constructor(
+    stream: Http2Stream,
+    server: Server,
+    { memory, uploads, ...client }: Client & Pick<CallOptions, 'memory' | 'uploads'>,
+  ) {
+    this.#charge = new UploadCharge(uploads, stream.headers.get(':path') ?? '');
     this.#stream = stream;
     this.#memory = memory;
     if (!this.#hold(exchangeBytes)) return;
@@ -56,7 +64,15 @@ export class HttpExchange implements StreamHandlers {
   }
 
   onData(bytes: Buffer): number {
-    if (this.#request !== undefined && this.#hold(bytes.length + partBytes)) this.#request.write(Buffer.from(bytes));
+    if (this.#request === undefined) return bytes.length;
+    this.#bodyBytes += bytes.length;
+    try {
+      this.#charge.growTo(this.#bodyBytes);
+    } catch {
+      this.#fail(429);
+      return bytes.length;
+    }
+    if (this.#hold(bytes.length + partBytes)) this.#request.write(Buffer.from(bytes));
     return bytes.length;
   }
 
@@ -107,6 +123,7 @@ export class HttpExchange implements StreamHandlers {
   #close(): void {
     this.#memory.free(this.#heldBytes);
     this.#heldBytes = 0;
+    this.#charge.refund();
     this.#request?.socket?.destroy();
     this.#request?.destroy();
     this.#request = undefined;

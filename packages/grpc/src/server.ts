@@ -18,7 +18,7 @@ import { createServer, isIP, type AddressInfo, type Server, type Socket } from '
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
 import type { Address, Cancel, Clock, Millis, ClientListener, ClientPort } from '@grp/core';
 import { parseAddress, checkOptions, checkValue, is, required, secret, type OptionChecks } from '@grp/core/internal';
-import { type CallHandlers, type CallOptions, GrpcCall, hasGrpcType } from './call.ts';
+import { type CallHandlers, type CallOptions, endIfStalled, GrpcCall, hasGrpcType } from './call.ts';
 import { HttpExchange, ofKeyHolders } from './http-exchange.ts';
 import { type GrpcStatus, StatusError, status } from './status.ts';
 import { Http2Connection, outputBytes, turnMs } from './http2/connection.ts';
@@ -50,6 +50,12 @@ export interface GrpcServerOptions {
   readonly connectionsMax?: number;
   /** The maximum memory for the buffered requests and responses of all clients together (default 256 MiB). */
   readonly waitingBytesMax?: number;
+  /**
+   * Lets the application limit the memory of requests over 16 KiB while they arrive. `charge` is called for each piece of
+   * such a request, and throws to refuse the request. `refund` is called just before a message is delivered, and when a
+   * call has ended. An HTTP/2 request to `http1` stays charged until its response has ended.
+   */
+  readonly uploads?: { charge(bytes: number, path: string): void; refund(bytes: number): void } | undefined;
   readonly methods: GrpcMethods;
   /** Handles HTTP/1.1 requests, and HTTP/2 requests that are not gRPC calls. Without it, both are refused. */
   readonly http1?: RequestListener | undefined;
@@ -73,6 +79,7 @@ const optionChecks: OptionChecks<GrpcServerOptions> = {
   requestBytesMax: amountCheck,
   connectionsMax: amountCheck,
   waitingBytesMax: amountCheck,
+  uploads: is.objectWith('charge', 'refund'),
   methods: required(is.objectWith('get')),
   http1: is.function,
   errorOf: is.function,
@@ -447,12 +454,12 @@ class GrpcConnection {
       accept: (stream) => this.#accept(stream, http1),
       onOutput: () => this.#onOutput(),
     });
-    const { requestBytesMax, errorOf } = options;
+    const { requestBytesMax, uploads, errorOf } = options;
     const { memory } = this.#http2;
     const isLate = (): boolean => this.#http2.isLate;
     const [inTurn, later, peer] = [this.#queueDecompression, this.#queueResponse, socket.remoteAddress ?? ''];
     const isKeyHolder = options.listener?.isKeyHolder(socket) === true;
-    this.#callOptions = { peer, isKeyHolder, requestBytesMax, errorOf, memory, later, inTurn, isLate };
+    this.#callOptions = { peer, isKeyHolder, requestBytesMax, uploads, errorOf, memory, later, inTurn, isLate };
 
     socket.on('data', (bytes) => {
       if (this.#http2.isOver) return;
@@ -481,12 +488,13 @@ class GrpcConnection {
     this.#http2.shutDown();
   }
 
-  /** Pings a silent client, and disconnects it if it stays silent. Also resets streams that the client doesn't read. */
+  /** Pings a silent client, and disconnects it if it stays silent. Also ends calls that the client has let stall. */
   check(): void {
     const silentMs = this.#options.clock.now() - this.#heardAt;
     if (silentMs >= silenceMs) this.#socket.destroy();
     else if (silentMs >= pingAfterMs) this.#http2.ping();
     this.#http2.endStuck();
+    for (const call of this.calls()) endIfStalled(call);
   }
 
   /** Processes received frames for up to about `turnMs`. Returns true if no frames are left. */

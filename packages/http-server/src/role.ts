@@ -2,7 +2,14 @@
 // (server.ts), the access checks (guard.ts), and the routes of the host and of all other roles.
 import { isLoopback, parseAddress } from '@grp/core/internal';
 import type { RunningRole } from '@grp/host';
-import { advertisedPort, announcePort, httpOffset, listedRoles, type InternalRoleContext } from '@grp/host/internal';
+import {
+  advertisedPort,
+  announcePort,
+  httpOffset,
+  listedRoles,
+  requestAllowance,
+  type InternalRoleContext,
+} from '@grp/host/internal';
 import type { FastifyInstance } from 'fastify';
 import { timeRequests } from './durations.ts';
 import { eventRoutes } from './event-routes.ts';
@@ -32,7 +39,7 @@ export function openHttpRole(context: InternalRoleContext): RunningRole<HttpApi>
   const isOnlyForKeyHolders = listener.tokens.isNeeded && options.tokens.length === 0;
   const gate: Gate = { ...listener, hasKey: keyring !== undefined, isOnlyForKeyHolders };
   const guard = (app: FastifyInstance): void => guardApi(app, at.host, gate, logger);
-  const server = createServer({ guard, config, clock, logger, report });
+  const server = createServer({ guard, config, clock, logger, report, allowance: requestAllowance });
   // When a token is removed or loses a right, cut off the open requests and streams that it no longer allows.
   listener.tokens.onWithdrawn(() => server.abort((request) => refusalOf(request, gate) !== undefined));
   const { app } = server;

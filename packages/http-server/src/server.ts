@@ -21,18 +21,21 @@ import {
   type ClientPort,
   type Report,
 } from '@grp/core';
-import { httpStatuses, callbackError, settlesWithin } from '@grp/core/internal';
+import { httpStatuses, callbackError, settlesWithin, type RequestAllowance } from '@grp/core/internal';
 import type { HostConfig, NodeListener } from '@grp/host';
 import { httpError, HttpStreams } from '@grp/host/api';
-import { listenError, refuseSlow, refuseUnreadable } from '@grp/host/internal';
+import { listenError, refuseUnreadable } from '@grp/host/internal';
 import { fastify, type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
+import { limitBodies } from './bodies.ts';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
     /** The description of the route, for `GET /v1`. */
     readonly summary?: string;
-    /** The route streams its request body, so the time limit for bodies does not apply. */
+    /** The route streams its request body, so the limits of bodies.ts do not apply. */
     readonly streams?: boolean;
+    /** The most objects and lists that a JSON body may have (default: no limit). */
+    readonly objectsMax?: number;
   }
 }
 
@@ -45,6 +48,7 @@ const finerStatuses: Readonly<Record<string, number>> = {
   NODE_MEDIA_TYPE: 415,
   NODE_EVENTS_FULL: 429,
   NODE_RANGE_INVALID: 416,
+  NODE_BUSY: 503,
   DFS_BUSY: 429,
   DFS_FULL: 507,
   DFS_DISK_FULL: 507,
@@ -218,6 +222,8 @@ interface ServerOptions {
   readonly guard?: (app: FastifyInstance) => void;
   /** How many proxies in front of the server are trusted to forward the client's address and host name (default 0). */
   readonly proxyHops?: number;
+  /** Limits the total size of the large bodies that are buffered (default: no limit). */
+  readonly allowance?: RequestAllowance;
 }
 
 /** Creates the server, with strictly checked JSON bodies, uniform errors and limits. */
@@ -253,7 +259,7 @@ export function createServer(options: ServerOptions) {
   // Allow two connections for each stream, because its client usually keeps a second one for ordinary requests.
   app.server.maxConnections = config.connectionsMax + 2 * streams.max;
   app.server.headersTimeout = config.requestTimeoutMs;
-  timeBodies(app, config.requestTimeoutMs);
+  limitBodies(app, { clock, timeoutMs: config.requestTimeoutMs, allowance: options.allowance });
 
   let closing: Promise<void> | undefined;
   return {
@@ -288,7 +294,7 @@ function build({ config, proxyHops = 0 }: ServerOptions): FastifyInstance {
   const common = {
     bodyLimit: config.bodyBytesMax,
     trustProxy: proxyHops > 0 && ((_address: string, hop: number) => hop < proxyHops),
-    // File uploads may take arbitrarily long. So Node.js limits only the time for the headers, and `timeBodies` limits
+    // File uploads may take arbitrarily long. So Node.js limits only the time for the headers, and `limitBodies` limits
     // the time for all other bodies.
     requestTimeout: 0,
     forceCloseConnections: true,
@@ -304,20 +310,6 @@ function build({ config, proxyHops = 0 }: ServerOptions): FastifyInstance {
   // How often Node.js checks for slow requests; the default is 30 s.
   const connectionsCheckingInterval = Math.min(5_000, Math.ceil(config.requestTimeoutMs / 2));
   return fastify({ ...common, http: { connectionsCheckingInterval } });
-}
-
-/**
- * Disconnects a client that takes longer than `timeoutMs` to send a body, except on routes with
- * `config: { streams: true }`.
- */
-function timeBodies(app: FastifyInstance, timeoutMs: number): void {
-  app.addHook('onRequest', async ({ raw, routeOptions }) => {
-    const { streams } = routeOptions.config;
-    const hasBody = raw.headers['transfer-encoding'] !== undefined || Number(raw.headers['content-length'] ?? 0) > 0;
-    if (streams === true || !hasBody) return;
-    const timer = setTimeout(() => refuseSlow(raw.socket), timeoutMs);
-    for (const event of ['end', 'close']) raw.once(event, () => clearTimeout(timer));
-  });
 }
 
 type Compile = ReturnType<BuildCompilerFromPool>;

@@ -2,7 +2,7 @@
 // through the `KvService`. This file supplies what it needs from the Raft group: status, members and backups.
 import { formatAddress } from '@grp/core';
 import { tryParseAddress } from '@grp/core/internal';
-import type { InternalRoleContext } from '@grp/host/internal';
+import { requestAllowance, type InternalRoleContext } from '@grp/host/internal';
 import { raftBackup, type HostedGroup, type ServerAddresses } from '@grp/host/internal/raft';
 import { EtcdServer, type EtcdCluster, type KvService } from '@grp/kv/internal';
 import { BackupEncoder } from '@grp/storage';
@@ -49,6 +49,7 @@ export function etcdServer(context: InternalRoleContext, { group, service }: Etc
     cluster: etcdCluster(group),
     clock,
     logger,
+    allowance: requestAllowance,
     // The URLs in etcd's list of members use this scheme. On loopback, clients need no TLS for a derived certificate.
     listener: { ...listener, isSecure: listener.schemeAt(options.http.host) === 'https', isOnlyForKeyHolders },
   });

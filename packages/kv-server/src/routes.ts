@@ -9,7 +9,13 @@ import { Arrival, isExpectedStore } from '@grp/core/internal';
 import { asDocument, streamsOf, type HttpReply, type HttpRequest, type Router } from '@grp/host/api';
 import { readClientTimeout, servePerRequest } from '@grp/host/internal';
 import type { HostedGroup } from '@grp/host/internal/raft';
-import { answerKvRequest, kvError, kvRequestNames, type JsonObject } from '@grp/kv/internal';
+import {
+  answerKvRequest,
+  jsonObjectsMax as objectsMax,
+  kvError,
+  kvRequestNames,
+  type JsonObject,
+} from '@grp/kv/internal';
 import { etcdAddress } from './etcd.ts';
 import { positionOf } from './position-header.ts';
 import { kvApi, type KvParts } from './status-route.ts';
@@ -120,7 +126,8 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
   const hasLeader = (): boolean => log.leaderTerm() !== undefined;
   const { onRequest, advances } = watchAttempts(clock, (since) => log.reachesLeader(since));
   for (const name of kvRequestNames) {
-    const config = { summary: summaries[name] ?? '', right: readRequests.includes(name) ? 'read' : 'all' } as const;
+    const right = readRequests.includes(name) ? 'read' : 'all';
+    const config = { summary: summaries[name] ?? '', right, objectsMax } as const;
     app.post<{ Body: JsonObject | null }>(
       `/v1/kv/${name}`,
       { bodyLimit, config, onRequest },
@@ -157,7 +164,7 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
     );
   }
   const summary = 'Follow changes: one JSON document on each line, and `{}` when nothing has changed for a while';
-  const watching = { bodyLimit, config: { summary, right: 'read' } } as const;
+  const watching = { bodyLimit, config: { summary, right: 'read', objectsMax } } as const;
   app.post<{ Body: JsonObject | null }>('/v1/kv/watch', watching, async (request, reply) => {
     checkStore(group, request);
     // A replica that has diverged from the majority must not serve watches.

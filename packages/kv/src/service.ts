@@ -24,6 +24,7 @@ import {
   mayRetry,
   required,
   retryUntil,
+  smallRequestBytes,
   type OptionChecks,
   encodeShape,
 } from '@grp/core/internal';
@@ -64,6 +65,7 @@ import { PositionedLog, type Attempts } from './positioned-log.ts';
 import { keyValueOf, readRange } from './reads.ts';
 import { kvServiceConfig, type KvServiceConfig } from './config.ts';
 import { sizeOf, type Store, type Version } from './store.ts';
+import { largestTxn, refusedTxn, sizeOfCommand, sizeOfTxn, txnRefusal, type TxnSize } from './txn-size.ts';
 import { Watchers, type Watcher } from './watchers.ts';
 
 /** The options of a server of the store. */
@@ -142,7 +144,11 @@ export class KvService implements KvBackend {
 
     this.#clockStart = clockRevisions === true ? new ClockStart(log, () => this.store) : undefined;
     void this.#clockStart?.run(clock, this.#closing.signal);
-    this.#droppedRevisions = new DroppedRevisions(log, () => this.store);
+    this.#droppedRevisions = new DroppedRevisions(
+      log,
+      () => this.store,
+      () => machine.level,
+    );
     void this.#droppedRevisions.run(clock, this.#closing.signal);
     // Watchers call this function before they read. `differs` means that this replica has diverged from the majority.
     this.#watchers = new Watchers(machine, this.#config.watchersMax, () => {
@@ -205,6 +211,8 @@ export class KvService implements KvBackend {
     options: ExecuteOptions = {},
   ): Promise<Carried<Request>> {
     const { requestId, signal, timeoutMs } = options;
+    const checking = asked.case === 'txn' ? this.checkTxnSize(sizeOfTxn(asked.value), options) : undefined;
+    if (checking !== undefined) await checking;
     if (asked.case === 'txn' && isReadOnly(asked.value)) {
       return (await this.#readOnlyTxn(asked.value, { signal, timeoutMs })) as Carried<Request>;
     }
@@ -230,7 +238,39 @@ export class KvService implements KvBackend {
     if (!codec.isBatchOfClient(commands)) {
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'its commands cannot be read' } });
     }
-    return this.#propose(commands, options, { hasCallersId: true });
+    // A small batch costs less to refuse in the log than the stand-in for a transaction would.
+    const checked = commands.length > smallRequestBytes ? await this.#withoutOversized(commands, options) : commands;
+    return this.#propose(checked, options, { hasCallersId: true });
+  }
+
+  /** Replaces each large transaction of a batch that exceeds the limits with a short one that gets the same error. */
+  async #withoutOversized(batch: Uint8Array, options: ReadOptions): Promise<Uint8Array> {
+    const commands: Uint8Array[] = [...(codec.commandsOfBatch(batch) ?? [])];
+    let isChanged = false;
+    for (const [at, command] of commands.entries()) {
+      const size = command.length > smallRequestBytes ? sizeOfCommand(command) : undefined;
+      if (size === undefined || (await this.#txnRefusal(size, options)) === undefined) continue;
+      commands[at] = codec.encodeCommand({ case: 'txn', value: refusedTxn(size, this.#machine.state.config) });
+      isChanged = true;
+    }
+    return isChanged ? codec.encodeBatch(commands, codec.requestIdOf(batch)) : batch;
+  }
+
+  /**
+   * Call this before you decode a transaction. Returns undefined if it is within the limits, so that the caller need not
+   * wait, and otherwise a promise that rejects unless the limits have just been raised.
+   * @throws GrpError KV_TXN_TOO_LONG, KV_TXN_TOO_DEEP, KV_UNAVAILABLE
+   */
+  checkTxnSize(size: TxnSize, options: ReadOptions = {}): Promise<void> | undefined {
+    if (txnRefusal(size, this.#machine.state.config) === undefined) return undefined;
+    return this.#txnRefusal(size, options).then((refusal) => refusal && Promise.reject(refusal));
+  }
+
+  async #txnRefusal(size: TxnSize, options: ReadOptions): Promise<Error | undefined> {
+    // The limits are in the log, so a replica that lags behind may not know yet that they were raised.
+    const mayBeAllowed = size.ops <= largestTxn.ops && size.depth <= largestTxn.depth;
+    if (mayBeAllowed && txnRefusal(size, this.#machine.state.config) !== undefined) await this.barrier(options);
+    return txnRefusal(size, this.#machine.state.config);
   }
 
   /**

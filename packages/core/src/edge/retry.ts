@@ -19,6 +19,7 @@ export const sharedTraits = {
   RAFT_LOW_ON_SPACE: { isLocal: true, mayBeDone: false },
   RAFT_STOPPED: { isLocal: true, mayBeDone: false },
   RAFT_REPLICAS_DIFFER: { isLocal: true, mayBeDone: true },
+  NODE_BUSY: { isTransient: true, mayBeDone: false },
   NODE_STOPPED: { isLocal: true, mayBeDone: true },
 } satisfies Record<string, ErrorTraits>;
 

@@ -26,6 +26,7 @@ import type { KeyValue } from '../messages.ts';
 import type { KvService } from '../service.ts';
 import type { Store } from '../store.ts';
 import { bytesTag } from '../tags.ts';
+import { sizeOfEncodedTxn } from '../txn-size.ts';
 import { etcdErrors } from './errors.ts';
 import * as etcd from './messages.ts';
 import type { LeaderKey } from './messages.ts';
@@ -107,6 +108,8 @@ export function kvCalls({ service }: CallParts): Readonly<Record<string, UnaryCa
     async Txn(bytes) {
       // A transaction that consists only of plain puts, without conditions or options, need not be decoded.
       const puts = countPlainPuts(bytes);
+      const checking = service.checkTxnSize(puts > 0 ? { ops: puts, depth: 1 } : sizeOfEncodedTxn(bytes));
+      if (checking !== undefined) await checking;
       if (puts > 0) {
         const { revision } = await service.txn(undefined, bytes);
         return { revision, body: encodePutsResponse(revision, puts) };

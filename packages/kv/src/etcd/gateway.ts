@@ -5,11 +5,23 @@
 // gRPC does (calls.ts), and converts the response back to JSON in etcd's spelling. A watch responds with a stream of
 // lines. The gateway also serves `/version` and the health checks `/health`, `/livez` and `/readyz`, without a token.
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
-import { decodeShape, encodeShape, list, message, nested, optional } from '@grp/core/internal';
+import { Socket } from 'node:net';
+import type { Clock, Millis } from '@grp/core';
+import {
+  AdmittedBody,
+  decodeShape,
+  encodeShape,
+  list,
+  message,
+  nested,
+  optional,
+  type RequestAllowance,
+} from '@grp/core/internal';
 import type { Shape } from '@grp/core/wire';
 import { StatusError, status, type GrpcStatus } from '@grp/grpc';
-import { jsonOf, parseMessage, type JsonObject } from '../http/documents.ts';
+import { jsonObjectsMax, jsonOf, parseMessage, type JsonObject } from '../http/documents.ts';
 import * as kv from '../messages.ts';
+import { sizeOfJsonTxn, type TxnSize } from '../txn-size.ts';
 import type { Asking } from './admission.ts';
 import { apiVersion, type UnaryCall } from './calls.ts';
 import type { Response } from './responses.ts';
@@ -45,7 +57,11 @@ export interface GatewayParts {
   readonly hasLeader: () => boolean;
   /** Whether the server can respond from its own replica. */
   readonly isServing: () => boolean;
-  readonly requestBytesMax: number;
+  /** Returns the size limit of a request to the method with this gRPC path. */
+  readonly requestBytesMax: (path: string) => number;
+  readonly checkTxnSize: (size: TxnSize) => Promise<void> | undefined;
+  readonly allowance: RequestAllowance;
+  readonly clock: Clock;
 }
 
 /** A gRPC method with the shapes of its messages. */
@@ -73,6 +89,8 @@ const routes: Readonly<Record<string, Route>> = {
   'auth/authenticate': ['etcdserverpb.Auth/Authenticate', etcd.AuthenticateRequest, etcd.AuthenticateResponse],
 };
 const keepAlivePath = 'etcdserverpb.Lease/LeaseKeepAlive';
+/** How long a client may take to send a large body, for which room is reserved meanwhile. */
+const uploadMsMax: Millis = 60_000;
 const watchPath = 'etcdserverpb.Watch/Watch';
 /** The responses whose field names etcd writes in camel case. All others use snake case. */
 const camelCase: readonly Shape<object>[] = [etcd.StatusResponse, etcd.MemberListResponse];
@@ -133,7 +151,8 @@ async function respond(parts: GatewayParts, request: IncomingMessage, response: 
 
   // Find the gRPC method, and check that the client may call it.
   const name = /^\/v3(?:beta|alpha)?\/([\w/]+)$/.exec(pathname)?.[1] ?? '';
-  const [path, requestShape, responseShape] = requireRoute(name);
+  const route = requireRoute(name);
+  const [path] = route;
   if (method !== 'POST') throw refusal(status.UNIMPLEMENTED, `${method} is not supported; use POST`);
   if (mayComeFromWebPage(headers)) {
     throw refusal(status.INVALID_ARGUMENT, 'requests must not come from a web page; use the type application/json');
@@ -141,8 +160,37 @@ async function respond(parts: GatewayParts, request: IncomingMessage, response: 
   const client = { peer: request.socket.remoteAddress ?? '', isKeyHolder: parts.isKeyHolder(request) };
   parts.admit({ path: `/${path}`, metadata: metadataOf(headers), ...client }, response);
 
-  // Convert the body to protobuf, call the handler, and convert its response to JSON.
-  const json = await readBody(request, parts.requestBytesMax);
+  const body = admittedBody(parts, request, parts.requestBytesMax(`/${path}`));
+  try {
+    // Destroying the request would take its socket away, which the error response needs.
+    const json = await readBody(body.read<Buffer>(request.iterator({ destroyOnReturn: false })));
+    await execute(parts, route, json, response);
+  } finally {
+    request.resume(); // discards the rest of a body that is too large
+    body.release();
+  }
+}
+
+function admittedBody({ allowance, clock }: GatewayParts, request: IncomingMessage, bytesMax: number): AdmittedBody {
+  return new AdmittedBody({
+    // An HTTP/2 request arrives over an in-memory connection, and the gRPC server has charged its bytes already.
+    allowance: request.socket instanceof Socket ? allowance : undefined,
+    clock,
+    length: request.headers['content-length'],
+    bytesMax,
+    objectsMax: jsonObjectsMax,
+    errorOf: (why) => new StatusError(why === 'busy' ? etcdErrors.tooManyRequests : etcdErrors.tooLarge),
+    onLarge() {
+      const cancel = clock.wakeAt(clock.now() + uploadMsMax, () => void request.destroy());
+      request.once('close', cancel);
+    },
+  });
+}
+
+/** Converts the body to protobuf, calls the handler, and sends its response as JSON. */
+async function execute(parts: GatewayParts, route: Route, json: JsonObject, response: ServerResponse): Promise<void> {
+  const [path, requestShape, responseShape] = route;
+  if (requestShape === kv.TxnRequest) await parts.checkTxnSize(sizeOfJsonTxn(json));
   const ignoresUnknown = true;
   const bytes = encodeShape(requestShape, parseMessage(requestShape, json, ignoresUnknown));
   if (path === watchPath) return streamWatch(parts, bytes, response);
@@ -242,14 +290,9 @@ function snakeCase(name: string): string {
 }
 
 /** Parses the body as a JSON object, with enum names replaced by their numbers. An empty body is treated as `{}`. */
-async function readBody(request: IncomingMessage, bytesMax: number): Promise<JsonObject> {
+async function readBody(body: AsyncIterable<Buffer>): Promise<JsonObject> {
   const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > bytesMax) throw new StatusError(etcdErrors.tooLarge);
-    chunks.push(chunk);
-  }
+  for await (const chunk of body) chunks.push(chunk);
   try {
     const json: unknown = JSON.parse(withExactNumbers(Buffer.concat(chunks).toString()) || '{}', reviveEnums);
     if (typeof json === 'object' && json !== null) return json as JsonObject;

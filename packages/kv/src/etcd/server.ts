@@ -32,8 +32,10 @@ import {
   is,
   openChecks,
   reporterOf,
+  RequestAllowance,
   required,
   secret,
+  smallRequestBytes,
   type OptionChecks,
 } from '@grp/core/internal';
 import {
@@ -82,6 +84,8 @@ export interface EtcdServerOptions {
   readonly token?: (() => string | undefined) | undefined;
   /** A node's listener, which replaces `tls` and `token`. The server then opens no socket of its own. */
   readonly listener?: (ClientListener<Socket> & Gate) | undefined;
+  /** Limits the memory of large requests, which a node shares among its ports (default: 256 MiB for this server). */
+  readonly allowance?: RequestAllowance | undefined;
   /** Receives the errors thrown by `token`. By default, they become process warnings. */
   readonly onError?: ((error: GrpError) => void) | undefined;
 }
@@ -95,11 +99,13 @@ const checks: OptionChecks<EtcdServerOptions> = {
   tls: secret(is.recordOf(is.anything)),
   token: secret(is.function),
   listener: is.objectWith('listen'),
+  allowance: is.objectWith('take', 'free'),
   onError: openChecks.onError,
 };
 
 /** The largest request that is accepted. It fits one of the store's commands, with some room for framing. */
 const requestBytesMax = 2_000_000;
+const allowanceBytesDefault = 268_435_456;
 const watchesPerStreamMax = 100_000;
 /** The maximum number of lease renewals in flight on one stream. */
 const renewalsMax = 10_000;
@@ -141,6 +147,7 @@ export class EtcdServer {
   /** The dependencies of the handlers in calls.ts. */
   readonly #parts: CallParts;
   readonly #gate: Gate;
+  readonly #allowance: RequestAllowance;
   /** The gateway's open calls that needed a token, so that `#endWithdrawn` can find them. */
   readonly #jsonCalls = new Map<ServerResponse, Asking>();
   /** Caches encoded events for all watch streams, so that a change with many watchers is encoded only once. */
@@ -165,6 +172,7 @@ export class EtcdServer {
     const { tokens } = this.#gate;
     tokens.onWithdrawn(() => this.#endWithdrawn());
     this.#options = options;
+    this.#allowance = options.allowance ?? new RequestAllowance(allowanceBytesDefault);
     this.#logger = guardedLogger(logger);
     const scheme = (listener?.isSecure ?? tls !== undefined) ? 'https' : 'http';
     const parts = { service, cluster, tokens, scheme } as const;
@@ -188,9 +196,17 @@ export class EtcdServer {
       errorOf,
       hasLeader: () => this.#hasLeader(),
       isServing: () => cluster.status() !== undefined,
-      requestBytesMax,
+      requestBytesMax: (path) => (needsNoToken(this.#gate, path) ? smallRequestBytes : requestBytesMax),
+      checkTxnSize: (size) => service.checkTxnSize(size),
+      allowance: this.#allowance,
+      clock,
     });
-    this.#server = new GrpcServer({ clock, tls, listener, requestBytesMax, methods: this.#methods, errorOf, http1 });
+    const uploads = {
+      charge: (bytes: number, path: string) => this.#charge(bytes, path),
+      refund: (bytes: number) => this.#allowance.free(bytes),
+    };
+    const methods = this.#methods;
+    this.#server = new GrpcServer({ clock, tls, listener, requestBytesMax, uploads, methods, errorOf, http1 });
 
     // Register the unary methods.
     const { lock, election } = calls.lockCalls(parts);
@@ -273,12 +289,27 @@ export class EtcdServer {
       // `mustFit` with the size first, which throws if that exceeds the memory that this client may use.
       const encode = (response: Response | LateResponse): Awaited<ReturnType<UnaryResponse>> =>
         typeof response === 'function' ? (mustFit) => this.#encode(response(mustFit)) : this.#encode(response);
-      const respond: UnaryResponse = (request, clientGone) => handler(request, clientGone).then(encode);
+      const respond: UnaryResponse = (request, clientGone) => {
+        const { length } = request;
+        if (length <= smallRequestBytes) return handler(request, clientGone).then(encode);
+        // A large request keeps its room until it has been handled, even if its client has gone by then.
+        this.#charge(length, path);
+        return handler(request, clientGone)
+          .finally(() => this.#allowance.free(length))
+          .then(encode);
+      };
       this.#methods.set(path, (call) => {
         if (!needsNoToken(this.#gate, path)) this.#admit(call);
         return serveUnary(call, respond);
       });
     }
+  }
+
+  /** Takes room for a large request. @throws StatusError, which etcd's clients know to have had no effect */
+  #charge(bytes: number, path: string): void {
+    // A client without a token must not be able to use up the allowance.
+    if (needsNoToken(this.#gate, path)) throw new StatusError(etcdErrors.tooLarge);
+    if (!this.#allowance.take(bytes)) throw new StatusError(etcdErrors.tooManyRequests);
   }
 
   /** Serves a call with one request and a stream of responses, and pauses the stream under backpressure. */

@@ -15,6 +15,12 @@ import type { CommandRequest } from '../codec.ts';
 import { kvError } from '../errors.ts';
 import * as kv from '../messages.ts';
 import { isTooOld } from '../positioned-log.ts';
+import { sizeOfJsonTxn, type TxnSize } from '../txn-size.ts';
+
+/** A backend that may be a server, which knows the limits of a transaction (see `KvService.checkTxnSize`). */
+interface ServingBackend extends KvBackend {
+  checkTxnSize?(size: TxnSize, options: ExecuteOptions): Promise<void> | undefined;
+}
 
 /** The kinds of command that a client may send. Only the leader proposes `leaseExpiry`. */
 type CommandKind = Exclude<CommandRequest['case'], undefined | 'leaseExpiry'>;
@@ -37,6 +43,8 @@ const requestIdBytes = 16;
 export const signOfLifeMs = 1_500;
 /** The maximum number of watches in one request. */
 export const streamWatchesMax = 20_000;
+/** The most objects and lists in the JSON of a request. Real operations are too long for this many to fit into 2 MB. */
+export const jsonObjectsMax = 250_000;
 /** A server that has had no leader for this long ends the calls that need one, so that their clients fail over. */
 export const leaderlessMs = 3_000;
 
@@ -52,7 +60,7 @@ export const kvRequestNames: readonly string[] = [...Object.values(commands).map
  * @throws GrpError KV_REQUEST_INVALID, or the error with which the store refuses the request
  */
 export async function answerKvRequest(
-  backend: KvBackend,
+  backend: ServingBackend,
   request: { readonly name: string; readonly body: JsonObject },
   options: ExecuteOptions,
 ): Promise<object> {
@@ -66,7 +74,7 @@ export async function answerKvRequest(
 
 /** Dispatches a request by its name, and returns the JSON response without the `position`. */
 async function responseTo(
-  backend: KvBackend,
+  backend: ServingBackend,
   { name, body }: { readonly name: string; readonly body: JsonObject },
   options: ExecuteOptions,
 ): Promise<object> {
@@ -90,6 +98,8 @@ async function responseTo(
   const entry = Object.entries(commands).find(([, [route]]) => route === name);
   if (entry === undefined) throw invalid(`there is no request ${name}`);
   const [kind, [, request, response]] = entry;
+  const checking = kind === 'txn' ? backend.checkTxnSize?.(sizeOfJsonTxn(rest), options) : undefined;
+  if (checking !== undefined) await checking;
   const command = { case: kind, value: parseMessage(request, rest) } as unknown as CommandRequest;
   const { revision, value } = await backend.execute(command, { ...options, requestId: parseId(requestId) });
   return { revision, ...jsonOf(response, value as object) };

@@ -1,0 +1,48 @@
+import { ManualClock, settle } from '@grp/testkit/manual-clock';
+import { expect, test } from 'vitest';
+import { AdmittedBody } from '../src/edge/admitted-body.ts';
+import { RequestAllowance } from '../src/edge/request-allowance.ts';
+
+test('requests get room in the order in which they came', async () => {
+  const [allowance, clock] = [new RequestAllowance(100), new ManualClock()];
+  const admitted: number[] = [];
+  for (const bytes of [60, 70, 10]) void allowance.reserve(bytes, clock).then(() => admitted.push(bytes));
+  await settle();
+  expect(admitted).toEqual([60]);
+  allowance.free(60);
+  await settle();
+  expect([admitted, allowance.usedBytes]).toEqual([[60, 70, 10], 80]);
+});
+
+test('a request that is larger than the allowance is served alone', () => {
+  const allowance = new RequestAllowance(100);
+  expect([allowance.take(500), allowance.take(1)]).toEqual([true, false]);
+});
+
+test('at most 256 requests wait, for at most five seconds', async () => {
+  const [allowance, clock] = [new RequestAllowance(100), new ManualClock()];
+  allowance.take(100);
+  let refused = 0;
+  for (let count = 0; count < 257; count++) void allowance.reserve(1, clock).then((has) => (refused += Number(!has)));
+  await clock.advance(4_999);
+  await settle();
+  expect(refused).toBe(1);
+  await clock.advance(1);
+  await settle();
+  expect([refused, allowance.usedBytes]).toEqual([257, 100]);
+});
+
+test('a body whose client has left during the wait keeps no room', async () => {
+  const [allowance, clock] = [new RequestAllowance(100), new ManualClock()];
+  allowance.take(100);
+  const body = new AdmittedBody({ allowance, clock, length: '20000', bytesMax: 1e6, errorOf: (why) => new Error(why) });
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    yield new Uint8Array(20_000);
+  }
+  const reading = body.read(chunks()).next();
+  await settle();
+  body.release();
+  allowance.free(100);
+  await expect(reading).rejects.toThrow('busy');
+  expect(allowance.usedBytes).toBe(0);
+});

@@ -1,0 +1,96 @@
+// Limits the time and the memory that request bodies take while Fastify buffers them. Routes with
+// `config: { streams: true }` are exempt, because they buffer little and may take arbitrarily long.
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { Readable } from 'node:stream';
+import { defineErrors, type Clock } from '@grp/core';
+import {
+  AdmittedBody,
+  sharedTraits,
+  smallRequestBytes,
+  type BodyRefusal,
+  type RequestAllowance,
+} from '@grp/core/internal';
+import { httpError } from '@grp/host/api';
+import { refuseSlow } from '@grp/host/internal';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
+
+const busyError = defineErrors({
+  NODE_BUSY: {
+    kind: 'unreachable',
+    traits: sharedTraits.NODE_BUSY,
+    message: 'The node has no memory for another large request.',
+    hint: 'Nothing was done. Try again, send fewer large requests at a time, or give the node more memory.',
+  },
+});
+
+interface BodyLimits {
+  readonly clock: Clock;
+  /** A client that takes longer to send its body is disconnected. Time spent waiting for room does not count. */
+  readonly timeoutMs: number;
+  /** If undefined, only the time is limited. */
+  readonly allowance: RequestAllowance | undefined;
+}
+
+export function limitBodies(app: FastifyInstance, { clock, timeoutMs, allowance }: BodyLimits): void {
+  app.addHook('preParsing', (request, reply, payload, done) => {
+    const { raw, routeOptions } = request;
+    const length = raw.headers['content-length'];
+    const bytes = raw.headers['transfer-encoding'] === undefined ? Number(length ?? 0) : Infinity;
+    if (bytes === 0 || routeOptions.config.streams === true) return done();
+    const timer = timeBody(raw, timeoutMs);
+    if (bytes <= smallRequestBytes || allowance === undefined) return done();
+
+    const body = new AdmittedBody({
+      allowance,
+      clock,
+      length,
+      bytesMax: routeOptions.bodyLimit,
+      objectsMax: routeOptions.config.objectsMax,
+      errorOf: (refusal) => errorOf(refusal, request),
+      onLarge: timer.restartAfter,
+    });
+    whenResponding(reply.raw, () => body.release());
+    const chunks = body.read<Buffer>(payload.iterator({ destroyOnReturn: false }));
+    // Fastify stops listening for errors once it has refused a body.
+    return done(
+      null,
+      Readable.from(chunks, { objectMode: false }).on('error', () => {}),
+    );
+  });
+}
+
+/** Disconnects the client unless its body ends within `timeoutMs`. */
+function timeBody(request: IncomingMessage, timeoutMs: number): { restartAfter: (pause: Promise<unknown>) => void } {
+  const start = (): NodeJS.Timeout => setTimeout(() => refuseSlow(request.socket), timeoutMs);
+  let timer = start();
+  for (const event of ['end', 'close']) request.once(event, () => clearTimeout(timer));
+  return {
+    restartAfter(pause) {
+      clearTimeout(timer);
+      void pause.finally(() => {
+        if (!request.readableEnded && !request.destroyed) timer = start();
+      });
+    },
+  };
+}
+
+/**
+ * Calls `listener` when the response begins, and when it closes. Waiting for its end would let a watch keep its room
+ * forever. Node.js has no event for the beginning, but every response goes through `writeHead`.
+ */
+function whenResponding(response: ServerResponse, listener: () => void): void {
+  const writeHead = response.writeHead.bind(response) as (...args: unknown[]) => ServerResponse;
+  response.writeHead = (...args: unknown[]) => {
+    listener();
+    return writeHead(...args);
+  };
+  response.once('close', listener);
+}
+
+function errorOf(refusal: BodyRefusal, { routeOptions }: FastifyRequest): Error {
+  if (refusal === 'busy') return busyError('NODE_BUSY');
+  // The server's error handler translates this like Fastify's own error.
+  if (refusal === 'too-large') return Object.assign(new Error('the body is too large'), { statusCode: 413 });
+  const problem = `it has more than ${routeOptions.config.objectsMax} objects and lists`;
+  return httpError('NODE_BODY_INVALID', { context: { problem }, hint: 'Split the request.' });
+}
