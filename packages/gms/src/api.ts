@@ -222,9 +222,9 @@ export interface Group<Message = Uint8Array> {
   join(seeds?: readonly string[], options?: JoinOptions): Promise<View>;
   /**
    * Sends a message to all members, including this one. Resolves when this member has delivered it, and a majority of
-   * the view has it or the next view includes it. The message then survives the loss of any minority. Between the events
-   * `excluded` and `view`, the call rejects with GMS_NOT_JOINED, because the rejoin may replace the state that the
-   * message is based on.
+   * the view has it or the next view includes it. The message then survives the loss of any minority. Between the
+   * events `excluded` and `view`, the call rejects with GMS_NOT_JOINED, because the rejoin may replace the state that
+   * the message is based on.
    * @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_BUSY (the queue is full), GMS_TIMEOUT,
    * GMS_TOO_FEW (a new group first waits ten seconds for its `expect` members), GMS_OUTCOME_UNKNOWN (this member lost
    * the majority, was excluded or was closed before it learned that a majority has the message)

@@ -29,8 +29,8 @@ export const gmsConfig = defineConfig(
     /** A member acknowledges messages immediately once this many received bytes are unacknowledged. */
     ackBytes: setting(32_768, 'bytes', [1, 16 * mebibyte]),
     /**
-     * How long a member may delay an acknowledgement, so that one of its own messages can carry it. There is no delay in
-     * a view in which calls of multicast() need the acknowledgements.
+     * How long a member may delay an acknowledgement, so that one of its own messages can carry it. There is no delay
+     * in a view in which calls of multicast() need the acknowledgements.
      */
     ackDelayMs: setting(20, 'ms', [0, 1_000]),
     /**
