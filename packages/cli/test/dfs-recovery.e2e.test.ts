@@ -107,9 +107,9 @@ test('a file whose copies are all gone is listed, and the exit code says so', as
 });
 
 test('a survivor continues with all files that it has, and takes new ones', async () => {
+  await killNode(dir, 'n1');
   const recovered = ['raft', 'recover', '--data-dir', nodeFiles(dir, 'n2').data, '--accept-data-loss'];
   expect(await runGrp(...recovered)).toMatchObject({ code: 0, documents: [{ group: 'dfs-meta', id: 'n2' }] });
-  await killNode(dir, 'n1');
   await restartNode(dir, 'n2', { empty: false, timeoutMs: 60_000 });
   const clients = await openClients(dir, ['n2']);
   for (const [name, bytes] of files) {

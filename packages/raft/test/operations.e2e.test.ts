@@ -42,7 +42,7 @@ test('a server says when it is ready, reads with its own code, and is added from
   const { addresses, lines, open, isFinal } = await group(['a', 'b', 'c']);
   const listed = ['a', 'b'];
   const a = await open('a', { listed });
-  expect(a.notReady()).toMatchObject({ code: 'no-leader', reason: expect.stringContaining('recoverRaft') });
+  expect(a.notReady()).toMatchObject({ code: 'unfounded', reason: expect.stringContaining('waits for b;') });
   await expect(a.ready({ timeoutMs: 30 })).rejects.toMatchObject({ code: 'RAFT_STARTING' });
   const b = await open('b', { listed });
   await Promise.all([a.ready(wait), b.ready(wait)]);

@@ -106,7 +106,9 @@ test('a recovery is refused while a server with more data runs, and only then', 
   await b.propose(1);
   await b.read(null);
   await c.close();
-  await expect.poll(() => b.raft.status().leader).toBeUndefined();
+  await expect
+    .poll(() => b.notReady())
+    .toMatchObject({ code: 'no-leader', reason: expect.stringContaining('recoverRaft') });
   await expect(recoverRaft(optionsOf('a'), { acceptDataLoss: true })).rejects.toMatchObject({
     code: 'RAFT_SURVIVOR_BEHIND',
     message: expect.stringMatching(/^b still runs/),
