@@ -3,6 +3,7 @@
 import { sleep } from '../deadlines.ts';
 import { GrpError, type ErrorTraits } from '../errors.ts';
 import type { Clock, Millis } from '../ports.ts';
+import { afterDoubt } from './doubt.ts';
 
 /**
  * The retry traits of errors that servers send to clients. They are defined here because a client receives only the
@@ -41,14 +42,18 @@ export interface RetryAbilities {
 export function mayRetry(cause: unknown, { isRepeatable = false, canFailOver = false }: RetryAbilities = {}): boolean {
   if (!(cause instanceof GrpError)) return false;
 
-  const { code, kind, traits } = cause;
+  const { isTransient, isLocal, mayBeDone } = traitsOf(cause);
+  return (isTransient || (isLocal && canFailOver)) && (isRepeatable || !mayBeDone);
+}
+
+function traitsOf({ code, kind, traits }: GrpError): Required<ErrorTraits> {
   const byCode: Readonly<Record<string, ErrorTraits>> = sharedTraits;
   const {
     isTransient = kind === 'unreachable' || kind === 'no-quorum',
     isLocal = false,
     mayBeDone = true,
   } = { ...byCode[code], ...traits };
-  return (isTransient || (isLocal && canFailOver)) && (isRepeatable || !mayBeDone);
+  return { isTransient, isLocal, mayBeDone };
 }
 
 /** Options of `retryUntil`. */
@@ -78,12 +83,15 @@ export async function retryUntil<Value>(
   attempt: (waitedMs: Millis) => Promise<Value>,
 ): Promise<Value> {
   const startedAt = clock.now();
+  let isInDoubt = false;
   for (let waitedMs = 0; ; waitedMs = clock.now() - startedAt) {
     try {
       return await attempt(waitedMs);
     } catch (cause) {
-      if (!(cause instanceof GrpError) || !retriesAfter(cause)) throw cause;
-      if (clock.now() + backoffMs >= startedAt + timeoutMs) throw timedOut?.(cause) ?? cause;
+      const failure = isInDoubt ? afterDoubt(cause) : cause;
+      if (!(cause instanceof GrpError) || !retriesAfter(cause)) throw failure;
+      if (clock.now() + backoffMs >= startedAt + timeoutMs) throw timedOut?.(cause) ?? failure;
+      isInDoubt ||= traitsOf(cause).mayBeDone;
     }
 
     await sleep(clock, backoffMs, signal);
