@@ -175,10 +175,12 @@ describe('the name of a node', () => {
 
 test('a server that joins while a founder is down is not taken for a preview', async () => {
   const operator = new Operator(1);
-  const listed = ['n1', 'n2', 'n3'];
-  const names = [1, 2].map(() => operator.add({ ...operator.flags, listed }));
-  operator.world.crash(operator.add({ ...operator.flags, listed }));
+  const names = [1, 2, 3].map(() => operator.add({ ...operator.flags, expect: 3 })).slice(0, 2);
+  const hasBegun = () => operator.platform.host('n1').status() !== undefined;
+  await operator.world.runUntil(hasBegun, { withinMs: 10_000, everyMs: 1 });
+  operator.world.crash('n3');
   await operator.untilReady(names);
+  expect(operator.platform.host('n1').keeper.finalId).toBeUndefined();
 
   names.push(operator.add(), operator.add(), operator.add());
   await operator.untilReady(names);

@@ -134,13 +134,16 @@ test('a runtime without TLS with pre-shared keys refuses a key', () => {
   expect(() => connectRaft({ servers: ['127.0.0.1:1'], keys: [Buffer.alloc(16)] })).toThrow(refusal);
 });
 
-test('a Map survives a snapshot of a follower, even if a founder has never run', async () => {
+test('a Map survives a snapshot of a follower, even if a founder is down', async () => {
   const { folder, open } = await group('a', 'b', 'c');
   const errors: GrpError[] = [];
   const [a, b] = await Promise.all([
     open('a', { priority: 9, config: { takeoverStableMs: 0 } }),
     open('b', { config: { trailingEntries: 0, takeoverStableMs: 0 }, onError: (error) => errors.push(error) }),
   ]);
+  const c = await open('c');
+  await Promise.all([a, b].map((server) => server.ready()));
+  await c.close();
   await b.propose('ann');
   await expect.poll(() => a.raft.status().role, longWait).toBe('leader');
   await expect.poll(() => b.read('size', { isStale: true }), longWait).toBe(1);

@@ -7,7 +7,7 @@
 // An operator may name a server by its id or by the name of its node. The two can differ. For example, a founding
 // voter has its node's name as its id, but if the node loses its disk, it comes back with a new server id.
 import { GrpError, type Clock, type Millis } from '@grp/core';
-import { defined, sleep, mayRetry, retryUntil, type RetryOptions } from '@grp/core/internal';
+import { defined, sleep, mayRetry, retryUntil } from '@grp/core/internal';
 import { raftError } from '../errors.ts';
 import { wasConnected } from '../network/peer-requests.ts';
 import type { MembershipStep } from '../protocol/effects.ts';
@@ -98,7 +98,7 @@ export async function transferLeadership(server: ChangingServer, to: string | un
  * request. The next leader then usually confirms it, but no refusal can prove any more that nothing was changed.
  */
 async function retryAtLeader(
-  retry: RetryOptions & Required<Pick<RetryOptions, 'retriesAfter'>>,
+  retry: Parameters<typeof retryUntil>[0] & { readonly retriesAfter: (error: GrpError) => boolean },
   once: () => Promise<ChangeResponse>,
 ): Promise<object> {
   let mayBeDone = false;
