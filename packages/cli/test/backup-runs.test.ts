@@ -129,12 +129,8 @@ describe('a run', () => {
         () => 'done',
       ),
     ).rejects.toThrow('cut');
-    for (const state of ['unrelated', 'unfinished'] as const)
-      await whileRestoring(
-        path,
-        async () => {},
-        () => state,
-      );
+    const succeed = async (): Promise<void> => {};
+    for (const state of ['unrelated', 'unfinished'] as const) await whileRestoring(path, succeed, () => state);
     expect((await whileRestoring(path, save, () => 'done')).kept).toEqual([{ path, reason: 'restoring' }]);
     const next = await save();
     expect(next.kept).toEqual([]);

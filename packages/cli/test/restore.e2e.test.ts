@@ -101,9 +101,11 @@ async function saved() {
       grp('restore', run, '--data-dir', dataDir, '--name', 'a', ...flags),
     async expectFiles(at: Node, except: readonly string[] = []): Promise<void> {
       expect(await inventoryOf(at)).toEqual(inventory);
+      const wrong: string[] = [];
       for (const [name, content] of files) {
-        if (!except.includes(name)) expect((await read(at, name)).equals(content), name).toBe(true);
+        if (!except.includes(name) && !(await read(at, name)).equals(content)) wrong.push(name);
       }
+      expect(wrong).toEqual([]);
     },
     /** Flips a bit in the backup of the files, where it has `bytes`. Returns a function that undoes this. */
     damage(bytes: Buffer | string): () => void {
@@ -221,7 +223,7 @@ test(
     const partly = await grp('dfs', 'restore', backup.filesBackup, '--only', 'plan', '--node', node.http);
     expect([partly.code, backup.isMarked()]).toEqual([0, true]);
     const rest = await grp('dfs', 'restore', backup.filesBackup, '--node', node.http);
-    expect([rest.code, backup.isMarked()], rest.stdout).toEqual([0, false]);
+    expect([rest.code, backup.isMarked()]).toEqual([0, false]);
     await backup.expectFiles(node);
   },
 );
@@ -269,7 +271,7 @@ test('a lost bucket publishes no object, and a damaged Raft group writes nothing
   repair();
 
   backup.damage('"kind":"dfs"');
-  const dataDir = join(backup.top, 'new');
+  const dataDir = await temporaryFolder();
   expect(await backup.restore(dataDir)).toMatchObject({ code: 1, stderr: expect.stringContaining('--role') });
   expect((await backup.restore(join(backup.top, 'keys'), '--role', 'kv')).code).toBe(0);
   repair();

@@ -105,6 +105,8 @@ export interface DfsContext extends Omit<InternalRoleContext, 'network'> {
   readonly network: Network;
   readonly own: DfsRoleOptions;
   readonly config: DfsServerConfig;
+  /** Set if the node has content, and may therefore join a store but not create one. See servers/lost-names.ts. */
+  readonly joinAdvice?: string | undefined;
 }
 
 /**
@@ -287,7 +289,10 @@ export class DfsPart {
   /** Returns the first reason why this node is not ready, or undefined if it is ready. */
   notReady(): Unready | undefined {
     const unready = this.group.notReady();
-    if (unready !== undefined) return { ...unready, reason: `metadata: ${unready.reason}` };
+    if (unready !== undefined) {
+      const advice = this.group.isEmpty ? this.#context.joinAdvice : undefined;
+      return { ...unready, reason: `metadata: ${unready.reason}${advice === undefined ? '' : `; ${advice}`}` };
+    }
     if (this.registration.incarnation === 0) {
       return { code: 'no-store', reason: 'its file server has not joined the store yet' };
     }
@@ -623,13 +628,15 @@ export class DfsPart {
    * - At the cluster's first start, an initial voter bootstraps the group, with the node's name as its server id. It
    *   first waits until it knows the addresses of all initial voters.
    * - Any other node becomes a learner with a new id, and the leader adds it. This includes an initial voter that has
-   *   lost its directory, which must not reuse its id because it has forgotten its votes and its log.
+   *   lost its directory, which must not reuse its id because it has forgotten its votes and its log. It also
+   *   includes any node that still has the content of a store.
    *
    * If no initial voters are configured and the option `expect` is set, this returns undefined, and the running nodes
    * create the group in the host's usual way. If neither is set, a node that has no seeds is the only initial voter.
    */
   async #chooseIdentity({ name, address }: Parameters<Beginning>[0]): ReturnType<Beginning> {
-    const { options, own, clock } = this.#context;
+    const { options, own, clock, joinAdvice } = this.#context;
+    if (joinAdvice !== undefined) return newcomer(name);
     const { given, seeds } = options;
     const { signal } = this.#stopping;
     const configuredVoters = firstVoters(own, options);

@@ -26,6 +26,7 @@ import { DfsPart, type DfsContext } from './dfs-part.ts';
 import { DfsRequests, type ListDocument } from './http/dfs-requests.ts';
 import { fileIn, fileRoutes, Transfers } from './http/file-routes.ts';
 import { inventoryRoute } from './http/inventory.ts';
+import { checkContent } from './servers/lost-names.ts';
 import { markNewDisk } from './servers/new-disk.ts';
 import type { DfsRoleOptions } from './options.ts';
 import { dfsApi, filesRoute } from './http/routes.ts';
@@ -53,11 +54,16 @@ export async function openDfsRole(host: InternalRoleContext, own: DfsRoleOptions
     config: own.store ?? {},
   });
 
+  const joinAdvice = await checkContent(context, dataDir.folder, store).catch(async (cause: unknown) => {
+    await store.close();
+    throw cause;
+  });
+
   // A disk without blobs may have replaced a lost one. The marker file keeps the node from being ready until it has
   // received its replicas, even across a restart.
   const newDiskFile = dataDir.file('dfs-new-disk');
   if (store.status().blobs === 0) await markNewDisk(newDiskFile);
-  const part = new DfsPart(context, member, store, {
+  const part = new DfsPart({ ...context, joinAdvice }, member, store, {
     newDisk: newDiskFile,
     // The replicas that are known to be corrupt.
     corrupt: dataDir.file('dfs-corrupt'),

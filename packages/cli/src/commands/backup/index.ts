@@ -140,8 +140,9 @@ function partsFor({ parts }: Backup, roles: readonly string[] | undefined): read
 /** Says what has become of each part. */
 function restoredLines(backup: Backup, parts: readonly SavedPart[], { files, setAside }: Restored): readonly string[] {
   const lineOf = (part: SavedPart): string => {
-    if (!parts.includes(part))
+    if (!parts.includes(part)) {
       return `Left out ${partText(part)}. Restore that on another host, with --role ${safe(roleOf(part))}.`;
+    }
     return part.group === filesGroup && files?.hasContent === false
       ? `Restored only the NAMES of ${partText(part)}, because their content does not fit on this disk.`
       : `Restored ${partText(part)}, as of ${safe(backup.at)}.`;
