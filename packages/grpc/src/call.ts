@@ -79,7 +79,7 @@ const unfinishedReaders = new WeakMap<GrpcCall, MessageReader>();
 /** The server checks every 10 s, so this is a minute. */
 const stalledChecksMax = 6;
 
-/** Counts one check, and fails the call if its client has long stopped in the middle of a message, which holds memory. */
+/** Counts one check, and fails the call if its client has long stopped in the middle of a message. */
 export function endIfStalled(call: GrpcCall): void {
   const reader = unfinishedReaders.get(call);
   if (reader?.isIncomplete !== true || ++reader.stalledChecks <= stalledChecksMax) return;

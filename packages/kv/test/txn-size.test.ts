@@ -50,8 +50,9 @@ test.for(Object.entries(ways))('%s, only a transaction within the limits is prop
     txn({ failure: puts(count) }),
     around(txn({ compare: comparisons(count) })),
   ];
-  for (const long of ofLength(129))
+  for (const long of ofLength(129)) {
     await expect(send(service, long)).rejects.toMatchObject({ code: 'KV_TXN_TOO_LONG' });
+  }
   await expect(send(service, around(around(txn({}))))).rejects.toMatchObject({ code: 'KV_TXN_TOO_DEEP' });
   expect(proposed).toEqual([]);
 

@@ -321,7 +321,7 @@ describe('a multipart upload', () => {
     const bucket = await newBucket();
     const uploadId = await begin(`${bucket}/big`);
     const removedFile = `${bucket.slice(1)}/removed`;
-    await store.put(removedFile, Buffer.from('x'), {});
+    await store.put(removedFile, Buffer.from('x'), { attributes: '' });
     await store.remove(removedFile, {});
     const remove = store.remove.bind(store);
     const racing = vi.spyOn(store, 'remove').mockImplementation(async (name, removal) => {

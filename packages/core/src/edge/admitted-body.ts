@@ -1,5 +1,5 @@
-// Reads the body of an HTTP request within a `RequestAllowance`. The HTTP API and the JSON gateway of the etcd port pass
-// their bodies through an `AdmittedBody` before they buffer and parse them.
+// Reads the body of an HTTP request within a `RequestAllowance`. The HTTP API and the JSON gateway of the etcd port
+// pass their bodies through an `AdmittedBody` before they buffer and parse them.
 import type { Clock } from '../ports.ts';
 import { smallRequestBytes, type RequestAllowance } from './request-allowance.ts';
 

@@ -1,13 +1,13 @@
 // Limits the memory that large requests of clients occupy together, so that a burst of them cannot exhaust the heap. A
 // node's HTTP API and its etcd port share one `RequestAllowance`.
 //
-// A request is "large" if its body has more than `smallRequestBytes`. Small requests are not counted at all, so they pay
-// nothing for the limit, and uploads that fill the allowance cannot hold them up. Their number is limited in other ways,
-// such as by the number of connections.
+// A request is "large" if its body has more than `smallRequestBytes`. Small requests are not counted at all, so they
+// pay nothing for the limit, and uploads that fill the allowance cannot hold them up. Their number is limited in other
+// ways, such as by the number of connections.
 //
 // There are two ways to get room:
-// - HTTP/1.1 can make a client wait, by not reading its socket. An `AdmittedBody` reserves room for the whole body before
-//   it reads on. Reserving in pieces could fill the allowance with half-read bodies, none of which can finish.
+// - HTTP/1.1 can make a client wait, by not reading its socket. An `AdmittedBody` reserves room for the whole body
+//   before it reads on. Reserving in pieces could fill the allowance with half-read bodies, none of which can finish.
 // - gRPC calls share a socket, so one of them cannot wait. They `take` room as bytes arrive, and fail if there is none.
 import { withResolvers } from '../compat.ts';
 import type { Clock, Millis } from '../ports.ts';

@@ -245,7 +245,12 @@ export class EtcdServer {
       });
     }
 
-    // Register the streaming methods.
+    this.#serveStreams();
+  }
+
+  /** Registers the streaming methods. */
+  #serveStreams(): void {
+    const parts = this.#parts;
     this.#methods.set('/etcdserverpb.Watch/Watch', (call) => this.#watch(call));
     this.#methods.set('/etcdserverpb.Lease/LeaseKeepAlive', (call) => this.#keepAlive(call));
     this.#methods.set('/etcdserverpb.Maintenance/Snapshot', (call) =>
