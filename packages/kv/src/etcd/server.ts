@@ -236,7 +236,12 @@ export class EtcdServer {
       return calls.renewLease(parts, request);
     });
 
-    // Register gRPC's standard health service, whose status is refreshed at the start of each of its calls.
+    this.#serveHealth(cluster);
+    this.#serveStreams();
+  }
+
+  /** Registers gRPC's standard health service, whose status is refreshed at the start of each of its calls. */
+  #serveHealth(cluster: EtcdCluster): void {
     const health = new Health([]);
     for (const [path, method] of health.methods) {
       this.#methods.set(path, (call) => {
@@ -244,8 +249,6 @@ export class EtcdServer {
         return method(call);
       });
     }
-
-    this.#serveStreams();
   }
 
   /** Registers the streaming methods. */
