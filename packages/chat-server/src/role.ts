@@ -165,6 +165,7 @@ export function offlineChat(): OfflineState {
   return {
     stateMachine: new LimitedState({ machine, table: stateConfig }),
     raiseLevel: (level) => machine.raiseLevel(level),
+    level: () => machine.view.version,
     // Every message takes a log entry, so the bound for the indexes of lost entries also holds for lost sequences.
     rewrite({ isFork = false } = {}) {
       if (!isFork) skipLostSequences(machine, (highest) => indexAfterLoss(highest, Date.now()));

@@ -33,7 +33,8 @@ function open(count: number) {
       if (options.room !== 'general') throw chatError('CHAT_ROOM_INVALID');
       calls.push(options);
       const limit = Math.min(options.limit, pageMax);
-      const from = options.fromSequence === 0 ? Math.max(0, count - limit) : options.fromSequence - 1;
+      const from =
+        options.fromSequence === 0 ? Math.max(0, count - (options.newest ?? limit)) : options.fromSequence - 1;
       const page = stored.slice(from, from + limit);
       return { messages: page.map((message) => ({ room: 'general', message })), more: from + page.length < count };
     },

@@ -75,7 +75,8 @@ describe('a running chat', () => {
       const acknowledged = written.acknowledged.filter(({ sequence }) => sequence < before.sequence);
       expect(acknowledged.length).toBeGreaterThan(5);
       expect(judge(history, [{ ...written, acknowledged: [...acknowledged, before] }])).toEqual([]);
-      expect((await reader.send('general', 'the new group goes on')).sequence).toBe(history.length + 1);
+      const { sequence, skipped = 0 } = await reader.send('general', 'the new group goes on');
+      expect([sequence > 1e14, sequence - skipped]).toEqual([true, history.length + 1]);
       expect(await readCopy('n1')).not.toContain('the new group goes on');
     } finally {
       reader.close();

@@ -9,7 +9,7 @@ import { grp, startNode } from './support/grp.ts';
 import { password, register } from './support/web-nodes.ts';
 
 test.runIf(isLong && noBrowser === undefined)(
-  'open pages drop the messages that a restore has lost, and show the new ones',
+  'open pages drop the messages that a restore has lost, show the new ones, and page back across the skipped numbers',
   async () => {
     const [dir, [port = 0], browser] = await Promise.all([temporaryFolder(), freePorts(1, 20), openBrowser()]);
     onTestFinished(() => browser.close());
@@ -50,6 +50,16 @@ test.runIf(isLong && noBrowser === undefined)(
     for (const page of [writer, reader]) {
       await expect.poll(() => page.getByRole('article').allTextContents()).toEqual(shown);
     }
+
+    for (let number = 3; number <= 105; number++) await say(`new ${number}`);
+    await reader.reload();
+    const earlier = reader.getByRole('button', { name: 'Show earlier messages' });
+    for (const count of [100, 105]) {
+      await expect.poll(() => reader.getByRole('article').count(), { timeout: 30_000 }).toBe(count);
+      await earlier.dispatchEvent('click');
+    }
+    await reader.getByRole('article').getByText('saved').waitFor();
+    expect(await earlier.count()).toBe(0);
   },
   300_000,
 );

@@ -201,6 +201,7 @@ export function offlineStore(): OfflineState {
   // skips past them, so that new tokens are greater. A fork keeps its format level, so that it can be downgraded.
   return {
     stateMachine: new LimitedState({ machine, table: kvConfig }),
+    level: () => machine.level,
     rewrite({ isFork = false } = {}) {
       skipLostRevisions(machine.state.store, Date.now());
       if (!isFork) machine.allowSkips();

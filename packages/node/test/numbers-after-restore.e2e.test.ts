@@ -6,6 +6,7 @@ import { silentLogger } from '@grp/core';
 import { DfsClient } from '@grp/dfs/node';
 import { connectKv } from '@grp/kv';
 import { connectEtcd } from '@grp/kv/etcd';
+import { levelMark } from '@grp/storage/internal/node';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { until } from '@grp/testkit/until';
@@ -79,6 +80,8 @@ test.each(['restore', 'recovery'])(
       for (const group of ['kv', 'chat', 'dfs-meta'])
         await goOnFromSurvivor({ dataDir, group, confirm: async () => {} });
     }
+    // An earlier release must refuse the directory even before its first start.
+    expect(['kv', 'chat'].map((group) => levelMark(join(dataDir, 'raft', group)).read())).toEqual([7, 7]);
     node = await start();
     await Promise.all([kv.get('a'), etcd.get('a')]);
     expect(locks.map(({ isHeld }) => isHeld)).toEqual([false, false]);

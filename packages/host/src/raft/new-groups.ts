@@ -37,6 +37,8 @@ export interface NewGroup {
   readonly group: string;
   readonly position: { readonly index: number; readonly term: number };
   readonly content: SnapshotPieces;
+  /** Returns the format level of `content`, once that has been read. */
+  readonly level?: (() => number) | undefined;
   /** Writes the files for the content directory of the group's role into `draft`. It runs before `content` is read. */
   readonly writeFiles?: (draft: string) => Promise<void>;
 }
@@ -89,10 +91,12 @@ export async function writeNewGroups(
       const drafted = [];
       for (const group of groups) drafted.push({ ...group, draft: await makeDraft(logFolder(root, group.group)) });
 
-      for (const { group, draft, position, content } of drafted) {
+      for (const { group, draft, position, content, level } of drafted) {
         const files = contents.find((one) => one.group === group);
         await files?.write(files.draft);
-        lineages.push(await restoreInto(await groupFolder(root, group, draft), { id: node.name, position, content }));
+        const folder = await groupFolder(root, group, draft);
+        lineages.push(await restoreInto(folder, { id: node.name, position, content }));
+        if (level !== undefined) folder.system.levelMark(folder.path).write(level());
         moves.push(...(await movesOfDraft(draft, logFolder(root, group))));
       }
 

@@ -106,10 +106,16 @@ export async function restoreGroups(
     const facts = raftFactsOf(file, await firstPart(parts));
     const { group, index, term, bytes: allBytes } = facts;
     const saved = readContent(parts, (done) => onProgress?.(done, allBytes));
-    const content = await restoredContent(await replicatedFacts(roles, group)?.offline(), saved, facts);
+    const state = await replicatedFacts(roles, group)?.offline();
+    const content = await restoredContent(state, saved, facts);
     backupFacts.push(facts);
     // Clients may have seen later indexes than the backup has, so the new log skips ahead to avoid reusing them.
-    groups.push({ group, position: { index: indexAfterLoss(index, systemClock().wallMs()), term }, content });
+    groups.push({
+      group,
+      position: { index: indexAfterLoss(index, systemClock().wallMs()), term },
+      content,
+      level: state?.level,
+    });
   }
   // These come last, so that a damaged Raft group fails the restore before the long copy of the content.
   for (const { group, lastIndex, stateMachine, build } of rebuilt) {
@@ -299,11 +305,11 @@ async function survivorSteps(roles: RecoveredRoles, group: string, suffix: strin
      * by a snapshot.
      */
     async survivor({ path }: ServerFolder, { folder }: DataDir) {
-      const { stateMachine = unknownMachine(group), raiseLevel, rewrite } = state ?? {};
+      const { stateMachine = unknownMachine(group), raiseLevel, rewrite, level } = state ?? {};
       if (stateMachine instanceof LimitedState) stateMachine.beginWith((await readFirstLimits(path)) ?? {});
       // The old log is kept in this directory if the recovery gives up a part of it.
       const keepIn = logFolder(join(folder, 'set-aside', `${group}-log-before-${suffix}`), group);
-      return { stateMachine, raiseLevel, rewrite, keepIn, keepsEntries: state === undefined };
+      return { stateMachine, raiseLevel, rewrite, level, keepIn, keepsEntries: state === undefined };
     },
     /** Adds the group's name and the place for its preserved content to `remains`, which describes the log. */
     factsOf({ lost, ...remains }: Remains, { folder }: DataDir): SurvivorFacts {

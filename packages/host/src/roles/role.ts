@@ -86,6 +86,8 @@ export interface OfflineState {
   readonly raiseLevel?: (level: number) => void;
   /** Modifies the state before a new group starts from it. `isFork` means that the old group keeps running. */
   readonly rewrite?: (origin?: { readonly isFork?: boolean }) => void;
+  /** Returns the format level of the state. The new group's directory is marked with it, to keep older releases out. */
+  readonly level?: () => number;
   /** Returns commands to append to the old group's log when one server is about to continue alone. */
   readonly lastCommands?: () => readonly Uint8Array[];
   /** Lists the stored files that have no replica in this data directory. The caller holds the directory's lock. */

@@ -159,6 +159,8 @@ async function withInspection<Value>(
 interface Continuation extends Pick<Survivor, 'stateMachine' | 'onDisk' | 'address'> {
   /** Changes the state after the replay in a way that no command can. */
   readonly rewrite?: ((origin: { readonly isFork: boolean }) => void) | undefined;
+  /** Returns the format level of the state, which `rewrite` may have raised. */
+  readonly level?: (() => number) | undefined;
   /** The identity that the server had in the old group. */
   readonly identity: Identity;
   /** The lineage of the new group. */
@@ -204,6 +206,7 @@ export async function continueAlone(folder: ServerFolder, continuation: Continua
     prepare,
     raiseLevel,
     rewrite,
+    level: levelOfState,
     ...survivorOptions
   } = continuation;
   const { id } = identity;
@@ -232,8 +235,8 @@ export async function continueAlone(folder: ServerFolder, continuation: Continua
     const index = replacesGroup ? indexAfterLoss(position.index, folder.clock.wallMs()) : position.index;
     const beginning = { ...randomOf(folder), id, address: survivorOptions.address, position: { ...position, index } };
     await draft.withLog((log) => beginFromSnapshot(log, { ...beginning, content: snapshot() }), 'log', smallSegments);
-    // Copy the mark that keeps older releases from opening a log of this format level.
-    const level = levelMark(folder.path).read();
+    // Write the mark that keeps older releases from opening a log of this format level.
+    const level = Math.max(levelMark(folder.path).read(), levelOfState?.() ?? 1);
     if (level > 1) levelMark(draft.path).write(level);
   }
   async function copyEntries(draft: ServerFolder): Promise<void> {
