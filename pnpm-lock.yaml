@@ -105,6 +105,9 @@ catalogs:
     '@vitest/coverage-v8':
       specifier: 5.1.0
       version: 5.1.0
+    asn1js:
+      specifier: 4.1.0
+      version: 4.1.0
     axe-core:
       specifier: 4.14.1
       version: 4.14.1
@@ -227,6 +230,9 @@ importers:
       '@peculiar/asn1-x509':
         specifier: 'catalog:'
         version: 3.3.0(@peculiar/asn1-schema@3.3.0(asn1js@4.1.0))(asn1js@4.1.0)
+      asn1js:
+        specifier: 'catalog:'
+        version: 4.1.0
 
   packages/chat:
     dependencies:

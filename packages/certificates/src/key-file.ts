@@ -3,7 +3,8 @@
 import { createHmac, hkdfSync } from 'node:crypto';
 import { checkValue, is, secret } from '@grp/core/internal';
 
-const keySizes: readonly number[] = [16, 24, 32];
+/** The lengths of a cluster key, in bytes. */
+export const keySizes: readonly number[] = [16, 24, 32];
 
 /**
  * Returns the keys in the text of a key file, in which the primary key comes first. Each line has one key. Empty lines

@@ -1,6 +1,13 @@
 // Loads the library for X.509 only when a process needs an authority, because that takes tens of milliseconds.
+import { checkValue, is, secret } from '@grp/core/internal';
 import type { Authority, Credentials } from './authority.ts';
 import { serverNameOf } from './fingerprint.ts';
+import { keySizes } from './key-file.ts';
+
+const isKey = is.such(
+  'a Uint8Array or Buffer of 16, 24 or 32 bytes',
+  (value) => is.bytes.holds(value) && keySizes.includes((value as Uint8Array).length),
+);
 
 /** The options of `tls.connect` with which a client trusts its cluster, and proves that it has the cluster key. */
 export interface KeyHolderTls extends Credentials {
@@ -28,5 +35,6 @@ export function keyHolderTlsOf(authority: Authority): KeyHolderTls {
 
 /** Returns the TLS options of a client that has this cluster key. */
 export async function keyHolderTls(clusterKey: Uint8Array): Promise<KeyHolderTls> {
+  checkValue('keyHolderTls', 'clusterKey', clusterKey, secret(isKey));
   return keyHolderTlsOf(await authorityOf(clusterKey));
 }

@@ -1,5 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { expect, test } from 'vitest';
+import { keyHolderTls } from '../src/index.ts';
 import { authorityOf, fingerprintOf, serverNameOf } from '../src/internal.ts';
 
 const keyOf = (byte: number) => new Uint8Array(32).fill(byte);
@@ -47,4 +48,10 @@ test('only the certificate of a client of the same authority proves that its hol
   const proves = (pem: string) => ours.isOfKeyHolder(new X509Certificate(pem));
   expect(proves(again.issueClient().cert)).toBe(true);
   expect([other.issueClient().cert, ours.issueServer([]).cert, ours.certificate].filter(proves)).toEqual([]);
+});
+
+test('the text of a key file is refused as a key, because it would give another authority', async () => {
+  const text = Buffer.from(keyOf(1)).toString('base64');
+  await expect(keyHolderTls(text as never)).rejects.toMatchObject({ code: 'ARGUMENT_INVALID' });
+  await expect(keyHolderTls(Buffer.from(text))).rejects.toMatchObject({ code: 'ARGUMENT_INVALID' });
 });

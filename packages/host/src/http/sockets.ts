@@ -5,7 +5,7 @@ import { problemOf, systemErrorCode } from '@grp/core/internal';
 import { httpError, nodeError } from '../errors.ts';
 
 /** The system errors which mean that this process cannot listen on an address, although it is not in use. */
-const unusable: readonly string[] = ['EACCES', 'EADDRNOTAVAIL', 'ENOTFOUND', 'EAI_AGAIN', 'EAFNOSUPPORT'];
+const unusable: readonly string[] = ['EACCES', 'EADDRNOTAVAIL', 'ENOTFOUND', 'EAI_AGAIN', 'EAFNOSUPPORT', 'EINVAL'];
 
 /** Translates an error from opening a port into a `GrpError` for the user. Returns unknown errors unchanged. */
 export function listenError(cause: unknown, { host, port }: HostPort): unknown {
