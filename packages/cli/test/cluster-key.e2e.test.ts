@@ -225,6 +225,16 @@ describe('a program on a loopback port that names a key file', () => {
     expect(await askNamer(keyFile, keyIn(keyFile))).toBe('The key is needed.');
   });
 
+  test('is reported as slow if it does not name the file in time', async () => {
+    const node = await plainNode();
+    node.respond('GET /ok', {
+      status: 401,
+      body: { error: { code: 'NODE_KEY_NEEDED', message: 'The key is needed.' } },
+    });
+    node.respond('GET /v1/node/key-file', () => {});
+    await expect(NodeClient.local(node.url, 300).get('/ok')).rejects.toMatchObject({ code: 'CLI_NODE_TIMEOUT' });
+  });
+
   test('cannot make a command open what is not a small private file', async () => {
     const shared = secretFile();
     chmodSync(shared, 0o644);

@@ -41,6 +41,11 @@ export interface Way {
 /** Sends a request in one way. It must reject with the node's error if the response has the status 401. */
 type Attempt<Result> = (way: Way) => Promise<Result>;
 
+/** How long a node has to name its key file, if the request has no timeout of its own. */
+const keyFileTimeoutMs = 30_000;
+/** The same for a command that can go on without the file, and doesn't know whether the node is up. */
+const optionalKeyFileTimeoutMs = 5_000;
+
 /** The credentials of a command, which all of its clients share. */
 export class Access {
   readonly #flags: AccessFlags;
@@ -116,7 +121,7 @@ export class Access {
   async keyFile(url: string): Promise<string | undefined> {
     await this.keyHolders();
     if (this.#hasUsableKey) return this.#flags['key-file'];
-    return (await import('./keys.ts')).findKeyFile(url).catch(() => undefined);
+    return (await import('./keys.ts')).findKeyFile(url, optionalKeyFileTimeoutMs).catch(() => undefined);
   }
 
   /** Whether the next request to `url` would be the first, and would go without any credentials. */
@@ -144,7 +149,7 @@ export class Access {
    * Calls `attempt` with one way after another, until the node at `url` accepts one.
    * @throws the error of the last attempt, or a GrpError that says which credentials are missing
    */
-  async send<Result>(url: string, attempt: Attempt<Result>): Promise<Result> {
+  async send<Result>(url: string, attempt: Attempt<Result>, timeoutMs = keyFileTimeoutMs): Promise<Result> {
     const known = this.#ways.get(url);
     try {
       if (known !== undefined) return await attempt(known);
@@ -158,7 +163,7 @@ export class Access {
       return await this.#tryWays(url, attempt);
     } catch (cause) {
       if (!isTurnedAway(cause)) throw cause;
-      const found = this.#mayFindKeyFile ? await (await import('./keys.ts')).findKeyFile(url) : undefined;
+      const found = this.#mayFindKeyFile ? await (await import('./keys.ts')).findKeyFile(url, timeoutMs) : undefined;
       if (found === undefined) throw this.#explain(url, cause as Error);
       this.#foundKeyFiles.add(found);
       return this.#tryWays(url, attempt);

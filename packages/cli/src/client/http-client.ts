@@ -335,7 +335,7 @@ export class NodeClient {
   async #send(given: CallOptions): Promise<IncomingMessage> {
     const call = checkOptions('NodeClient', given, callChecks);
     const { url, access } = this.#connection;
-    const { body, source, signal } = call;
+    const { body, source, signal, timeoutMs = this.#connection.timeoutMs } = call;
     const findWay = async (): Promise<void> =>
       void (await this.#send({ method: 'GET', path: '/v1', signal })).destroy();
     if (source === undefined) {
@@ -343,7 +343,7 @@ export class NodeClient {
       const hasSecret = isRecord(body) && ('key' in body || 'password' in body);
       const isPrivate = hasSecret || (body !== undefined && !isLoopback(parsePlace(url).host));
       if (isPrivate && access.startsWithoutCredentials(url)) await findWay();
-      return access.send(url, (way) => this.#sendWithToken(call, way));
+      return access.send(url, (way) => this.#sendWithToken(call, way), timeoutMs);
     }
 
     // The stream of an upload cannot be read twice, so find the right way with another request. An error of the stream

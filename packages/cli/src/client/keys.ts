@@ -31,18 +31,21 @@ export async function readKeyHolders(file: string): Promise<readonly KeyHolderTl
   return (await import('@grp/certificates/internal')).readKeyHolders(file, unusableFile(file));
 }
 
-const responseTimeoutMs = 5_000;
 /** The limit for a key file, and also for the response that names it. */
 const bytesMax = 65_536;
 
 /**
  * Asks a node for its key file. Returns undefined if the node is on another host, or names none.
- * @throws GrpError CLI_LOCAL_KEY if this user cannot read the file, or the node does not prove that it has the key
+ * @param timeoutMs how long to wait for the response. 0 means no limit.
+ * @throws GrpError CLI_NODE_TIMEOUT, or CLI_LOCAL_KEY if this user cannot read the file, or the node does not prove that
+ *   it has the key
  */
-export async function findKeyFile(url: string): Promise<string | undefined> {
+export async function findKeyFile(url: string, timeoutMs: number): Promise<string | undefined> {
   if ((await ownAddressesOf(parsePlace(url).host)).length === 0) return undefined;
   const challenge = crypto.randomUUID();
-  const response = await get(`http://${new URL(url).host}/v1/node/key-file?challenge=${challenge}`);
+  const timeout = timeoutMs === 0 ? undefined : AbortSignal.timeout(Math.ceil(timeoutMs));
+  const response = await get(`http://${new URL(url).host}/v1/node/key-file?challenge=${challenge}`, timeout);
+  if (timeout?.aborted === true) throw cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs } });
   if (response === undefined) return undefined;
   const { remoteAddress: address = '', remotePort: port = 0, localAddress } = response.socket;
   const isOnThisHost = isLoopback(address) || address === localAddress;
@@ -66,10 +69,10 @@ export async function findKeyFile(url: string): Promise<string | undefined> {
 }
 
 /** Sends a GET request. Returns undefined if it fails. */
-function get(url: string): Promise<IncomingMessage | undefined> {
+function get(url: string, signal: AbortSignal | undefined): Promise<IncomingMessage | undefined> {
   return new Promise((resolve) => {
     // The node wants a loopback name in `Host`, which a web page could not send to it by DNS rebinding.
-    const options = { agent: false, headers: { host: 'localhost' }, signal: AbortSignal.timeout(responseTimeoutMs) };
+    const options = { agent: false, headers: { host: 'localhost' }, signal };
     httpModule(url)
       .request(url, options, resolve)
       .on('error', () => resolve(undefined))
