@@ -29,7 +29,7 @@ const servers = [raftSubject, hosts.kvSubject, hosts.dfsSubject, hosts.hostSubje
 /** They return at once, and connect with the first call. */
 const clients = [raftClientSubject, hosts.dfsClientSubject, hosts.kvClientSubject, hosts.etcdClientSubject];
 /** TLS protects these, or a token. */
-const withoutKeys = [trackerSubject, trackerClientSubject, hosts.kvClientSubject, hosts.etcdClientSubject];
+const withoutKeys = [trackerClientSubject, hosts.kvClientSubject, hosts.etcdClientSubject];
 const openers = [...members, ...servers, ...clients, trackerSubject, trackerClientSubject];
 /** `start` and `works` of these cause their `event`. */
 const eventful = new Set([
