@@ -427,10 +427,9 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
   const { clock, timeoutMs, signal, errorOf, servers } = options;
   return new Promise((resolve, reject) => {
     const attemptsAbort = new AbortController();
-    let isOver = false;
+    // `isInDoubt` means that an attempt that has failed may have been executed.
+    let [isOver, isInDoubt] = [false, false];
     let runningCount = 0;
-    // Whether an attempt that has failed may have been executed.
-    let isInDoubt = false;
     // The time of the machine's current step. The machine looks up an attempt's progress by the time of the step that
     // started it, so `ask` must record exactly this time instead of reading the clock again.
     let steppedAt: Millis = 0;
@@ -454,10 +453,10 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
       end(() => reject(signal?.reason));
     };
     // An attempt that is still running may be executed too.
-    const fail = (cause: unknown): void => reject(isInDoubt || runningCount > 0 ? afterDoubt(cause) : cause);
+    const fail = (cause: unknown): void => end(() => reject(isInDoubt || runningCount > 0 ? afterDoubt(cause) : cause));
     const giveUp = (givenUp: GivenUp): void => {
       progress.timedOut();
-      end(() => fail(errorOf(givenUp)));
+      fail(errorOf(givenUp));
     };
 
     // The driver performs effects outside any async context. Restore the caller's context, so that tracing shows each
@@ -474,8 +473,7 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
             runningCount--;
             isInDoubt ||= outcome.outcome === 'unknown' || outcome.mayBeDone === true;
             progress.reset();
-            driver.push({ type: 'setback', server, setback: outcome });
-            return;
+            return void driver.push({ type: 'setback', server, setback: outcome });
           }
           // The response itself is progress, both for requests queued behind it and for detecting a slow server.
           onProgress();
@@ -485,7 +483,7 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
         },
         (cause: unknown) => {
           runningCount--;
-          end(() => fail(cause));
+          fail(cause);
         },
       );
     });

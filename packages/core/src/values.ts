@@ -293,8 +293,8 @@ function offersFields(prototype: object): boolean {
   const parent = Object.getPrototypeOf(prototype) as object | null;
   if (parent === null) return false;
   const properties = Object.values(Object.getOwnPropertyDescriptors(prototype));
-  const isField = ({ get, enumerable, value }: PropertyDescriptor): boolean =>
-    get !== undefined || (enumerable === true && typeof value !== 'function');
+  const isField = (property: PropertyDescriptor): boolean =>
+    property.get !== undefined || (property.enumerable === true && typeof property.value !== 'function');
   return properties.some(isField) || offersFields(parent);
 }
 

@@ -279,11 +279,8 @@ describe.runIf(isLong)('when two groups meet', () => {
     await operator.until('three voters', () => operator.voters.length === 3);
     const staging = [1, 2, 3].map(() => operator.add({ cluster: 'staging', join: true, expect: 3 }));
     await operator.untilReady(staging);
-    for (const name of staging)
-      platform
-        .host(name)
-        .raft?.propose(new TextEncoder().encode('"x"'))
-        .catch(() => {});
+    const command = new TextEncoder().encode('"x"');
+    for (const { raft } of staging.map((name) => platform.host(name))) raft?.propose(command).catch(() => {});
     world.crash('n3');
     await world.run(3_000);
 

@@ -171,12 +171,13 @@ test('without format levels, a snapshot is plain JSON, and fails if that would c
   }
 });
 
-test.each([true, false])('rows without a prototype are taken only from a database: %s', (isDatabase) => {
-  const machine = { isDatabase, apply() {}, snapshot: () => [Object.create(null) as object], restore() {} };
-  const { stateMachine } = valueMachine(machine, { codec: jsonCodec, report() {} });
-  const write = (): unknown => stateMachine.snapshot();
-  if (isDatabase) expect(write).not.toThrow();
-  else expect(write).toThrow('without a prototype');
+test('rows without a prototype are taken only from a database', () => {
+  const snapshotOf = (isDatabase: boolean) => {
+    const machine = { isDatabase, apply() {}, snapshot: () => [Object.create(null) as object], restore() {} };
+    return valueMachine(machine, { codec: jsonCodec, report() {} }).stateMachine.snapshot();
+  };
+  expect(() => snapshotOf(true)).not.toThrow();
+  expect(() => snapshotOf(false)).toThrow('without a prototype');
 });
 
 // The digests are those that 0.9.0 calculates. It has sent the first four results as `JSON.stringify` writes them.
