@@ -102,7 +102,12 @@ function workingRival(state: GroupState, ownView: () => GroupFacts): KnownPeer |
   const view = rival?.reach === 'answers' ? rival.facts.view : undefined;
   // Ids decide a tie. Before both are final, each side could see itself as the loser.
   const areIdsFinal = own.groupId?.state === 'final' && view?.groupId?.state === 'final';
-  return areIdsFinal && view.leader !== undefined ? rival : undefined;
+  if (!areIdsFinal || view.leader === undefined) return undefined;
+  // This server must have been told to join that group. If it has only inherited an address that an unrelated cluster
+  // still uses, the conflict ends when that cluster forgets the address.
+  const isContact = ({ address, facts }: KnownPeer): boolean =>
+    state.surroundings.contacts.includes(address) && groupKey(facts.view ?? {}) === groupKey(view);
+  return knownPeers(state).some(isContact) ? rival : undefined;
 }
 
 /** Sets `gaveWay` if this restored or recovered group has been losing to a working group for `defeatMs`. */
