@@ -82,6 +82,11 @@ test('a group of three recovers if one member is excluded while the leave of ano
   expect(report).toMatchObject({ violations: [] });
 });
 
+test('a member that returns from a partition does not take the running majority for crashed', () => {
+  // In this seed, n3 is cut off while n1 restarts. When the network heals, n3 hears only one of the others at first.
+  expect(gms.run('safe', { seed: 15, nodeCount: 5, durationMs: 6_000, loss: 0.05 }).violations).toEqual([]);
+});
+
 test('a run fails if a pair that should recover by a restart of its leaver stays blocked', () => {
   const run = new GmsRun({ seed: 1, nodeCount: 3, durationMs: 0 });
   const { world } = run;

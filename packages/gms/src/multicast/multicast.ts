@@ -406,7 +406,9 @@ function acknowledge(group: GroupState, table: ViewTable): void {
     if (isSafe) sendStable(group, table);
     else if (deadlines.get('stable') === undefined) deadlines.set('stable', now + config.stableDelayMs);
   } else if (log.received > multicast.ackedAt) {
-    if (isSafe || group.majority.isUrgent || multicast.unackedBytes >= config.ackBytes) sendAck(group, table);
+    // If a request of this member is in flight, another frame is about to arrive, and one `ack` can cover both.
+    const isAwaited = group.majority.isUrgent && group.own.isDrained;
+    if (isSafe || isAwaited || multicast.unackedBytes >= config.ackBytes) sendAck(group, table);
     else if (deadlines.get('ack') === undefined) deadlines.set('ack', now + config.ackDelayMs);
   }
 }

@@ -482,6 +482,9 @@ class MeetingState {
   minoritySince: Millis | undefined;
   /** Since when this member has been cut off from the majority. `recoverMs` is measured from this time. */
   lostSince: Millis | undefined;
+  /** While this member is cut off from the majority, how many members are lost, and when that number last fell. */
+  lostCount = 0;
+  returnedAt: Millis = -Infinity;
   /** When this member, which has no state, asked the next survivor to continue the group. */
   passedAt: Millis | undefined;
   /** Members on a weaker side of a partition whose view is nevertheless newer, with that view (sides.ts). */

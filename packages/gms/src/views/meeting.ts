@@ -220,17 +220,22 @@ export function continueAfterLoss(group: GroupState): void {
   const { table, isSettled, now, config, deadlines, meeting } = group;
   if (table === undefined || !isSettled || !group.flush.isMinority) {
     meeting.lostSince = undefined;
+    meeting.lostCount = 0;
     meeting.passedAt = undefined;
     return;
   }
   meeting.lostSince ??= now;
+  const lost = table.view.members.filter(({ id }) => isOut(group, id));
+  if (lost.length < meeting.lostCount) meeting.returnedAt = now;
+  meeting.lostCount = lost.length;
   if (!isCoordinator(group, table)) return;
 
   // `replaced` has the members that are known to have restarted or dropped out.
-  const lost = table.view.members.filter(({ id }) => isOut(group, id));
   const unaccountedCount = lost.filter(({ id }) => !group.membership.replaced.has(id)).length;
   if (unaccountedCount * 2 >= table.size) return;
-  const dueAt = unaccountedCount === 0 ? now : meeting.lostSince + config.recoverMs;
+  // A member that is reachable again may be in a later view, as after a partition. It needs time to say so.
+  const answeredAt = meeting.returnedAt + config.flushTimeoutMs;
+  const dueAt = Math.max(answeredAt, unaccountedCount === 0 ? now : meeting.lostSince + config.recoverMs);
   if (now < dueAt) return deadlines.set('recover', dueAt);
 
   // Recovery is due. A coordinator without the state first passes the task on, and notes the time in `passedAt`.
