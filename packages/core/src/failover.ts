@@ -428,8 +428,7 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
   return new Promise((resolve, reject) => {
     const attemptsAbort = new AbortController();
     // `isInDoubt` means that an attempt that has failed may have been executed.
-    let [isOver, isInDoubt] = [false, false];
-    let runningCount = 0;
+    let [isOver, isInDoubt, runningCount] = [false, false, 0];
     // The time of the machine's current step. The machine looks up an attempt's progress by the time of the step that
     // started it, so `ask` must record exactly this time instead of reading the clock again.
     let steppedAt: Millis = 0;
@@ -473,7 +472,8 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
             runningCount--;
             isInDoubt ||= outcome.outcome === 'unknown' || outcome.mayBeDone === true;
             progress.reset();
-            return void driver.push({ type: 'setback', server, setback: outcome });
+            driver.push({ type: 'setback', server, setback: outcome });
+            return;
           }
           // The response itself is progress, both for requests queued behind it and for detecting a slow server.
           onProgress();
