@@ -14,6 +14,7 @@ test.each<Route>([
   { page: 'live' },
   { page: 'lab', scenario: '' },
   { page: 'lab', scenario: 'gms2-crash', level: 'gms3', seed: 7, at: 12.5 },
+  { page: 'lab', scenario: 'course-7', at: 239.812_345_678_901_23, isAsking: true, hidden: [], causes: 'n2' },
   { page: 'lab', scenario: 'gms2-crash', plan },
   { page: 'lab', scenario: 'gms2-crash', beside: JSON.stringify({ level: 'gms3', seed: 1 }) },
 ])('%j goes into the URL and comes out of it', (route) => {
@@ -23,12 +24,30 @@ test.each<Route>([
 test.each([
   ['', { page: 'live' }],
   ['#/nonsense', { page: 'live' }],
-  ['#/lab/<script>', { page: 'live' }],
-  ['#/lab/x?seed=-1&t=abc&level=<b>', { page: 'lab', scenario: 'x' }],
-  ['#/lab/x?seed=99999999999', { page: 'lab', scenario: 'x' }],
-  [`#/lab/x?plan=${'y'.repeat(20_000)}`, { page: 'lab', scenario: 'x' }],
-])('%s is read as far as it can be', (hash, route) => {
+  ['#/lab/x?level=gms3&seed=4&t=12.5', { page: 'lab', scenario: 'x', level: 'gms3', seed: 4, at: 12.5 }],
+])('%s is read', (hash, route) => {
   expect(parseRoute(hash)).toEqual(route);
+});
+
+test.each(['/<script>', '/x.', '/x?seed=-1', '/x?t=abc', '/x?level=<b>', '/x?seed=99999999999'])(
+  '#/lab%s is damaged',
+  (rest) => {
+    expect(parseRoute(`#/lab${rest}`)).toHaveProperty('damage');
+  },
+);
+
+test('a parameter has at most 262,144 characters', () => {
+  expect(parseRoute(`#/lab/x?plan=${'y'.repeat(262_144)}`)).not.toHaveProperty('damage');
+  expect(parseRoute(`#/lab/x?plan=${'y'.repeat(262_145)}`)).toHaveProperty('damage');
+});
+
+test('a link is damaged wherever its parameters are cut short, and by appended punctuation, but not by an edit', () => {
+  const link = formatRoute({ page: 'lab', scenario: 'raft', level: 'paper', seed: 17, at: 12.53, plan });
+  for (let end = link.indexOf('&'); end < link.length; end++) {
+    expect(parseRoute(link.slice(0, end))).toHaveProperty('damage');
+  }
+  for (const mark of '.)>,') expect(parseRoute(link + mark)).toHaveProperty('damage');
+  expect(parseRoute(link.replace('seed=17', 'seed=4'))).toEqual({ ...parseRoute(link), seed: 4 });
 });
 
 test('what a URL says wrongly is the scenario’s own', () => {
