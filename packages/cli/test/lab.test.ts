@@ -175,6 +175,19 @@ describe('lab replay', () => {
     expect(text.stdout).not.toContain('Question');
   });
 
+  const cutOff = ['n2', 'n3', 'n4'].map((peer) => ({ type: 'cut', at: 20, node: 'n1', peer }));
+  test.each([
+    ['gms1-calm', 'full', cutOff, 'Progress was not checked, because the link n1 – n2 is never repaired.'],
+    ['gms1-calm', 'gms1', [{ type: 'crash', at: 20, node: 'n1' }], 'Violated by gms1 under this plan'],
+    ['suspicion', 'suspicion', cutOff, 'Violated by suspicion under this plan'],
+  ])('%s under %s with more faults blames neither grp nor the lesson', async (scenario, level, more, words) => {
+    const { plan } = requireLesson(scenario);
+    const edited = { ...plan, steps: [...(plan?.steps ?? []), ...more] };
+    const changed = join(folder, 'faults.json');
+    writeFileSync(changed, JSON.stringify({ schema: 'grp.lab.recording/1', scenario, level, seed: 1, plan: edited }));
+    expect(await grp('lab', 'replay', changed)).toMatchObject({ code: 0, stdout: expect.stringContaining(words) });
+  });
+
   test.each([
     ['{', 2, 'LAB_RECORDING_INVALID'],
     ['{"schema":"grp.lab.recording/1"}', 2, 'LAB_RECORDING_INVALID'],

@@ -1,7 +1,8 @@
 // For other packages of grp. These names can change in any release.
 export { parsePlan, type Plan, type Step } from './engine/plan.ts';
+export { progressCheckers } from './engine/progress.ts';
 export type { ServerState, StudyFact } from './engine/study.ts';
-export type { LabReport, WorkerReport } from './gms/levels/divergence.ts';
+export type { LabReport, LeaderSend, WorkerReport } from './gms/levels/divergence.ts';
 export { levels, runLevel } from './gms/levels/index.ts';
 export { parseRecording, type LabRecording } from './gms/levels/recording.ts';
 export { labLessons, runGroupPlan, type Lesson, type LessonReport } from './lessons.ts';

@@ -36,11 +36,11 @@ export interface Lesson extends Omit<LabStudy, 'guess' | 'run'> {
  */
 export async function runGroupPlan(name: string, level: string, seed: number, plan: Plan): Promise<LessonReport> {
   const group = await runLevel(plan, level, seed);
-  const { events, workers, traceHash, violations } = group;
+  const { events, workers, traceHash, violations, unchecked } = group;
   const title = `${name} under ${level}, seed ${seed}`;
   const lanes = workers.map(({ node }) => node);
   const trace = { title, origin: 'simulation', lanes, events, operations: [], omittedCount: 0 } as const;
-  return { variant: level, seed, traceHash, violations, facts: [], trace, group };
+  return { variant: level, seed, traceHash, violations, unchecked, facts: [], trace, group };
 }
 
 const variants = Object.fromEntries(Object.entries(levels).map(([name, { about }]) => [name, about]));
@@ -52,6 +52,7 @@ function groupLesson({ level, ...scenario }: LabScenario): Lesson {
     kind: 'group',
     variant: level,
     variants,
+    sound: ['full'],
     guess: { ...asked, answer: ({ group }) => (group === undefined ? 0 : answer(group)), toldAt: firstViolation },
     hidden: ['ack'],
     run: (variant, seed, plan = scenario.plan) => runGroupPlan(scenario.name, variant, seed, plan),

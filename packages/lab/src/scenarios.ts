@@ -190,7 +190,7 @@ export const labScenarios: readonly LabScenario[] = [
     question:
       'The leader dies in the middle of the multicast that announces a new member. So the last message is a view. What happens when the new leader sends this view again?',
     explanation:
-      'The view says that n1 leads, but the others already follow n2. They reject the view and wait for its number forever, although the new leader works. gms2 has no numbers, so it does not fail here. The members must agree on a view and on the messages before it; a leader must not simply repeat an old view.',
+      'The view says that n1 leads, but the others already follow n2. n4 has not received it before, so it rejects the view and waits for its number forever, although the new leader works. gms2 has no numbers, so it does not fail here. The members must agree on a view and on the messages before it; a leader must not simply repeat an old view.',
     plan: planOf(
       4,
       ...multicastFromEach(0, allFour, 1, 20),

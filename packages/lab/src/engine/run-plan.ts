@@ -27,6 +27,8 @@ export interface PlannedSystem {
   delay(from: string, to: string, extraMs: Millis): Delay;
   /** Adds a note to the trace that concerns the whole system, such as "heal". */
   trouble(label: string): void;
+  /** Called after each step. */
+  afterStep?(): void;
 }
 
 /**
@@ -48,6 +50,7 @@ export function runPlan({ steps }: Plan, system: PlannedSystem, random: Random):
       const unknown = namesIn(step).filter((name) => !known.has(name));
       if (unknown.length > 0) system.trouble(`${step.type}: there is no ${unknown.join(', no ')}`);
       takeStep(system, step, random);
+      system.afterStep?.();
     });
   }
   const ends = steps.map((step) => step.at + (step.type === 'multicast' ? step.count * step.everyMs : 0));

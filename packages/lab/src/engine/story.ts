@@ -1,5 +1,6 @@
 // A "story" is a study (study.ts) whose events are scripted in code rather than in a plan. Users can still experiment
 // with it: this file injects the steps of their plan as additional faults while the script runs.
+import type { Millis } from '@grp/core';
 import type { Delay } from '@grp/sim';
 import { seededRandom } from '@grp/sim/internal';
 import type { TraceTap } from '../trace/tap.ts';
@@ -22,10 +23,11 @@ export interface Story {
 
 /**
  * Schedules the steps that the user has added to a story. Only network faults, pauses and crashes of named nodes have
- * an effect: a story sends its own messages, and does not resolve the name `leader`.
+ * an effect: a story sends its own messages, and does not resolve the name `leader`. Returns the world's time of the
+ * last step, or the current time if there is none.
  */
-export function addFaults({ steps }: Pick<Plan, 'steps'>, { world, tap, delay, crash }: Story): void {
-  if (steps.length === 0) return;
+export function addFaults({ steps }: Pick<Plan, 'steps'>, { world, tap, delay, crash }: Story): Millis {
+  if (steps.length === 0) return world.now;
   const system: PlannedSystem = {
     world,
     leader: () => '',
@@ -43,7 +45,7 @@ export function addFaults({ steps }: Pick<Plan, 'steps'>, { world, tap, delay, c
       else crash(name);
     },
   };
-  runPlan({ ...storyPlan, steps }, system, seededRandom(1));
+  return world.now + runPlan({ ...storyPlan, steps }, system, seededRandom(1));
 }
 
 /**

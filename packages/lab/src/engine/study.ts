@@ -46,6 +46,11 @@ export interface StudyReport {
     readonly at?: number | undefined;
     readonly node?: string | undefined;
   }[];
+  /**
+   * Set if the faults don't allow the system to recover, so that only safety was checked and not progress. It is the
+   * reason, as a clause such as "the link n1 – n2 is never repaired".
+   */
+  readonly unchecked?: string | undefined;
   /** The measurements and observations, in the order of the explanation. */
   readonly facts: readonly StudyFact[];
   readonly trace: LabTrace;
@@ -82,6 +87,8 @@ export interface LabStudy {
   readonly variants: Readonly<Record<string, string>>;
   /** For each variant, the names of the checkers that are expected to report a violation. */
   readonly expect: Readonly<Record<string, readonly string[]>>;
+  /** The variants that must keep their guarantees under every plan. A violation under one of them is a bug in grp. */
+  readonly sound: readonly string[];
   /** The kinds of messages that the diagram hides by default. */
   readonly hidden: readonly string[];
   /** Selects the important marks, which the diagram keeps when it has to omit rows. */

@@ -9,6 +9,7 @@ import { createWorld, History, type Host, type World } from '@grp/sim';
 import { seededRandom } from '@grp/sim/internal';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import type { Plan } from '../engine/plan.ts';
+import { lastingFault, progressCheckers } from '../engine/progress.ts';
 import { addFaults, sinceStart, storyPlan } from '../engine/story.ts';
 import { firstMark, firstViolation, type LabStudy, type StudyReport } from '../engine/study.ts';
 import { TraceTap, type Described } from '../trace/tap.ts';
@@ -23,6 +24,10 @@ const networkMs = { minMs: 2, maxMs: 8 };
 const formMs = 2_000;
 /** How long the conversation runs. */
 const talkMs = 3_000;
+/** How long the members get to recover from the user's last fault. */
+const recoverMs = 2_000;
+/** A crashed member is removed from the view after this long, as if a failure detector had noticed it. */
+const removeMs = 100;
 
 /** Four people talk. In which order does each of them see the messages? */
 export const orderStudy: LabStudy = {
@@ -56,6 +61,7 @@ export const orderStudy: LabStudy = {
     total: 'one row for all (ISIS: propose, agree)',
   },
   expect: { fifo: ['causal order', 'total order'], causal: ['total order'], total: [] },
+  sound: ['total'],
   hidden: ['ack', 'stable'],
   plan: storyPlan,
   isStory: true,
@@ -99,40 +105,55 @@ function talk(order: Order, seed: number, plan: Plan): StudyReport {
     return new OrderingSubject({ ...host, transport }, { order, below: 'bare', now: () => world.now, record });
   };
   const world = createWorld<OrderingSubject>({ seed, network: { delay: networkMs, mtuBytes: 65_535 }, start });
-  const startsAt = formGroup(world, seed);
+  const authority = formGroup(world, seed);
+  const startsAt = world.now;
+  const crash = (name: string): void => {
+    const { id } = world.node(name).member;
+    history.record({ type: 'crash', at: world.now, node: id });
+    world.crash(name, 'host');
+    world.at(world.now + removeMs, () => authority.change({ remove: [id] }));
+  };
   const delay = (from: string, to: string) =>
     from === slow.from && to === slow.to ? { minMs: slowMs, maxMs: slowMs } : networkMs;
-  addFaults(plan, { world, tap, delay });
+  const lastFaultAt = addFaults(plan, { world, tap, delay, crash });
   say('ann');
   say('dan');
   world.at(startsAt + 30, () => say('dan'));
-  world.runFor(talkMs);
-  history.record({ type: 'calm', at: world.now });
+  world.runFor(Math.max(talkMs, lastFaultAt + recoverMs - startsAt));
+  const unchecked = lastingFault(world, plan.steps);
+  if (unchecked === undefined) history.record({ type: 'calm', at: world.now });
   world.runFor(1_000);
-  const seen = names.map((name) => (rows.get(name) ?? []).join(' '));
+  const violations = history
+    .finish()
+    .filter(({ checker }) => unchecked === undefined || !progressCheckers.includes(checker));
+  const seen = names.map((name) => (rows.get(name) ?? []).join(' ') || 'nothing');
   return {
     variant: order,
     seed,
     traceHash: world.traceHash(),
-    violations: sinceStart(history.finish(), startsAt).map(withShortNames),
+    violations: sinceStart(violations, startsAt).map(withShortNames),
+    unchecked,
     facts: [
       ...names.map((name, index) => ({ what: `${name} sees`, value: seen[index] as string })),
       { what: 'different rows (1: all are equal)', value: String(new Set(seen).size) },
-      { what: 'longest wait from saying to seeing', value: `${Math.round(Math.max(...delays))} ms` },
+      {
+        what: 'longest wait from saying to seeing',
+        value: delays.length === 0 ? 'nobody sees anything' : `${Math.round(Math.max(...delays))} ms`,
+      },
     ],
     trace: tap.trace(`order, ${order}, seed ${seed}`, startsAt),
   };
 }
 
-/** Starts the four members and lets them form a group. Returns the time at which the conversation can start. */
-function formGroup(world: World<OrderingSubject>, seed: number): number {
+/** Starts the four members and lets them form a group. Returns the authority that issues its views. */
+function formGroup(world: World<OrderingSubject>, seed: number): ReturnType<typeof authorityOf> {
   for (const name of names) world.addNode(name);
   world.network.set({ delay: slowMs }, slow);
   // The ordering protocol doesn't decide on views itself. The simulated "authority" sends them to the members.
   const authority = authorityOf(world, seededRandom(seed).fork('authority'));
   authority.change({ add: names.map((name) => world.node(name).member) });
   world.runFor(formMs);
-  return world.now;
+  return authority;
 }
 
 /** Rewrites the ids in a violation to the short names that the diagram shows. */

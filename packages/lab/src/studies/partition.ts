@@ -13,7 +13,9 @@
 import { runLevel } from '../gms/levels/index.ts';
 import type { Plan, Step } from '../engine/plan.ts';
 import { writeOf } from '../raft/client.ts';
+import { awaitElection, settleStory } from '../raft/story.ts';
 import { watchRaft } from '../raft/watch.ts';
+import { lastingFault } from '../engine/progress.ts';
 import { addFaults, sinceStart, storyPlan } from '../engine/story.ts';
 import { factOf, firstMark, type LabStudy, type StudyReport } from '../engine/study.ts';
 import { WatchedSwim } from '../swim/watch.ts';
@@ -56,6 +58,7 @@ export const partitionStudy: LabStudy = {
   },
   // The checks that should fail in each variant.
   expect: { swim: [], gms: [], raft: [] },
+  sound: ['swim', 'gms', 'raft'],
   // The kinds of messages that the diagram leaves out.
   hidden: ['ack', 'nack', 'ping', 'relay-ping', 'heartbeat', 'alive', 'suspect', 'dead', 'link', 'vote', 'other'],
   // A "story" is scripted in code, so its plan is empty until the user adds faults.
@@ -72,7 +75,7 @@ function listSplit(seed: number, plan: Plan): StudyReport {
   world.runFor(5_000);
 
   const startsAt = world.now;
-  addFaults(plan, { world, tap, delay: () => linkMs });
+  const lastFaultAt = addFaults(plan, { world, tap, delay: () => linkMs });
   tap.trouble('the cable is pulled');
   world.network.partition(few, many);
   world.runFor(splitMs);
@@ -83,16 +86,25 @@ function listSplit(seed: number, plan: Plan): StudyReport {
   world.network.heal();
   const tookMs = swim.converge(20_000);
   world.runFor(500);
+  // A fault that the user has added after the repair needs its own time to settle.
+  const isLate = lastFaultAt > startsAt + splitMs;
+  if (isLate) world.runFor(Math.max(0, lastFaultAt + 500 - world.now));
+  const hasConverged = (isLate ? swim.converge(20_000) : tookMs) < 20_000;
+  const unchecked = lastingFault(world, plan.steps);
   return {
     variant: 'swim',
     seed,
     traceHash: world.traceHash(),
-    violations: tookMs < 20_000 ? [] : [{ checker: 'agreement', message: 'the lists did not become one again' }],
+    violations:
+      hasConverged || unchecked !== undefined
+        ? []
+        : [{ checker: 'agreement', message: 'the lists did not become one again' }],
+    unchecked,
     facts: [
       { what: 'living in the list of n1, while cut', value: minorityList },
       { what: 'living in the list of n3, while cut', value: majorityList },
       { what: 'living in the list of n1, at the end', value: swim.listOf('n1') },
-      { what: 'one list again after', value: `${(tookMs / 1_000).toFixed(1)} s` },
+      { what: 'one list again after', value: tookMs < 20_000 ? `${(tookMs / 1_000).toFixed(1)} s` : 'more than 20 s' },
     ],
     trace: tap.trace(`partition, swim, seed ${seed}`, startsAt),
   };
@@ -102,19 +114,12 @@ function listSplit(seed: number, plan: Plan): StudyReport {
 const cutAt = 300;
 const healAt = 3_300;
 
-/**
- * Builds the steps of the variant gms. The failure detectors are scripted: they suspect the other side from 400 ms
- * after the cut until 200 ms after the repair.
- */
+/** Builds the steps of the variant gms. */
 function groupPlan(): Plan {
   const say = (at: number, node: string): Step => ({ type: 'multicast', at, node, count: 3, everyMs: 300 });
-  const doubt = (by: readonly string[], nodes: readonly string[]): readonly Step[] =>
-    nodes.map((node) => ({ type: 'suspect', at: cutAt + 400, node, by, lastsMs: healAt - cutAt - 200 }));
   const steps: readonly Step[] = [
     say(0, 'n3'),
     { type: 'partition', at: cutAt, sides: [few, many] },
-    ...doubt(few, many),
-    ...doubt(many, few),
     // n1 hasn't noticed the partition yet, so it accepts these messages. A later send would fail with GMS_NO_QUORUM.
     { type: 'multicast', at: cutAt + 20, node: 'n1', count: 3, everyMs: 50 },
     say(cutAt + 1_200, 'n3'),
@@ -129,7 +134,7 @@ async function groupSplit(seed: number, { steps }: Plan): Promise<StudyReport> {
   const plan = { ...script, steps: [...script.steps, ...steps] };
   // The level `full` is grp's real protocol, as opposed to the textbook protocols gms1 to gms4. Each member
   // runs a "worker", whose colour changes with every delivery, so equal colours show that two members agree.
-  const { events, workers, figures, traceHash, violations } = await runLevel(plan, 'full', seed);
+  const { events, workers, figures, traceHash, violations, unchecked } = await runLevel(plan, 'full', seed);
   // Counts a node's deliveries during the partition. Skips the first second, in which the group is still reacting.
   const delivered = (lane: string): number => {
     const marks = events.filter((event) => event.type === 'mark' && event.mark === 'deliver' && event.lane === lane);
@@ -142,6 +147,7 @@ async function groupSplit(seed: number, { steps }: Plan): Promise<StudyReport> {
     seed,
     traceHash,
     violations,
+    unchecked,
     facts: [
       { what: 'delivered by n1 while cut', value: String(delivered('n1')) },
       { what: 'delivered by n3 while cut', value: String(delivered('n3')) },
@@ -161,7 +167,7 @@ function logSplit(seed: number, plan: Plan): StudyReport {
   run.until(() => run.leader() === 'n1', 30_000, 'the election of n1');
   world.runFor(3_000);
   const startsAt = world.now;
-  addFaults(plan, { world, tap, delay: () => linkMs, crash: (name) => run.crash(name, 'host') });
+  const lastFaultAt = addFaults(plan, { world, tap, delay: () => linkMs, crash: (name) => run.crash(name, 'host') });
   // How many writes each side has confirmed during the partition.
   const accepted = { few: 0, many: 0 };
   // Proposes a write at a server. `name` is empty if the majority has failed to elect a leader.
@@ -181,7 +187,7 @@ function logSplit(seed: number, plan: Plan): StudyReport {
   world.runFor(100);
   // n1 still believes that it is the leader, so it appends this write, but it cannot commit it without a majority.
   write('n1', 'few', 'red');
-  run.until(() => many.includes(leaderOf(many) ?? ''), 10_000, 'an election on the greater side');
+  awaitElection(run, plan, () => leaderOf(many) !== undefined, 10_000);
   const newLeader = leaderOf(many) ?? '';
   world.runFor(1_000);
   write(newLeader, 'many', 'blue');
@@ -191,7 +197,7 @@ function logSplit(seed: number, plan: Plan): StudyReport {
   tap.trouble('the cable is back');
   world.network.heal();
   world.runFor(15_000);
-  run.settle(20_000);
+  const unchecked = settleStory(run, lastFaultAt);
   const { violations, traceHash } = run.finish();
   const value = (name: string): string =>
     world.state(name) === 'crashed' ? 'crashed' : (world.node(name).state.get('colour') ?? 'nothing');
@@ -200,9 +206,13 @@ function logSplit(seed: number, plan: Plan): StudyReport {
     seed,
     traceHash,
     violations: sinceStart(violations, startsAt),
+    unchecked,
     facts: [
       { what: 'writes confirmed by n1 and n2 while cut', value: String(accepted.few) },
-      { what: `writes confirmed by ${newLeader}, the new leader`, value: String(accepted.many) },
+      {
+        what: `writes confirmed by ${newLeader === '' ? 'n3, n4 and n5, which elect nobody' : `${newLeader}, the new leader`}`,
+        value: String(accepted.many),
+      },
       { what: 'leaders among n1 and n2 at the end of the cut', value: String(staleLeaders.length) },
       { what: 'colour at n1 and at n3 at the end', value: `${value('n1')} ${value('n3')}` },
       { what: 'elections', value: String(leaders.length) },

@@ -89,6 +89,8 @@ export const quorumStudy: LabStudy = {
   },
   // The checks that should fail in each variant.
   expect: { w1r1: ['linearizability'], w2r1: ['linearizability'], w2r2: ['linearizability'], 'write-back': [] },
+  // The user can choose quorums that don't overlap.
+  sound: [],
   hidden: [],
   plan: copiesPlan,
   isStory: true,

@@ -18,6 +18,7 @@
 // - `hidden` lists the kinds of messages that the diagram leaves out, and `isKey` selects marks that it should keep
 //   when it is too long.
 // - `isStory` says that the study follows a fixed script.
+import { listText } from '@grp/core/internal';
 import type { Plan } from '../engine/plan.ts';
 import { runPlan, type PlannedSystem } from '../engine/run-plan.ts';
 import { nodeNames } from '../engine/run.ts';
@@ -32,10 +33,15 @@ import {
 } from '../engine/study.ts';
 import { writeOf } from '../raft/client.ts';
 import type { RaftRunOptions } from '../raft/run.ts';
+import { awaitElection, settleStory } from '../raft/story.ts';
 import { decodeValue, watchRaft } from '../raft/watch.ts';
 
 const servers = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const priorities = { n1: 1, n2: 2, n3: 3, n4: 4, n5: 5 };
+/** Stands in for the leader's name while there is no leader. */
+const nobody = 'nobody';
+/** How long the study of priorities waits for a new leader. */
+const electionWithinMs = 5_000;
 
 /** Which server leads next, and which one leads when the first leader is back? */
 export const priorityStudy: LabStudy = {
@@ -54,6 +60,7 @@ export const priorityStudy: LabStudy = {
   variant: 'priorities',
   variants: { priorities: 'n5 before n4 before n3 …', none: 'all alike' },
   expect: { priorities: [], none: [] },
+  sound: ['priorities', 'none'],
   hidden: ['ack', 'heartbeat', 'append', 'read-index-request', 'read-index-response'],
   isKey: ({ label }) => label.startsWith('leader'),
   plan: storyPlan,
@@ -73,47 +80,63 @@ function runPriorities(variant: string, seed: number, plan = storyPlan): StudyRe
   const { world } = cluster;
   cluster.until(() => cluster.leader() !== undefined, 5_000, 'the first election');
   // With priorities, the first leader may hand over to the preferred one.
-  world.runFor(6_000);
+  world.runFor(5_800);
 
   // Start the trace shortly before the first crash.
-  const startsAt = world.now - 200;
-  addFaults(plan, { world, tap, delay: () => ({ minMs: 1, maxMs: 5 }), crash: (name) => cluster.crash(name, 'host') });
-  const first = cluster.leader() ?? '';
+  const startsAt = world.now;
+  const lastFaultAt = addFaults(plan, {
+    world,
+    tap,
+    delay: () => ({ minMs: 1, maxMs: 5 }),
+    crash: (name) => cluster.crash(name, 'host'),
+  });
+  world.runFor(200);
+  const leader = (): string => cluster.leader() ?? nobody;
+  const first = leader();
   const outages: number[] = [];
   // Crashes the given leader, records how long the election takes, and returns the new leader.
   const crashLeader = (name: string): string => {
-    if (name !== '' && world.state(name) !== 'crashed') {
+    if (name !== nobody && world.state(name) !== 'crashed') {
       tap.mark(name, 'crash', 'crash');
       cluster.crash(name, 'host');
     }
-    outages.push(cluster.until(() => cluster.leader() !== undefined, 5_000, 'an election'));
+    outages.push(awaitElection(cluster, plan, () => leader() !== nobody, electionWithinMs));
     world.runFor(2_000);
-    return cluster.leader() ?? '';
+    return leader();
   };
   const second = crashLeader(first);
   const third = crashLeader(second);
 
-  tap.trouble(`${first} and ${second} come back`);
+  // The servers that the user has crashed come back, too.
+  const crashed = [...new Set([first, second, ...servers])].filter(
+    (name) => name !== nobody && world.state(name) === 'crashed',
+  );
+  tap.trouble(`${listText(crashed) || nobody} come back`);
   const cameBackAt = world.now;
   for (const name of servers) cluster.restart(name);
   world.runFor(10_000);
-  const last = cluster.leader() ?? '';
+  const last = leader();
   const handovers = raft.leaders.filter(({ at }) => at >= cameBackAt);
 
-  cluster.settle(20_000);
+  const unchecked = settleStory(cluster, lastFaultAt);
+  const longestMs = Math.round(Math.max(...outages));
   const { violations, traceHash } = cluster.finish();
   return {
     variant,
     seed,
     traceHash,
     violations: sinceStart(violations, startsAt),
+    unchecked,
     facts: [
       { what: 'leads at first', value: first },
-      { what: `after the crash of ${first}`, value: second },
-      { what: `after the crash of ${second}`, value: third },
+      { what: first === nobody ? 'leads next' : `after the crash of ${first}`, value: second },
+      { what: second === nobody ? 'leads after that' : `after the crash of ${second}`, value: third },
       { what: 'when both are back', value: last },
       { what: 'changes of leader after they came back', value: String(handovers.length) },
-      { what: 'longest time without a leader', value: `${Math.round(Math.max(...outages))} ms` },
+      {
+        what: 'longest time without a leader',
+        value: `${longestMs > electionWithinMs ? 'more than ' : ''}${longestMs} ms`,
+      },
     ],
     trace: tap.trace(`priority, ${variant}, seed ${seed}`, startsAt),
   };
@@ -174,6 +197,7 @@ export const diskStudy: LabStudy = {
   variant: 'disk',
   variants: { disk: 'responds when it is on disk', memory: 'responds when it is in memory' },
   expect: { disk: [], memory: ['leader completeness', 'state machine safety'] },
+  sound: ['disk'],
   hidden: ['ack', 'heartbeat', 'read-index-request', 'read-index-response'],
   isKey: ({ label }) => label.startsWith('leader'),
   plan: diskPlan,
@@ -229,6 +253,7 @@ export const playground: LabStudy = {
       'wrong on purpose: a leader also commits entries of earlier terms by counting their replicas (figure 8)',
   },
   expect: { paper: [], grp: [], 'old-terms': [] },
+  sound: ['paper', 'grp'],
   hidden: ['ack', 'heartbeat'],
   isKey: ({ label }) => label.startsWith('leader'),
   plan: freePlan,

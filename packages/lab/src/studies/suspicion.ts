@@ -44,6 +44,8 @@ export const suspicionStudy: LabStudy = {
     none: 'a missed probe is a verdict',
   },
   expect: { suspicion: [], none: ['accuracy'] },
+  // No failure detector can tell a crash from a cut link.
+  sound: [],
   hidden: ['ack', 'nack', 'alive', 'dead', 'other'],
   plan: storyPlan,
   isStory: true,
@@ -63,7 +65,7 @@ function run(variant: string, seed: number, plan = storyPlan): StudyReport {
     crashedAt.set(name, world.now);
     world.crash(name, 'host');
   };
-  addFaults(plan, { world, tap, delay: () => linkMs, crash });
+  const lastFaultAt = addFaults(plan, { world, tap, delay: () => linkMs, crash });
   tap.trouble(`n3 stands still for ${stallMs} ms`);
   world.pause('n3');
   world.runFor(stallMs);
@@ -74,7 +76,7 @@ function run(variant: string, seed: number, plan = storyPlan): StudyReport {
     tap.mark('n5', 'crash', 'crash');
     crash('n5');
   }
-  world.runFor(12_000);
+  world.runFor(Math.max(12_000, lastFaultAt + 6_000 - world.now));
   const wrong = verdicts.filter(({ type, isRunning }) => type === 'down' && isRunning);
   return {
     variant,
@@ -100,9 +102,12 @@ function removalFacts({ world, verdicts }: WatchedSwim, name: string, crashedAt:
   const survivors = world.names.filter((one) => world.state(one) !== 'crashed');
   const delaysMs = survivors.map((observer) => {
     const last = verdicts.findLast((one) => one.observer === observer && one.name === name);
-    return last?.type === 'down' ? Math.max(0, last.at - crashedAt) : Infinity;
+    return last?.type === 'down' ? last.at - crashedAt : Infinity;
   });
-  const text = (ms: number): string => (Number.isFinite(ms) ? `${Math.round(ms)} ms` : 'never');
+  const text = (ms: number): string => {
+    if (!Number.isFinite(ms)) return 'never';
+    return ms < 0 ? `already ${Math.round(-ms)} ms before the crash` : `${Math.round(ms)} ms`;
+  };
   return [
     { what: `first list without ${name}, after its crash`, value: text(Math.min(...delaysMs)) },
     { what: `all lists without ${name}`, value: text(Math.max(...delaysMs)) },

@@ -49,8 +49,9 @@ export class WatchedSwim {
     return world.now - startedAt;
   }
 
-  /** Returns the names that this member lists as alive or suspect, separated by spaces. */
+  /** Returns the names that this member lists as alive or suspect, separated by spaces, or says that it has crashed. */
   listOf(name: string): string {
+    if (this.world.state(name) === 'crashed') return `${name} has crashed`;
     return liveNames(this.world.node(name)).join(' ');
   }
 }

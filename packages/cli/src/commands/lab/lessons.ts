@@ -78,6 +78,7 @@ export interface LessonRun {
   readonly recording: Recording;
   /** Undefined if the recording names no known lesson, or has changed the plan of a lesson other than a study. */
   readonly lesson: Lesson | undefined;
+  readonly hasOriginalPlan: boolean;
   readonly report: LessonReport;
   readonly verdict: Verdict;
 }
@@ -163,12 +164,12 @@ async function runRecording(recording: Recording): Promise<LessonRun> {
       ? await runGroupPlan(scenario, level, seed, plan as Plan)
       : await lesson.run(level, seed, plan);
 
-  // Without a lesson's expectations, any textbook level may fail. The real protocol must keep its guarantees under
-  // every plan.
-  const mayFail = lesson === undefined ? level !== 'full' : lesson.expect[level]?.length !== 0;
+  // A lesson's expectations hold only for its own plan. Under any other, only grp's real protocols must not fail.
+  const expected = hasOriginalPlan ? lesson?.expect[level] : undefined;
+  const mayFail = expected === undefined ? !(lesson?.sound ?? ['full']).includes(level) : expected.length > 0;
   const isBroken = report.violations.length > 0;
   const verdict = isBroken ? (mayFail ? 'expected' : 'violated') : mayFail && hasOriginalPlan ? 'unshown' : 'kept';
-  return { recording: { ...recording, traceHash: report.traceHash }, lesson, report, verdict };
+  return { recording: { ...recording, traceHash: report.traceHash }, lesson, hasOriginalPlan, report, verdict };
 }
 
 /** Returns `value` as the recording of a study, or undefined if it is not a valid recording of a study. */
@@ -192,8 +193,8 @@ function parseStudy(value: unknown): Recording | undefined {
 
 /**
  * Returns the `--json` output of `lab run`, or of `lab replay` for a lesson. Its field `expected` lists the checkers
- * that fail under this level with the lesson's default seed, and `facts` holds the measurements of a study. The option
- * `events` adds the events of the trace.
+ * that fail under this level with the lesson's default seed, and `facts` holds the measurements of a study.
+ * `unchecked` says why progress was not checked, if it was not. The option `events` adds the events of the trace.
  */
 export function lessonDocument(
   schema: 'grp.lab.run/1' | 'grp.lab.replay/1',
@@ -208,6 +209,7 @@ export function lessonDocument(
     question: lesson?.question ?? null,
     explanation: lesson?.explanation ?? null,
     verdict,
+    unchecked: report.unchecked ?? null,
     expected: lesson?.expect[recording.level] ?? [],
     violations: report.violations.map(({ checker, message, at, node }) => ({
       checker,
@@ -279,6 +281,7 @@ export function lessonText(run: LessonRun, options: LessonTextOptions): string {
     ...(facts.length === 0 ? [] : [table(facts, columns, { colours, width: options.width })]),
     ...(group?.divergence === undefined ? [] : [section('First difference', group.divergence.sentence)]),
     wrap(verdictText(run, colours), width),
+    ...(report.unchecked === undefined ? [] : [wrap(`Progress was not checked, because ${report.unchecked}.`, width)]),
     ...(lesson === undefined ? [] : [section('Answer', lesson.explanation), othersText(run, lesson, colours)]),
   ].join('\n\n');
 }
@@ -354,7 +357,10 @@ function failedChecksText(violations: readonly { readonly checker: string }[]): 
   return [...counts].map(([checker, count]) => (count === 1 ? checker : `${checker} (${count} times)`)).join(', ');
 }
 
-function verdictText({ recording: { level }, report, verdict, lesson }: LessonRun, colours: Colours): string {
+function verdictText(
+  { recording: { level }, report, verdict, lesson, hasOriginalPlan }: LessonRun,
+  colours: Colours,
+): string {
   const broken = failedChecksText(report.violations);
   switch (verdict) {
     case 'kept':
@@ -362,7 +368,7 @@ function verdictText({ recording: { level }, report, verdict, lesson }: LessonRu
     case 'unshown':
       return `No check was violated with this seed. With seed ${lesson?.seed ?? 0}, ${level} violates some.`;
     case 'expected':
-      return `${colours.yellow(`Violated, as the lesson expects of ${level}`)}: ${broken}.`;
+      return `${colours.yellow(hasOriginalPlan ? `Violated, as the lesson expects of ${level}` : `Violated by ${level} under this plan`)}: ${broken}.`;
     default:
       return `${colours.red('Violated')}: ${broken}.`;
   }

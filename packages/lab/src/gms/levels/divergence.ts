@@ -25,6 +25,12 @@ export interface Divergence {
   readonly sentence: string;
 }
 
+/** One send of a leader. All sends of a multicast have the same time, in ms since the plan began. */
+export interface LeaderSend {
+  readonly node: string;
+  readonly at: number;
+}
+
 /** The deliveries of one worker. */
 export interface WorkerRow {
   readonly node: string;
@@ -203,6 +209,10 @@ export interface LabReport {
   /** The SHA-256 of all events of the run, in hex. A replay must produce the same hash. */
   readonly traceHash: string;
   readonly violations: readonly Violation[];
+  /** Why progress was not checked, if it was not. See `StudyReport.unchecked`. */
+  readonly unchecked?: string;
+  /** The sends that a `crash-after-sends` step counts, in order of time. */
+  readonly sends: readonly LeaderSend[];
   readonly workers: readonly WorkerReport[];
   /** Undefined if all surviving workers have delivered the same changes in the same order. */
   readonly divergence: Divergence | undefined;

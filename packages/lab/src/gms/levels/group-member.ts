@@ -3,7 +3,7 @@
 //
 // Only the failure detector is replaced. There are no heartbeats: as on the other levels, the run tells each member
 // whom to suspect.
-import { jsonCodec, type NodeId, type Transport } from '@grp/core';
+import { GrpError, jsonCodec, type NodeId, type Transport } from '@grp/core';
 import { Events } from '@grp/core/internal';
 import { createGroup, valueState, type FailureDetector } from '@grp/gms/internal';
 import { createLinks } from '@grp/link/internal';
@@ -70,8 +70,14 @@ export function realMember(environment: MemberEnvironment): LevelMember {
       return group.status === 'joined' || group.status === 'blocked';
     },
     multicast(message) {
+      try {
+        group.post(jsonCodec.encode(message));
+      } catch (cause) {
+        if (!(cause instanceof GrpError) || cause.code !== 'GMS_NO_QUORUM') throw cause;
+        // The group makes no promise about a message that it has refused, so the checkers don't hear of it.
+        return tap.mark(name, 'trouble', `${message.id} refused: no majority`);
+      }
       tell({ type: 'send', message });
-      group.post(jsonCodec.encode(message));
     },
     join,
     suspect: (other) => suspects.emit(other as NodeId),

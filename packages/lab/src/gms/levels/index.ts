@@ -15,12 +15,15 @@ export interface Level {
   readonly start: StartMember;
   /** Whether the level uses promises, so that the simulator has to run it asynchronously. */
   readonly isAsync: boolean;
+  /** Whether the level waits by design when it has no majority. The textbook levels let any survivor continue. */
+  readonly needsMajority: boolean;
 }
 
 const classic = (level: 'gms1' | 'gms2' | 'gms3' | 'gms4', about: string): Level => ({
   about,
   start: classicLevel(level),
   isAsync: false,
+  needsMajority: false,
 });
 
 /** All levels by name, from the simplest to the most complete. */
@@ -33,6 +36,7 @@ export const levels: Readonly<Record<string, Level>> = {
     about: 'what grp runs: views by majority, a flush before each, state transfer',
     start: realMember,
     isAsync: true,
+    needsMajority: true,
   },
 };
 
@@ -44,8 +48,8 @@ export async function runLevel(plan: Plan, level: string, seed: number): Promise
   checkValue('runLevel', 'plan', plan, planCheck);
   checkValue('runLevel', 'level', level, is.string);
   checkValue('runLevel', 'seed', seed, is.either(is.number(), is.string));
-  const { start, isAsync } = requireLevel(level);
-  const run = new LabRun({ plan, level, start, seed });
+  const { start, isAsync, needsMajority } = requireLevel(level);
+  const run = new LabRun({ plan, level, start, needsMajority, seed });
   return isAsync ? run.run() : run.runSync();
 }
 

@@ -8,19 +8,20 @@
 // 2. `runPlan` executes the steps. It calls back into `LabRun` to multicast, crash, join and so on.
 // 3. The group gets `plan.settleMs` to recover, and then the run builds its report.
 //
-// `LabRun` also plays the failure detector for all members. It reports real crashes after a short delay, and reports a
-// live member as down only when a `suspect` step says so. `RunLog` collects what the members report, for the checkers,
-// for the space-time diagram, and for the explanation of any divergence (divergence.ts).
+// A `Detector` (detector.ts) tells the members whom to suspect. `RunLog` collects what the members report, for the
+// checkers, for the space-time diagram, and for the explanation of any divergence (divergence.ts).
 import type { Millis, Random } from '@grp/core';
-import { below, chance, fraction, hexOf as toHex } from '@grp/core/internal';
+import { below, chance, defined, fraction, hexOf as toHex } from '@grp/core/internal';
 import { createWorld, History, TypedMessages, type World } from '@grp/sim';
 import { seededRandom } from '@grp/sim/internal';
 import { groupCheckers, type GroupDelivery, type GroupEvent, type GroupView } from '@grp/sim/checkers';
 import type { Plan } from '../../engine/plan.ts';
+import { lastingFault, progressCheckers } from '../../engine/progress.ts';
 import { runPlan, type OwnStep, type PlannedSystem } from '../../engine/run-plan.ts';
 import { nodeNames } from '../../engine/run.ts';
 import { TraceTap } from '../../trace/tap.ts';
-import { firstDivergence, type LabReport, type WorkerReport } from './divergence.ts';
+import { Detector } from './detector.ts';
+import { firstDivergence, type LabReport, type LeaderSend, type WorkerReport } from './divergence.ts';
 import { levelPort, type LevelMember, type MemberEnvironment, type StartMember } from './member.ts';
 import { freshWorker, type ColourChange, type MemberReport, type Wire, type WorkerState } from './messages.ts';
 
@@ -30,6 +31,8 @@ export interface LabRunOptions {
   readonly level: string;
   /** Starts one member of this level. */
   readonly start: StartMember;
+  /** Whether the level waits by design when it has no majority. */
+  readonly needsMajority: boolean;
   readonly seed: number;
 }
 
@@ -42,6 +45,7 @@ export class LabRun implements PlannedSystem {
   readonly #options: LabRunOptions;
   readonly world: World<LevelMember>;
   readonly #log: RunLog;
+  readonly #detector: Detector;
   readonly #messages = new TypedMessages<Wire>();
   /** Records the messages and events that the space-time diagram shows, with one column for each node. */
   readonly #tap = new TraceTap(() => this.world.now);
@@ -59,10 +63,15 @@ export class LabRun implements PlannedSystem {
   readonly #counts = new Map<string, number>();
   /** How many more sends each node survives, as set by a `crash-after-sends` step. It crashes when this reaches 0. */
   readonly #sendsLeft = new Map<string, number>();
+  /** The sends after which such a step can crash a node. */
+  readonly #sends: LeaderSend[] = [];
+  /** The member that each joining node has asked. */
+  readonly #contacts = new Map<string, string>();
   /** After each send of a multicast, the leader crashes with a chance of one in this many (see `crash-chance`). */
   #crashOneIn = Infinity;
   #beganAt = 0;
-  #endsAt = Infinity;
+  /** When the last step of the plan ends, in ms since the plan began. */
+  #lastAt = 0;
 
   constructor(options: LabRunOptions) {
     const { plan, seed } = options;
@@ -74,6 +83,7 @@ export class LabRun implements PlannedSystem {
     this.#founders = nodeNames(plan.founders);
     this.world = createWorld<LevelMember>({ seed, start: (host) => options.start(this.#environment(host)) });
     this.#log = new RunLog(plan.delivery ?? 'agreed', this.#tap, (text) => this.world.note(text));
+    this.#detector = new Detector(this.world, this.#tap);
     for (const name of this.#founders) this.#add(name);
   }
 
@@ -98,6 +108,10 @@ export class LabRun implements PlannedSystem {
     return this.world.now - this.#beganAt;
   }
 
+  get #endsAt(): number {
+    return this.#beganAt + this.#lastAt + this.#options.plan.settleMs;
+  }
+
   #mayBegin(): boolean {
     const world = this.world;
     const isWhole = (node: string): boolean => this.#log.of(node).view?.members.length === this.#founders.length;
@@ -108,10 +122,8 @@ export class LabRun implements PlannedSystem {
     const { plan } = this.#options;
     this.#beganAt = this.world.now;
     this.#log.formed();
-    const lastAt = runPlan(plan, this, this.#changes);
-    // After the last step, a `calm` event starts the checkers' liveness deadline. It does not end any fault.
-    this.world.at(this.#beganAt + lastAt, () => this.#log.history.record({ type: 'calm', at: lastAt }));
-    this.#endsAt = this.#beganAt + lastAt + plan.settleMs;
+    this.#sends.length = 0;
+    this.#lastAt = runPlan(plan, this, this.#changes);
   }
 
   /** Returns the first running node that considers itself the leader, or `n1` if there is none. */
@@ -129,11 +141,15 @@ export class LabRun implements PlannedSystem {
     this.#tap.trouble(label);
   }
 
+  afterStep(): void {
+    this.#detector.look();
+  }
+
   /** Executes a step that `runPlan` leaves to the simulated system. `restart` and `slow-disk` only leave a note. */
   take(step: OwnStep): void {
     if (step.type === 'crash-after-sends') this.#sendsLeft.set(step.node, step.sends);
     else if (step.type === 'crash-chance') this.#crashOneIn = step.oneIn;
-    else if (step.type === 'suspect') this.#suspectWrongly(step);
+    else if (step.type === 'suspect') this.#detector.suspectWrongly(step.by, step.node, step.lastsMs);
     else if (step.type === 'join') this.#join(step.node, step.contact === 'leader' ? this.leader() : step.contact);
     else this.trouble(`no ${step.type} of ${step.node}: a group keeps nothing on disks`);
   }
@@ -180,30 +196,14 @@ export class LabRun implements PlannedSystem {
     const world = this.world;
     if (world.names.includes(name) || !world.names.includes(contact)) return;
     this.#add(name);
+    this.#contacts.set(name, contact);
     world.node(name).join(contact);
     // The new member has missed the reports of earlier crashes.
-    for (const dead of this.#log.crashed) this.#suspect(name, dead);
-  }
-
-  /** Reports a node as down to the members in `by`. After `lastsMs`, withdraws that unless the node has crashed. */
-  #suspectWrongly({ node: suspected, by, lastsMs }: OwnStep & { readonly type: 'suspect' }): void {
-    const world = this.world;
-    for (const name of by) this.#suspect(name, suspected);
-    world.at(world.now + lastsMs, () => {
-      for (const name of by) {
-        if (this.#running.includes(name) && !this.#log.crashed.has(suspected)) world.node(name).trust(suspected);
-      }
-    });
-  }
-
-  #suspect(by: string, member: string): void {
-    if (!this.#running.includes(by)) return;
-    this.#tap.mark(by, 'suspect', `${member} down`);
-    this.world.node(by).suspect(member);
+    for (const dead of this.#log.crashed) this.#detector.noticeCrash(name, dead);
   }
 
   /**
-   * Crashes a node, and reports that to the members that are running. Like an Erlang monitor, the report is meant to
+   * Crashes a node, and reports that to the members that are alive. Like an Erlang monitor, the report is meant to
    * arrive after the node's last message, so it takes 5 to 20 ms longer than the link's original delay.
    */
   crash(name: string): void {
@@ -213,14 +213,15 @@ export class LabRun implements PlannedSystem {
     this.#log.history.record({ type: 'crash', node: name, at: this.#now });
     this.#tap.mark(name, 'crash', 'crash');
     world.crash(name);
-    for (const other of this.#running) {
+    for (const other of world.names.filter((one) => !this.#log.crashed.has(one))) {
       const noticeMs = this.#delay(`${name} ${other}`) + 5 + fraction(this.#faults) * 15;
-      world.at(world.now + noticeMs, () => this.#suspect(other, name));
+      world.at(world.now + noticeMs, () => this.#detector.noticeCrash(other, name));
     }
   }
 
   /** Crashes a leader in the middle of a multicast, if a `crash-after-sends` or `crash-chance` step calls for it. */
   #afterSend(name: string): void {
+    this.#sends.push({ node: name, at: this.#now });
     const left = (this.#sendsLeft.get(name) ?? Infinity) - 1;
     this.#sendsLeft.set(name, left);
     if (left <= 0 || chance(this.#faults, 1 / this.#crashOneIn)) this.crash(name);
@@ -249,10 +250,38 @@ export class LabRun implements PlannedSystem {
     };
   }
 
+  /** Says why the group cannot be expected to have recovered at the end of the run, or returns undefined. */
+  #obstacle(): string | undefined {
+    const { plan, needsMajority } = this.#options;
+    const { members, crashed } = this.#log;
+    // A textbook level never backs off, so a lossy link does not excuse it unless it loses everything.
+    if (!needsMajority) return lastingFault(this.world, plan.steps, 0.99);
+    const lasting = lastingFault(this.world, plan.steps);
+    if (lasting !== undefined) return lasting;
+    const views = [...members.values()].flatMap(({ view }) => view ?? []);
+    const last = views.toSorted((a, b) => a.id - b.id).at(-1);
+    const livingCount = last?.members.filter((node) => !crashed.has(node)).length ?? 0;
+    if (last !== undefined && livingCount * 2 <= last.members.length) {
+      return `view ${last.id} has lost its majority (${livingCount} of ${last.members.length} are left), so the group waits`;
+    }
+    const [joiner, contact] =
+      [...this.#contacts].find(([node, asked]) => !crashed.has(node) && this.#isOut(asked) && this.#isOut(node)) ?? [];
+    return joiner === undefined ? undefined : `${joiner} knows only ${contact}, which is not in the group`;
+  }
+
+  #isOut(node: string): boolean {
+    return this.#log.crashed.has(node) || this.#log.of(node).view === undefined;
+  }
+
   #report(): LabReport {
     const { level, seed } = this.#options;
     const log = this.#log;
-    const violations = log.history.finish();
+    const unchecked = this.#obstacle();
+    // A `calm` event tells the checkers that the faults have stopped, and starts their deadline for the recovery.
+    if (unchecked === undefined) log.history.record({ type: 'calm', at: this.#lastAt });
+    const violations = log.history
+      .finish()
+      .filter(({ checker }) => unchecked === undefined || !progressCheckers.includes(checker));
     const { events } = this.#tap.trace('', this.#beganAt);
     const { orders, crashed, reached } = log;
     const rows = [...log.members].map(([node, { base, row: messages, view }]) => ({
@@ -267,6 +296,8 @@ export class LabRun implements PlannedSystem {
       seed,
       traceHash: this.world.traceHash(),
       violations,
+      ...defined({ unchecked }),
+      sends: this.#sends,
       workers: [...log.members.keys()].map((node) => this.#worker(node)),
       divergence: firstDivergence(rows, { events, orders, crashed, reached }),
       figures: {
