@@ -16,6 +16,7 @@ import type { Lab } from './lab/index.tsx';
 import { NotLoaded } from './lab/not-loaded.tsx';
 import { LivePage } from './live/live-page.tsx';
 import { type Connection, LiveStore } from './live/store.ts';
+import { SkipLink } from './skip-link.tsx';
 
 /** How the header shows the connection to the node: the member state whose icon it borrows, and the text. */
 const connectionWords: Readonly<Record<Connection, readonly [state: string, words: string]>> = {
@@ -32,9 +33,7 @@ function App(): JSX.Element {
   const [state, words] = connectionWords[live.connection.value];
   return (
     <>
-      <a class="skip" href="#main">
-        To the content
-      </a>
+      <SkipLink />
       <header class="top">
         <h1>
           <Logo /> grp
@@ -100,8 +99,6 @@ async function openLab(): Promise<void> {
 }
 
 addEventListener('hashchange', () => {
-  // `#main` is the target of the skip link ("To the content"), not a route.
-  if (location.hash === '#main') return;
   route.value = parseRoute(location.hash);
 });
 effect(() => void openLab().catch(() => (hasLabFailed.value = true)));

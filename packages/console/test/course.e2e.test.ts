@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import type { Browser } from 'playwright-core';
+import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { course, nameOfStep } from '../src/lab/course.ts';
 import { allTopics } from '../src/lab/topics.ts';
@@ -49,7 +49,8 @@ describe.skipIf(noBrowser !== undefined)(`the lab as a static site${why}`, () =>
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${below}`;
-    browser = await openBrowser();
+    // Under this name, the server is not a secure context, like a plain-HTTP server of a class.
+    browser = await openBrowser(['--host-resolver-rules=MAP class.test 127.0.0.1', '--no-proxy-server']);
   }, 180_000);
   afterAll(async () => {
     await browser?.close();
@@ -192,6 +193,94 @@ describe.skipIf(noBrowser !== undefined)(`the lab as a static site${why}`, () =>
     await page.getByRole('button', { name: 'one row for all' }).click();
     await page.goto(`${url}#/lab/answers`);
     expect(await page.locator('.answers li').innerText()).toMatch(/Rule: total\. .*✓ .*one row for all/s);
+    await page.close();
+  });
+
+  async function openInClass(hash: string): Promise<Page> {
+    const page = await browser.newPage({ reducedMotion: 'reduce' });
+    page.on('pageerror', (error) => expect.unreachable(`the page threw: ${error.message}`));
+    await page.goto(url.replace('127.0.0.1', 'class.test') + hash);
+    return page;
+  }
+
+  /** Clicks a button that copies a link, and pastes the link into a field to read it. */
+  async function copied(page: Page, button: string): Promise<string> {
+    expect(await page.evaluate('navigator.clipboard')).toBeUndefined();
+    await page.getByRole('button', { name: button }).click();
+    await page.getByText(/The (URL|link) is copied/).waitFor();
+    await page.evaluate(`document.body.append(Object.assign(document.createElement('input'), { id: 'paste' }))`);
+    await page.locator('#paste').press('ControlOrMeta+v');
+    const link = await page.locator('#paste').inputValue();
+    await page.evaluate(`document.getElementById('paste').remove()`);
+    return link;
+  }
+
+  /** The text of the cursor, and of the panels that follow it. */
+  async function screenOf(page: Page): Promise<readonly string[]> {
+    await page.getByRole('button', { name: 'Copy URL' }).waitFor();
+    return page.locator('h2, output, .verdict, .wall, .lamp, .servers, .steps, .orders').allInnerTexts();
+  }
+
+  test.each([
+    ['gms2-crash?level=gms3&t=0', 'crash'],
+    ['course-7?t=500', 'Cut off'],
+    ['playground?t=500', 'Cut off'],
+  ])('over plain HTTP, a copied link and a reload of %s show the same screen', async (name, fault) => {
+    const page = await openInClass(`#/lab/${name}`);
+    const title = await page.locator('.lesson h2').innerText();
+    await page.getByRole('button', { name: fault, exact: true }).first().click();
+    await page.locator('.steps li.past', { hasText: /n1 (crashes|is cut off)/ }).waitFor();
+    await page.locator('[data-cut-off=true], .wall [data-state=crashed]').waitFor();
+    await page.getByLabel('Virtual time').press('End');
+    await page.getByRole('button', { name: 'One event back' }).click();
+    await page.getByRole('link', { name: 'To the content' }).press('Enter');
+    const link = await copied(page, 'Copy URL');
+    const screen = await screenOf(page);
+
+    const other = await openInClass(new URL(link).hash);
+    expect(await screenOf(other)).toEqual(screen);
+    await other.goto(`${link}.`);
+    await other.getByRole('alert').getByText('This link cannot be opened').waitFor();
+    await page.reload();
+    expect(await screenOf(page)).toEqual(screen);
+
+    await page.getByRole('button', { name: 'Undo all changes' }).click();
+    await page.getByText('changed; the URL holds it').waitFor({ state: 'detached' });
+    expect(await page.locator('.lesson h2').innerText()).toBe(title);
+    await Promise.all([page.close(), other.close()]);
+  });
+
+  test('the page opens its own recording, and refuses a seed that no link could have', async () => {
+    const page = await openInClass('#/lab/gms1-calm?level=gms2&t=0');
+    await page.getByRole('button', { name: 'after 1 of 3 sends' }).click();
+    await page.locator('[data-verdict=broken]').waitFor();
+    const verdict = await page.locator('.verdict').innerText();
+    await page.getByLabel('Seed').fill('20270105123');
+    await page.keyboard.press('Enter');
+    await page.getByRole('alert').getByText('A seed is a whole number').waitFor();
+    const saving = page.waitForEvent('download');
+    await page.getByRole('button', { name: 'Save recording' }).click();
+    const other = await openInClass('#/lab/order');
+    await other.getByLabel('Open recordings').setInputFiles(await (await saving).path());
+    await other.locator('.verdict', { hasText: verdict }).waitFor();
+    await Promise.all([page.close(), other.close()]);
+  });
+
+  test('Back returns to the last step of the course, and "Begin again" asks before it erases', async () => {
+    const page = await openInClass('#/lab/course-9');
+    await page.getByRole('button', { name: 'yes', exact: true }).click();
+    await page.getByRole('button', { name: 'Next step' }).click();
+    await page.locator('[data-step="10"] fieldset.guess:enabled').waitFor();
+    await page.goBack();
+    await page.locator('[data-step="9"]').waitFor();
+
+    await page.evaluate(`location.hash = '#/lab/answers'`);
+    expect(await copied(page, 'Copy as a link')).toContain('#/lab/answers?sheet=');
+    await page.getByRole('button', { name: 'Begin again' }).dblclick();
+    expect(await page.locator('.answers li').count()).toBe(1);
+    await page.getByRole('button', { name: 'Begin again' }).click();
+    await page.getByRole('button', { name: 'Erase' }).click();
+    await page.getByText('You have answered no question yet').waitFor();
     await page.close();
   });
 

@@ -1,33 +1,86 @@
-import { afterEach, expect, test, vi } from 'vitest';
-import { makeCatalogue, simulate } from '../src/lab/simulation.ts';
-import { parseRoute } from '../src/route.ts';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { narrate } from '../src/lab/compare.ts';
+import { savedRunText } from '../src/lab/saved-run.ts';
+import type { Shown } from '../src/lab/shown.ts';
+import { lesson, press } from './support/fault-buttons.ts';
+import { openTab, settled, share } from './support/lab-tab.ts';
 
-// Its types need those of a browser, which the other tests do not have.
-const file = '../page/lab/store.ts';
+const page = globalThis as unknown as { readonly location: { hash: string } };
 
+beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout'] }));
 afterEach(() => {
   vi.useRealTimers();
   vi.unstubAllGlobals();
 });
 
 test('the URL follows the run, but does not replace a link that the reader has just followed', async () => {
-  vi.useFakeTimers();
-  const location = { hash: '#/lab/gms2-crash' };
-  vi.stubGlobal('addEventListener', () => {});
-  vi.stubGlobal('location', location);
-  vi.stubGlobal('history', { replaceState: (_: null, __: string, hash: string) => void (location.hash = hash) });
-  const { LabStore } = (await import(file)) as {
-    readonly LabStore: new (parts: object) => { ask(change: { readonly seed: number }): void };
+  const tab = await openTab('#/lab/gms2-crash');
+  tab.ask({ seed: 2 });
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(page.location.hash).toContain('seed=2');
+  tab.ask({ seed: 3 });
+  page.location.hash = '#/lab/raft'; // the browser tells the page a moment later
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(page.location.hash).toBe('#/lab/raft');
+});
+
+test.each(['gms2-crash?level=gms3', 'course-7'])('a link to %s keeps the question, or the moment', async (name) => {
+  const tab = await share(await openTab(`#/lab/${name}`));
+  expect([tab.isAsking.value, tab.isChanged.value]).toEqual([true, false]);
+  tab.reveal(0);
+  expect((await share(tab)).isAsking.value).toBe(false);
+});
+
+test.each([
+  ['swim', 'there is no lesson "swim"'],
+  ['course-11', 'there is no lesson "course-11"'],
+  ['order?level=gms2', 'this lesson has no level "gms2"'],
+  ['raft?plan={"founders":5', 'its plan is incomplete or invalid'],
+  ['raft?beside={"level":"pa', 'the run to compare with is incomplete or invalid'],
+  ['raft?seed=20270105123', 'its parameter "seed" is invalid'],
+])('#/lab/%s shows no run, and says why', async (rest, why) => {
+  const tab = await openTab(`#/lab/${rest}`);
+  expect([tab.place.value, tab.problem.value]).toEqual(['damaged', `This link cannot be opened: ${why}.`]);
+  expect(tab.url().hash).toContain(rest.slice(0, 4));
+});
+
+test('a step ends on an event that is not hidden', async () => {
+  const tab = await openTab('#/lab/raft?t=300');
+  const times = narrate((tab.shown.value as Shown).diagram, tab.hidden.value).map(({ at }) => at);
+  for (let count = 0; count < 20; count++) {
+    tab.move(1);
+    expect(times).toContain(tab.at.value);
+  }
+});
+
+test('a run that fails leaves no older run on screen', async () => {
+  const tab = await openTab('#/lab/gms1-calm?t=0');
+  tab.ask({ level: 'gms9' }, 0);
+  await settled(tab);
+  expect([tab.shown.value, tab.problem.value]).toEqual([undefined, 'no such level: gms9']);
+});
+
+test('a plan takes at most 1,000 steps, which is what a link can have', async () => {
+  const tab = await openTab('#/lab/gms1-calm?t=0');
+  const steps = Array.from({ length: 1_001 }, () => ({ type: 'heal', at: 5 }) as const);
+  const plan = { founders: 2, settleMs: 10, delayMs: [1, 2], steps } as const;
+  tab.ask({ plan }, 0);
+  expect([tab.isChanged.value, tab.problem.value]).toEqual([false, expect.stringContaining('at most 1000')]);
+  tab.ask({ plan: { ...plan, steps: steps.slice(1) } }, 0);
+  expect((await share(await settled(tab))).isChanged.value).toBe(true);
+});
+
+test('the page opens a run that it has saved, and says if the file gives another run or none', async () => {
+  const saved = await press(await lesson('gms1-calm', 'gms3'), 'crash', 'n2', 20);
+  const tab = await openTab('#/lab/order');
+  const open = async (text: string): Promise<readonly string[]> => {
+    await tab.openFiles([new File([text], 'run.json')]);
+    await settled(tab);
+    return [tab.problem.value, tab.said.value];
   };
-  const catalogue = makeCatalogue();
-  const simulator = ({ request }: { readonly request: Parameters<typeof simulate>[1] }) =>
-    simulate(catalogue, request, () => 0);
-  const store = new LabStore({ route: parseRoute(location.hash), catalogue, simulator });
-  store.ask({ seed: 2 });
-  await vi.advanceTimersByTimeAsync(1_000);
-  expect(location.hash).toContain('seed=2');
-  store.ask({ seed: 3 });
-  location.hash = '#/lab/raft'; // the browser tells the page a moment later
-  await vi.advanceTimersByTimeAsync(1_000);
-  expect(location.hash).toBe('#/lab/raft');
+  const text = savedRunText(saved);
+  expect(await open(text)).toEqual(['', '']);
+  expect(tab.shown.value?.result.traceHash).toBe(saved.result.traceHash);
+  expect(await open(text.replace('"seed": 1', '"seed": 2'))).toEqual(['', expect.stringContaining('differs')]);
+  expect((await open(text.replace('gms1-calm', 'mine')))[0]).toContain('Try: grp lab replay run.json');
 });

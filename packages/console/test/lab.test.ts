@@ -284,10 +284,9 @@ test('a second run goes into the URL and comes out of it', () => {
   for (const nonsense of ['', 'x', '7', 'null', '[]']) {
     expect(parseBeside(catalogue, 'suspicion', nonsense)?.plan).toBeUndefined();
   }
-  expect(parseBeside(catalogue, 'gms2-crash', '{"level":"<b>","seed":-1,"plan":{}}')).toMatchObject({
-    seed: 1,
-    level: 'gms2',
-  });
+  for (const wrong of [{ level: '<b>' }, { seed: -1 }, { plan: {} }]) {
+    expect(parseBeside(catalogue, 'gms2-crash', JSON.stringify({ level: 'gms2', seed: 1, ...wrong }))).toBeUndefined();
+  }
 });
 
 test.each(all)(

@@ -12,7 +12,7 @@
 // - `level` (the variant of the protocol) and `seed` identify the run that the question was about.
 // - `words` is the student's own explanation, and `run` is a link to a run that the student has attached.
 import { defined, plural } from '@grp/core/internal';
-import { signal } from '@preact/signals';
+import { signal, useSignal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { chapters } from '@grp/lab/internal';
 import {
@@ -26,11 +26,12 @@ import {
   withAnswer,
   withSheets,
 } from '../../src/lab/sheet.ts';
-import type { Catalogue } from '../../src/lab/catalogue.ts';
+import { playgroundName, type Catalogue } from '../../src/lab/catalogue.ts';
 import { allTopics, questionFor, questionsOf, type Question } from '../../src/lab/topics.ts';
 import { formatRoute, linkTo } from '../../src/route.ts';
 import type { Theme } from '../browser.ts';
 import { Panel } from '../panel.tsx';
+import { copyText } from './copy.ts';
 import { Intro } from './intro.tsx';
 import type { LabStore } from './store.ts';
 
@@ -46,7 +47,9 @@ const printed = signal<{ readonly title: string; readonly questions: readonly Qu
 
 /** The lab's start page: an animated introduction, followed by the lessons of each chapter. */
 export function LessonsPage({ store, theme }: PageProps & { readonly theme: Theme }): JSX.Element {
-  const answered = new Set(store.sheet.value.answers.map(({ question }) => question));
+  const answered = new Set(
+    store.sheet.value.answers.filter(({ chosen }) => chosen !== undefined).map(({ question }) => question),
+  );
   const printQuestions = (title: string, questions: readonly Question[]): void => {
     printed.value = { title, questions };
     // Defer the print dialog until Preact has rendered the questions.
@@ -188,10 +191,9 @@ function OwnAnswers({ store }: PageProps): JSX.Element {
   const copy = async (): Promise<void> => {
     const hash = formatRoute({ page: 'lab', scenario: 'answers', sheet: await packSheet(sheet.value) });
     const url = new URL(hash, location.href).href;
-    store.said.value = await navigator.clipboard.writeText(url).then(
-      () => 'The link is copied. Send it to your teacher.',
-      () => url, // If the browser denies access to the clipboard, show the link for copying by hand.
-    );
+    store.said.value = (await copyText(url))
+      ? 'The link is copied. Send it to your teacher.'
+      : `Copy this link: ${url}`;
   };
   if (answers.length === 0) {
     return (
@@ -215,7 +217,7 @@ function OwnAnswers({ store }: PageProps): JSX.Element {
           Copy as a link
         </button>
         <button onClick={save}>Save as a file</button>
-        <button onClick={() => (sheet.value = { student, answers: [] })}>Begin again</button>
+        <BeginAgain count={answers.length} onErase={() => (sheet.value = { student, answers: [] })} />
         <span role="status" class="faint words">
           {store.said.value}
         </span>
@@ -226,6 +228,25 @@ function OwnAnswers({ store }: PageProps): JSX.Element {
         onWords={(question, words) => (sheet.value = withAnswer(sheet.value, { question, words }))}
       />
     </Panel>
+  );
+}
+
+/** A button that erases the user's answers, after asking. This browser may hold their only copy. */
+function BeginAgain({ count, onErase }: { readonly count: number; readonly onErase: () => void }): JSX.Element {
+  const isAsking = useSignal(false);
+  // The first button stays in its place and cancels, so that a double click erases nothing.
+  return (
+    <>
+      <button aria-expanded={isAsking.value} onClick={() => (isAsking.value = !isAsking.value)}>
+        {isAsking.value ? 'Keep my answers' : 'Begin again'}
+      </button>
+      {isAsking.value && (
+        <p class="sentence erase" role="alert">
+          Erase your {plural(count, 'answer')} and what you wrote? This cannot be undone.{' '}
+          <button onClick={onErase}>Erase</button>
+        </p>
+      )}
+    </>
   );
 }
 
@@ -241,7 +262,9 @@ function AnswerList({ answers, catalogue, onWords }: ListProps): JSX.Element {
       {answers.map((answer) => {
         const { question, chosen, right, words, run, level, seed } = answer;
         // A sheet from another release may name a question that we don't know. Show just its name in that case.
-        const { title, text, options } = questionFor(answer, catalogue) ?? { title: question };
+        const { title, text, options } = questionFor(answer, catalogue) ?? {
+          title: question === playgroundName ? 'The playground' : question,
+        };
         return (
           <li key={question}>
             <a href={formatRoute({ page: 'lab', scenario: question, ...defined({ level, seed }) })}>{title}</a>

@@ -20,13 +20,14 @@ import { coneOf, type Diagram, firstFrom, type MessageLine } from '../../src/lab
 import { narrate, type Line } from '../../src/lab/compare.ts';
 import { cutOffAt } from '../../src/lab/faults.ts';
 import type { Shown } from '../../src/lab/shown.ts';
+import { linkTo } from '../../src/route.ts';
 import type { Theme } from '../browser.ts';
 import { ToneMark } from '../icons.tsx';
 import { VirtualRows } from '../virtual-rows.tsx';
 import { ChecksPanel, ComparePanel, FactsPanel, OrdersPanel, requestText, WallPanel } from './panels.tsx';
 import { AnswersPage, LessonsPage } from './class.tsx';
 import { CoursePanel, Lesson } from './lesson.tsx';
-import { PlanPanel } from './plan.tsx';
+import { PlanPanel, UndoButton } from './plan.tsx';
 import { ServersPanel } from './servers.tsx';
 import { handleKey, Legend, Transport } from './transport.tsx';
 import type { Scene } from './scene.ts';
@@ -50,6 +51,7 @@ interface PageProps {
 export function LabPage({ store, theme }: PageProps): JSX.Element {
   if (store.place.value === 'lessons') return <LessonsPage store={store} theme={theme} />;
   if (store.place.value === 'answers') return <AnswersPage store={store} />;
+  if (store.place.value === 'damaged') return <DamagedLink problem={store.problem.value} />;
   return (
     <div class="lab">
       {store.step.value === undefined ? (
@@ -58,6 +60,20 @@ export function LabPage({ store, theme }: PageProps): JSX.Element {
         <CoursePanel store={store} step={store.step.value} />
       )}
       <RunView store={store} theme={theme} />
+    </div>
+  );
+}
+
+function DamagedLink({ problem }: { readonly problem: string }): JSX.Element {
+  return (
+    <div class="lessons">
+      <p class="sentence" role="alert">
+        {problem}
+      </p>
+      <p class="question">
+        It may have been cut short or changed on its way. Ask its sender for the whole link, or{' '}
+        <a href={linkTo('')}>choose a lesson</a>.
+      </p>
     </div>
   );
 }
@@ -71,6 +87,7 @@ export function RunView({ store, theme }: PageProps): JSX.Element {
       {problem !== '' && (
         <p class="sentence" role="alert">
           {problem} {store.isFromNodes && <button onClick={() => store.askNodesAgain()}>Try again</button>}
+          {shown === undefined && !store.isFromNodes && store.isChanged.value && <UndoButton store={store} />}
         </p>
       )}
       {shown === undefined && problem === '' && (
@@ -129,7 +146,11 @@ function RunTitle({ store, run: { request, result }, name }: RunProps & { readon
     <p class="run">
       <b>{name}</b> <span class="mono">{requestText(request, isOwnPlan)}</span>{' '}
       <span class={brokenCount === 0 ? 'tone-good' : 'tone-bad'}>
-        {brokenCount === 0 ? 'keeps every guarantee' : `breaks ${plural(brokenCount, 'guarantee')}`}
+        {brokenCount === 0
+          ? result.unchecked === undefined
+            ? 'keeps every guarantee'
+            : 'is safe, progress not checked'
+          : `breaks ${plural(brokenCount, 'guarantee')}`}
       </span>
     </p>
   );

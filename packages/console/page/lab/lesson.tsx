@@ -14,12 +14,12 @@
 import { listText, plural } from '@grp/core/internal';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { playgroundName } from '../../src/lab/catalogue.ts';
+import { isSeed, playgroundName } from '../../src/lab/catalogue.ts';
 import { course, nameOfStep, type CourseStep } from '../../src/lab/course.ts';
 import { sayTo } from '../../src/lab/diagram.ts';
 import { positionOf } from '../../src/lab/topics.ts';
 import type { Shown } from '../../src/lab/shown.ts';
-import { linkTo } from '../../src/route.ts';
+import { linkTo, seedMax } from '../../src/route.ts';
 import { Verdict } from '../icons.tsx';
 import type { LabStore } from './store.ts';
 
@@ -113,21 +113,26 @@ function Settings({ store }: { readonly store: LabStore }): JSX.Element {
         <input
           type="number"
           min={0}
-          max={4_294_967_295}
+          max={seedMax}
           value={seed}
-          onChange={({ currentTarget: { valueAsNumber } }) => {
-            if (Number.isInteger(valueAsNumber) && valueAsNumber >= 0) store.ask({ seed: valueAsNumber });
+          onChange={({ currentTarget }) => {
+            if (isSeed(currentTarget.valueAsNumber)) return store.ask({ seed: currentTarget.valueAsNumber });
+            currentTarget.value = String(seed);
+            store.problem.value = `A seed is a whole number from 0 to ${seedMax}. The run still has the seed ${seed}.`;
           }}
         />
       </label>
-      <button onClick={() => store.ask({ seed: seed + 1 })}>Next seed</button>
+      <button onClick={() => store.ask({ seed: seed === seedMax ? 0 : seed + 1 })}>Next seed</button>
       <label class="file">
         <span class="button">Open recordings</span>
         <input
           type="file"
           multiple
-          aria-label="Open recordings of nodes, written with --record"
-          onChange={({ currentTarget: { files } }) => void store.openFiles([...(files ?? [])])}
+          aria-label="Open recordings: a saved run, or what nodes wrote with --record"
+          onChange={({ currentTarget }) => {
+            if (currentTarget.files?.length) void store.openFiles([...currentTarget.files]);
+            currentTarget.value = ''; // Otherwise, choosing the same file again would not be a change.
+          }}
         />
       </label>
     </div>
@@ -136,9 +141,6 @@ function Settings({ store }: { readonly store: LabStore }): JSX.Element {
 
 /** The outcome of the run: which guarantees it broke, followed by the lesson's explanation. */
 function Answer({ store }: { readonly store: LabStore }): JSX.Element {
-  const { level } = store.request.value;
-  const shown = store.shown.value;
-  const broken = [...new Set(shown?.result.violations.map(({ checker }) => checker))];
   const answer = useRef<HTMLDivElement>(null);
   // The button that the user pressed to guess has just been removed, which dropped the focus to the body. Move it here,
   // so that a keyboard user doesn't have to start again from the top of the page.
@@ -147,12 +149,7 @@ function Answer({ store }: { readonly store: LabStore }): JSX.Element {
   }, []);
   return (
     <div class="choose outcome" ref={answer} tabIndex={-1} role="group" aria-label="The outcome">
-      <span class="verdict" data-verdict={broken.length === 0 ? 'kept' : 'broken'}>
-        <Verdict kind={broken.length === 0 ? 'well' : 'broken'} />
-        {broken.length === 0
-          ? `${level} keeps every guarantee in this run.`
-          : `${level} breaks ${plural(broken.length, 'guarantee')} in this run${isExpected(shown, broken) ? ', as the lesson says' : ''}: ${listText(broken)}.`}
-      </span>
+      {store.shown.value !== undefined && <RunVerdict shown={store.shown.value} />}
       <Explanation store={store} />
       <label class="check">
         <input
@@ -172,6 +169,23 @@ function Answer({ store }: { readonly store: LabStore }): JSX.Element {
   );
 }
 
+/** Says which guarantees a run has broken. It reads only the run, because the store's request may be newer. */
+function RunVerdict({ shown }: { readonly shown: Shown }): JSX.Element {
+  const { level } = shown.request;
+  const { violations, unchecked } = shown.result;
+  const broken = [...new Set(violations.map(({ checker }) => checker))];
+  const kept = unchecked === undefined ? 'keeps every guarantee in this run' : 'does nothing unsafe in this run';
+  return (
+    <span class="verdict" data-verdict={broken.length === 0 ? 'kept' : 'broken'}>
+      <Verdict kind={broken.length === 0 ? (unchecked === undefined ? 'well' : 'ahead') : 'broken'} />
+      {broken.length === 0
+        ? `${level} ${kept}.`
+        : `${level} breaks ${plural(broken.length, 'guarantee')} in this run${isExpected(shown, broken) ? ', as the lesson says' : ''}: ${listText(broken)}.`}
+      {unchecked !== undefined && ` Progress is not checked, because ${unchecked}.`}
+    </span>
+  );
+}
+
 /** Says whether the guess was right, and explains the answer. The explanation is collapsed if there was no guess. */
 function Explanation({ store }: { readonly store: LabStore }): JSX.Element {
   const { explanation, guess } = store.lesson.value;
@@ -187,7 +201,7 @@ function Explanation({ store }: { readonly store: LabStore }): JSX.Element {
         </p>
       )}
       <details open={guessed !== undefined}>
-        <summary>The answer</summary>
+        <summary>{store.isChanged.value ? 'The answer for the original plan' : 'The answer'}</summary>
         <p>{explanation}</p>
       </details>
     </>
@@ -217,9 +231,14 @@ function Guess({ store }: { readonly store: LabStore }): JSX.Element {
  * Returns whether the lesson expects this level to violate all the guarantees in `broken`. It expects no violations
  * once the user has changed the plan (the run's script of faults).
  */
-function isExpected(shown: Shown | undefined, broken: readonly string[]): boolean {
-  const expected = shown?.result.expected ?? [];
+function isExpected(shown: Shown, broken: readonly string[]): boolean {
+  const expected = shown.result.expected ?? [];
   return broken.every((checker) => expected.includes(checker));
+}
+
+/** Opens a page of the lab as a link would, so that the browser's Back button returns from it. */
+function goTo(name: string): void {
+  location.hash = linkTo(name);
 }
 
 interface CourseProps {
@@ -249,7 +268,7 @@ export function CoursePanel({ store, step }: CourseProps): JSX.Element {
       <p class="question">{question}</p>
       {isAsking ? <Options store={store} step={step} /> : <CourseAnswer store={store} step={step} />}
       <div class="choose way">
-        {step > 0 && <button onClick={() => store.openStep(step - 1)}>Previous step</button>}
+        {step > 0 && <button onClick={() => goTo(nameOfStep(step - 1))}>Previous step</button>}
         <a class="button" href={linkTo('')}>
           All lessons
         </a>
@@ -293,17 +312,11 @@ function CourseAnswer({ store, step }: CourseProps): JSX.Element {
             {sayTo(options, guessed, answer)}
           </p>
         )}
+        {store.isChanged.value && <p class="faint">You have changed this run. In the original one:</p>}
         <p class="explanation">{explanation}</p>
       </div>
       <div class="choose">
-        <button
-          ref={next}
-          class="primary"
-          onClick={() => {
-            if (isLast) location.hash = '#/lab/answers';
-            else store.openStep(step + 1);
-          }}
-        >
+        <button ref={next} class="primary" onClick={() => goTo(isLast ? 'answers' : nameOfStep(step + 1))}>
           {isLast ? 'See your answers' : 'Next step'}
         </button>
       </div>

@@ -12,7 +12,7 @@ import { listText, plural } from '@grp/core/internal';
 import type { JSX } from 'preact';
 import type { LabRequest } from '../../src/lab/catalogue.ts';
 import { differenceOf, type Outcome, outcomeRows } from '../../src/lab/compare.ts';
-import { atPlace, momentAt, type Orders, type WorkerAt } from '../../src/lab/moment.ts';
+import { atPlace, behindOf, momentAt, type Orders, type WorkerAt } from '../../src/lab/moment.ts';
 import { checksAt } from '../../src/lab/simulation.ts';
 import type { Shown } from '../../src/lab/shown.ts';
 import { Crown, Verdict } from '../icons.tsx';
@@ -87,7 +87,9 @@ export function OrdersPanel({ store, shown: { orders, result, diagram } }: Panel
   const divergesAt = divergence?.position ?? orders.divergesAt;
   return (
     <Panel id="orders" title="Orders of delivery" note={plural(orders.length, 'place')}>
-      <p class={`sentence ${divergesAt === undefined && orders.lastWords === undefined ? 'well' : ''}`}>
+      <p
+        class={`sentence ${divergesAt === undefined && orders.lastWords === undefined && behindOf(orders).length === 0 ? 'well' : ''}`}
+      >
         {divergence?.sentence ?? describeOrders(orders, divergesAt)}
       </p>
       <div class="orders" tabIndex={0} role="group" aria-labelledby="orders-title">
@@ -135,9 +137,15 @@ export function OrdersPanel({ store, shown: { orders, result, diagram } }: Panel
  * Says in a sentence whether the processes delivered in the same order. Used if the run has no explanation of its own.
  * `lastWords` is a delivery by a crashed process that differs from what the survivors delivered at that place.
  */
-function describeOrders({ rows, lastWords }: Orders, divergesAt: number | undefined): string {
+function describeOrders(orders: Orders, divergesAt: number | undefined): string {
+  const { rows, lastWords } = orders;
+  if (rows.every(({ isCrashed }) => isCrashed)) return 'All processes have crashed.';
   if (divergesAt === undefined) {
-    const same = 'All that live have delivered the same, in the same order';
+    const behind = behindOf(orders);
+    const same =
+      behind.length === 0
+        ? 'All that live have delivered the same, in the same order'
+        : `No two that live disagree on a place, but ${listText(behind)} ${behind.length === 1 ? 'has' : 'have'} delivered less than the others`;
     if (lastWords === undefined) return `${same}.`;
     const { node, place, label } = lastWords;
     return `${same}. But ${node}, which died, had delivered ${label} at place ${place}, and they have something else there.`;
@@ -206,7 +214,9 @@ export function ChecksPanel({ store, shown: { result, diagram } }: PanelProps): 
         <b>Guarantees</b>{' '}
         <span class="faint">
           {violations.length === 0
-            ? 'all hold to the end'
+            ? result.unchecked === undefined
+              ? 'all hold to the end'
+              : 'none broken, progress not checked'
             : `${checks.filter(({ state }) => state !== 'holds').length} broken`}
         </span>
       </summary>

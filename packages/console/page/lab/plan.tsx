@@ -3,26 +3,31 @@
 //
 // Each edit passes a new plan to `store.ask`, which simulates the whole run again. The simulator is deterministic, so
 // adding a fault at the time cursor leaves everything before the cursor as it was. To the user, it looks as if the
-// fault had been injected into a running system. ../../src/lab/faults.ts turns each kind of fault into steps.
+// fault had been injected into a running system. ../../src/lab/offers.ts decides which faults are offered.
 //
 // `store.at` is the cursor, in virtual ms. `store.request` holds the run's inputs: the lesson (`scenario`), the variant
 // of its protocol (`level`), the seed and the plan. A lesson comes with its "own" plan, whereas the "playground" is a
 // Raft cluster whose plan starts out empty. `lanes` are the names of the processes, one for each row of the diagram.
+import { defined } from '@grp/core/internal';
 import type { Plan } from '@grp/lab/internal';
 import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';
-import { playgroundName } from '../../src/lab/catalogue.ts';
-import { faultsOf, linkFaults, messageFaults, planLines, withFault } from '../../src/lab/faults.ts';
-import { formatRoute } from '../../src/route.ts';
+import { linkFaults, messageFaults, networkFaults, planLines } from '../../src/lab/faults.ts';
+import { linkOffers, messageOffers, type Offer, offersOf, processOffers, stateAt } from '../../src/lab/offers.ts';
+import { savedRunText } from '../../src/lab/saved-run.ts';
 import { Panel } from '../panel.tsx';
+import { copyText } from './copy.ts';
 import type { PanelProps } from './panels.tsx';
 import type { LabStore } from './store.ts';
+
+const stateWords = { absent: 'has not started yet', paused: 'is paused', crashed: 'has crashed' };
 
 /**
  * Lists the plan's steps, with buttons that add a fault to the selected process, link or message. A fault is added at
  * the cursor, except that a message's fault is added at the time of sending. Renders nothing if the lesson has no plan.
  */
-export function PlanPanel({ store, shown: { diagram, result } }: PanelProps): JSX.Element | null {
+export function PlanPanel({ store, shown }: PanelProps): JSX.Element | null {
+  const { diagram, result } = shown;
   const { plan } = store.request.value;
   if (plan === undefined) return null;
   const at = store.at.value;
@@ -32,11 +37,14 @@ export function PlanPanel({ store, shown: { diagram, result } }: PanelProps): JS
   const peer = others.find((lane) => lane === store.peer.value) ?? others[0] ?? '';
   const message = store.message.value;
 
-  // Makes a button for each kind of fault. `target` says which process or link it hits, and when.
-  const buttons = (faults: ReturnType<typeof faultsOf>, target = { node, peer, at }): JSX.Element[] =>
-    faults.map(({ kind, name }) => (
-      <button key={kind} onClick={() => store.ask({ plan: withFault(plan, { kind, lanes, ...target }) }, target.at)}>
-        {name}
+  // Add to the latest plan, so that a click is not lost if the next one comes before its run has been simulated.
+  const run = { ...shown, request: store.request.value };
+  const target = { node, peer, at };
+  const state = stateAt(run, node, at);
+  const buttons = (offers: readonly Offer[]): JSX.Element[] =>
+    offers.map((offer) => (
+      <button key={offer.name} onClick={() => store.ask({ plan: offer.plan }, offer.at)}>
+        {offer.name}
       </button>
     ));
   const faultControls = (
@@ -45,7 +53,8 @@ export function PlanPanel({ store, shown: { diagram, result } }: PanelProps): JS
         <legend>
           <Choice label="Process" value={node} lanes={lanes} onChange={(lane) => (store.selected.value = lane)} />
         </legend>
-        {buttons(faultsOf(store.lesson.value.system))}
+        {state !== 'running' && <span class="faint">{stateWords[state]}</span>}
+        {buttons(processOffers(run, store.lesson.value.system, target))}
       </fieldset>
       {peer !== '' && (
         <fieldset class="faults">
@@ -57,12 +66,12 @@ export function PlanPanel({ store, shown: { diagram, result } }: PanelProps): JS
               onChange={(lane) => (store.peer.value = lane)}
             />
           </legend>
-          {buttons(linkFaults)}
+          {buttons(linkOffers(run, linkFaults, target))}
         </fieldset>
       )}
       <fieldset class="faults">
         <legend>Network</legend>
-        {buttons([{ kind: 'heal', name: 'heal all cuts and splits' }])}
+        {buttons(offersOf(run, networkFaults, target))}
       </fieldset>
     </>
   );
@@ -78,17 +87,13 @@ export function PlanPanel({ store, shown: { diagram, result } }: PanelProps): JS
           <legend>
             {message.kind} {message.label}, {lanes[message.from]} → {lanes[message.to]}
           </legend>
-          {buttons(messageFaults, {
-            node: lanes[message.from] ?? '',
-            peer: lanes[message.to] ?? '',
-            at: message.sentAt,
-          })}
+          {buttons(messageOffers(run, messageFaults, message))}
         </fieldset>
       )}
       {/* A replicated log has a panel of servers (servers.tsx) that offers the common faults, so collapse these. */}
       {result.servers === undefined ? faultControls : <Fold title="More faults">{faultControls}</Fold>}
       <Steps store={store} plan={plan} />
-      <ShareTools store={store} />
+      <ShareTools store={store} shown={shown} />
     </Panel>
   );
 }
@@ -102,13 +107,8 @@ function Fold({ title, children }: { readonly title: string; readonly children: 
   );
 }
 
-/** Returns whether the user has edited the plan. In the playground, any step is an edit. */
-function isChanged(store: LabStore): boolean {
-  return store.isPlayground.value ? store.request.value.plan?.steps.length !== 0 : !store.isOwnPlan.value;
-}
-
 function planNote(store: LabStore): string {
-  if (isChanged(store)) return 'changed; the URL holds it';
+  if (store.isChanged.value) return 'changed; the URL holds it';
   return store.isPlayground.value ? 'nothing yet' : "the scenario's own plan";
 }
 
@@ -200,48 +200,41 @@ function Choice({ label, value, lanes, onChange }: ChoiceProps): JSX.Element {
   );
 }
 
-/**
- * Buttons that copy a link to the run, save it for `grp lab replay`, and undo the edits to the plan. The saved file has
- * only the run's inputs and the hash of its trace, which lets a replay check that it has reproduced the run.
- */
-function ShareTools({ store }: { readonly store: LabStore }): JSX.Element {
+/** Restores the plan with which the lesson, the playground or the step of the course began. */
+export function UndoButton({ store }: { readonly store: LabStore }): JSX.Element {
+  const undo = (): void => store.ask(defined({ plan: store.originalPlan.value }), store.at.value);
+  return <button onClick={undo}>Undo all changes</button>;
+}
+
+/** Buttons that copy a link to the run, save it as a file, and undo the edits to the plan. */
+function ShareTools({ store, shown }: PanelProps): JSX.Element {
   const statusText = useSignal('');
-  const { scenario, level, seed } = store.request.value;
-  const hash = store.shown.value?.result.traceHash ?? '';
+  const { scenario, level, seed } = shown.request;
+  const hash = shown.result.traceHash;
   const download = (): void => {
-    const { plan } = store.request.value;
-    const recording = { schema: 'grp.lab.recording/1', scenario, level, seed, plan, traceHash: hash };
     const link = document.createElement('a');
-    link.href = URL.createObjectURL(new Blob([JSON.stringify(recording, undefined, 2)], { type: 'application/json' }));
+    link.href = URL.createObjectURL(new Blob([savedRunText(shown)], { type: 'application/json' }));
     link.download = `${scenario}-${level}-${seed}.json`;
     link.click();
     URL.revokeObjectURL(link.href);
-    statusText.value = `Replay it with: grp lab replay ${link.download}`;
+    statusText.value = `Open it with “Open recordings”, or replay it with: grp lab replay ${link.download}`;
   };
-  // The URL holds an edited plan, so opening the same URL without the plan restores the original.
-  const undo = (): void => {
-    const name = store.isPlayground.value ? playgroundName : scenario;
-    location.assign(formatRoute({ page: 'lab', scenario: name, level, seed, at: store.at.value }));
-  };
-  const copy = (): void => {
+  const copy = async (): Promise<void> => {
     const { href } = store.url();
-    navigator.clipboard.writeText(href).then(
-      () => (statusText.value = 'The URL is copied: whoever opens it sees this moment.'),
-      // If the browser denies access to the clipboard, show the URL for copying by hand.
-      () => (statusText.value = href),
-    );
+    const isCopied = await copyText(href);
+    statusText.value = isCopied ? 'The URL is copied: whoever opens it sees this moment.' : `Copy this URL: ${href}`;
   };
   return (
     <>
       <div class="tools share">
-        <button onClick={copy}>Copy URL</button>
+        <button onClick={() => void copy()}>Copy URL</button>
         <button onClick={download}>Save recording</button>
-        {isChanged(store) && <button onClick={undo}>Undo all changes</button>}
+        {store.isChanged.value && <UndoButton store={store} />}
       </div>
       <Fold title="Trace hash">
         <code data-hash={hash}>{hash.slice(0, 16)}</code>
       </Fold>
-      <p role="status" class="faint">
+      <p role="status" class="faint words">
         {statusText.value}
       </p>
     </>

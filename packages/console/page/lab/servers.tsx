@@ -8,8 +8,9 @@ import type { ServerState } from '@grp/lab/internal';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { firstFrom } from '../../src/lab/diagram.ts';
-import { cutOffAt, type FaultKind, withFault } from '../../src/lab/faults.ts';
+import { cutOffAt, type FaultKind } from '../../src/lab/faults.ts';
 import { rulesOf } from '../../src/lab/moment.ts';
+import { offersOf } from '../../src/lab/offers.ts';
 import type { Shown } from '../../src/lab/shown.ts';
 import { Crown } from '../icons.tsx';
 import { Panel } from '../panel.tsx';
@@ -47,11 +48,12 @@ export function ServersPanel({ store, shown }: PanelProps): JSX.Element {
   const rules = useMemo(() => rulesOf(servers), [servers]);
   const passedCount = firstFrom(rules, at + lagMs, (rule) => rule.at);
   const act: Act = (kind, node) => {
-    const { plan } = store.request.value;
-    if (plan === undefined) return;
+    const run = { ...shown, request: store.request.value };
+    const [offer] = offersOf(run, [{ kind, name: kind }], { node, peer: '', at });
+    if (offer === undefined) return;
     // `ask` pauses the playback, so restore it afterwards.
     const isPlaying = store.isPlaying.value;
-    store.ask({ plan: withFault(plan, { kind, node, peer: '', at, lanes }) }, at);
+    store.ask({ plan: offer.plan }, offer.at);
     store.isPlaying.value = isPlaying;
   };
   return (

@@ -14,23 +14,24 @@
 // The request and the cursor are mirrored in the URL's fragment, so that a link reproduces what the user sees. `open`
 // applies a parsed URL (a "route") to the store, and `#writeUrl` does the reverse. One person's answers form a "sheet",
 // and sheets are kept in localStorage.
-import { causeText } from '@grp/core/internal';
-import type { Plan } from '@grp/lab/internal';
+import { causeText, defined } from '@grp/core/internal';
+import { parsePlan, type Plan } from '@grp/lab/internal';
 import { batch, computed, effect, signal, type Signal } from '@preact/signals';
 import {
   parseBeside,
   besideText,
   type Catalogue,
-  isOwnPlan,
+  damageOf,
   isPlayground,
   type LabRequest,
   lessonOf,
   playgroundName,
   requestOf,
-  requestOfStep,
 } from '../../src/lab/catalogue.ts';
-import { course, nameOfStep, stepOfName, type CourseStep } from '../../src/lab/course.ts';
+import { narrate } from '../../src/lab/compare.ts';
+import { course, nameOfStep, stepOfName } from '../../src/lab/course.ts';
 import { askAt, type MessageLine, neighbour } from '../../src/lab/diagram.ts';
+import { parseSavedRun } from '../../src/lab/saved-run.ts';
 import { type Shown, shownOf } from '../../src/lab/shown.ts';
 import type { LabResult } from '../../src/lab/simulation.ts';
 import {
@@ -46,10 +47,11 @@ import {
 } from '../../src/lab/sheet.ts';
 import { fitted, type Viewport } from '../../src/lab/viewport.ts';
 import { clockText } from '../../src/words.ts';
-import { formatRoute, type Route } from '../../src/route.ts';
+import { formatRoute, parseRoute, type LabRoute } from '../../src/route.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
 import { mayPlayUnasked, play } from './play.ts';
 import type { Simulator } from './simulator.ts';
+import { storedSignal } from './stored-signal.ts';
 
 /** The names and contents of recording files. */
 type Texts = readonly { readonly name: string; readonly text: string }[];
@@ -58,7 +60,7 @@ type Texts = readonly { readonly name: string; readonly text: string }[];
 export type Recorded = (stretch: { readonly from: number; readonly to: number }) => Promise<Texts>;
 
 export interface LabParts {
-  readonly route: Route & { readonly page: 'lab' };
+  readonly route: LabRoute;
   /** All lessons, with their default settings. */
   readonly catalogue: Catalogue;
   readonly simulator: Simulator;
@@ -68,48 +70,19 @@ export interface LabParts {
 
 /** After this long, the page reports that the recordings are late. It keeps waiting, because they can be large. */
 const lateMs = 5_000;
+/** The URL is updated at most this often. The cursor moves in every frame, and browsers limit the changes of a URL. */
+const urlEveryMs = 350;
 
 // The keys in localStorage.
 const asksKey = 'grp-ask-first';
 const sheetKey = 'grp-lab-answers';
 const classKey = 'grp-lab-class';
 
-/**
- * Returns a signal whose value is kept in localStorage. It picks up changes from other tabs, so that the next write
- * from this tab doesn't undo them.
- */
-function storedSignal<Value>(
-  key: string,
-  parse: (text: string) => Value,
-  format: (value: Value) => string,
-): Signal<Value> {
-  let stored = parse(remembered(key) ?? '');
-  const value = signal(stored);
-  effect(() => {
-    if (value.value === stored) return;
-    stored = value.value;
-    forgetOrRemember(key, format(stored));
-  });
-  addEventListener('storage', (event) => {
-    if (event.key !== key) return;
-    // Set `stored` first, so that the effect above doesn't write the value back.
-    stored = parse(remembered(key) ?? '');
-    value.value = stored;
-  });
-  return value;
-}
-
-/** Returns the page that a URL names. `recorded` is a time range of recordings to fetch from the nodes. */
-function placeOf({ scenario, recorded }: Route & { readonly page: 'lab' }): 'run' | 'lessons' | 'answers' {
-  if (recorded !== undefined) return 'run';
-  return scenario === '' ? 'lessons' : scenario === 'answers' ? 'answers' : 'run';
-}
-
 /** Holds the lab's state, runs the simulations that the user requests, and keeps the URL up to date. */
 export class LabStore {
   readonly catalogue: Catalogue;
-  /** What the page shows: a run, the list of all lessons, or students' answers. */
-  readonly place: Signal<'run' | 'lessons' | 'answers'>;
+  /** What the page shows: a run, the list of all lessons, students' answers, or the `problem` of a damaged link. */
+  readonly place = signal<'run' | 'lessons' | 'answers' | 'damaged'>('lessons');
   /** The user's own answers. */
   readonly sheet = storedSignal(sheetKey, (text) => parseSheet(text) ?? emptySheet, sheetText);
   /** The answer sheets of students, which a teacher has opened in this browser. */
@@ -126,7 +99,7 @@ export class LabStore {
   readonly problem = signal('');
   readonly isBusy = signal(false);
   /** The cursor, in virtual ms. */
-  readonly at: Signal<number>;
+  readonly at = signal(0);
   readonly isPlaying = signal(false);
   /** The playback speed, in virtual ms per real second. */
   readonly speed = signal(50);
@@ -146,9 +119,9 @@ export class LabStore {
   /** A run that the user has kept on screen, to compare it with `shown`. */
   readonly beside = signal<Shown | undefined>(undefined);
   /** The index of the open step of the course, or undefined outside the course. */
-  readonly step: Signal<number | undefined>;
+  readonly step = signal<number | undefined>(undefined);
   /** Whether a question is open. The rest of the run is hidden until the user answers or skips it. */
-  readonly isAsking: Signal<boolean>;
+  readonly isAsking = signal(false);
   /** The index of the option that the user has chosen. */
   readonly guessed = signal<number | undefined>(undefined);
   /** Whether lessons begin with their question. Steps of the course ignore this preference. */
@@ -164,8 +137,17 @@ export class LabStore {
   readonly endsAt = computed(() =>
     this.isAsking.value ? this.#askedAt.value : (this.shown.value?.diagram.endsAt ?? 0),
   );
-  /** Whether the request has the lesson's original plan. */
-  readonly isOwnPlan = computed(() => isOwnPlan(this.catalogue, this.request.value));
+  /** The name of what is open: a step of the course, the playground, or a lesson. Answers are saved under this name. */
+  readonly #subject = computed(() => {
+    if (this.step.value !== undefined) return nameOfStep(this.step.value);
+    return this.isPlayground.value ? playgroundName : this.request.value.scenario;
+  });
+  /** The plan with which the subject begins. */
+  readonly originalPlan = computed(() => requestOf(this.catalogue, { scenario: this.#subject.value }).plan);
+  /** Whether the user has edited the plan. */
+  readonly isChanged = computed(
+    () => JSON.stringify(this.request.value.plan) !== JSON.stringify(this.originalPlan.value),
+  );
   readonly #simulator: Simulator;
   readonly #recorded: Recorded | undefined;
   /** The time range of the recordings that were requested from the nodes. While it is set, the URL is left alone. */
@@ -174,8 +156,10 @@ export class LabStore {
   #lastRunId = 0;
   /** The lesson whose default speed and hidden messages were last applied. */
   #defaultsAppliedFor = '';
-  /** Where to put the cursor when the requested run arrives. Undefined selects the default. */
-  #wantedAt: number | undefined;
+  /** How to present the requested run when it arrives. A missing field selects the default. */
+  #wanted: Presentation = {};
+  /** The route that this store last opened or wrote, as JSON. */
+  #route = '';
   #urlTimer: ReturnType<typeof setTimeout> | undefined;
   /**
    * The URL fragment that this store last read or wrote. If the page has a different one, the user has just followed a
@@ -187,25 +171,17 @@ export class LabStore {
     this.catalogue = catalogue;
     this.#simulator = simulator;
     this.#recorded = recorded;
-    this.place = signal(placeOf(route));
     this.request = signal(requestOf(catalogue, route));
-    this.step = signal(stepOfName(route.scenario));
-    this.isAsking = signal(this.step.value !== undefined);
-    this.at = signal(route.at ?? 0);
-    this.#wantedAt = route.at;
 
     effect(() => (this.isPlaying.value ? this.#play() : undefined));
     effect(() => {
-      const state = this.#urlState();
-      // Debounce the update. The cursor moves in every frame of a playback, and browsers limit how often a page may
-      // change its URL.
-      clearTimeout(this.#urlTimer);
-      this.#urlTimer = setTimeout(() => this.#writeUrl(state), 200);
+      this.#routeOfRun(); // Subscribes to everything that the URL holds.
+      this.#urlTimer ??= setTimeout(() => {
+        this.#urlTimer = undefined;
+        this.#writeUrl();
+      }, urlEveryMs);
     });
-
-    if (route.recorded !== undefined) void this.#openRecorded(route.recorded);
-    else if (this.place.value === 'run') void this.#runRoute(route);
-    else void this.#openSheet(route.sheet);
+    this.open(route);
   }
 
   /** Adds the answer sheet that is packed into a student's link to `class`. */
@@ -216,68 +192,61 @@ export class LabStore {
   }
 
   /** Shows what a URL names. The page calls this when its URL changes. */
-  open(route: Route & { readonly page: 'lab' }): void {
+  open(route: LabRoute): void {
     this.#hash = location.hash;
-    const wasElsewhere = this.place.value !== 'run';
-    this.place.value = placeOf(route);
+    if (JSON.stringify(route) === this.#route) return;
+    this.#route = JSON.stringify(route);
     this.said.value = '';
+    this.isPlaying.value = false;
 
-    // Handle the routes that need no simulation: the lessons, the answers, and recordings.
-    if (this.place.value !== 'run') {
-      this.isPlaying.value = false;
-      return void this.#openSheet(route.sheet);
+    const { scenario, recorded } = route;
+    const isRun = recorded === undefined && scenario !== '' && scenario !== 'answers';
+    const damage = route.damage ?? (isRun ? damageOf(this.catalogue, route) : undefined);
+    if (damage === undefined && isRun) return void this.#openRun(route);
+    if (damage === undefined && recorded !== undefined) {
+      this.place.value = 'run';
+      return void this.#openRecorded(recorded);
     }
-    if (route.recorded !== undefined) return void this.#openRecorded(route.recorded);
 
-    // Handle a new step of the course, and a route that at most moves the cursor.
-    const wasRecording = this.#recordedRange !== undefined;
+    // The other pages have no run. One that is still being simulated must not replace their `problem`.
+    this.#lastRunId++;
     this.#recordedRange = undefined;
-    const wanted = requestOf(this.catalogue, route);
-    const step = stepOfName(route.scenario);
-    if (step !== undefined && step !== this.step.value) return this.openStep(step);
-    const isSameRun =
-      !wasRecording &&
-      !wasElsewhere &&
-      step === this.step.value &&
-      JSON.stringify(wanted) === JSON.stringify(this.request.value);
-    if (isSameRun) {
-      if (route.at !== undefined) this.at.value = route.at;
-      return;
-    }
-
-    // Simulate the run that the route names.
-    this.#wantedAt = route.at;
-    batch(() => {
-      // Immediately clear the old run and the old guess. Otherwise the page would show the new lesson's answer while
-      // its run is being simulated.
-      const isSameLesson = subjectOf(wanted) === subjectOf(this.request.value) && step === this.step.value;
-      if (!isSameLesson || wasRecording) {
-        this.shown.value = this.guessed.value = undefined;
-        this.recording.value = this.problem.value = '';
-      }
-      this.isPlaying.value = false;
-      this.step.value = step;
-      this.request.value = wanted;
-    });
-    return void this.#runRoute(route);
+    this.place.value = damage === undefined ? (scenario === '' ? 'lessons' : 'answers') : 'damaged';
+    if (damage === undefined) void this.#openSheet(route.sheet);
+    else this.problem.value = `This link cannot be opened: ${damage}.`;
   }
 
-  /** Opens a step of the course. If `index` is undefined, opens the lesson `raft` instead. */
-  openStep(index: number | undefined): void {
-    this.place.value = 'run';
-    const step = course[index ?? -1];
+  /** Simulates the run that a route names, and then the run to compare it with, if there is one. */
+  async #openRun(route: LabRoute): Promise<void> {
     this.#recordedRange = undefined;
-    this.#wantedAt = undefined;
+    this.#wanted = route;
+    // A link to a moment shows what its sender saw, so it resets what the reader has hidden or highlighted.
+    if (route.at !== undefined) {
+      this.#defaultsAppliedFor = '';
+      this.showsCone.value = false;
+    }
     batch(() => {
-      this.isPlaying.value = false;
-      this.beside.value = undefined;
-      this.guessed.value = undefined;
-      this.step.value = index;
-      // Open the question immediately, so that the answer isn't visible while the run is being simulated.
-      this.isAsking.value = step !== undefined;
-      this.request.value = step === undefined ? requestOf(this.catalogue, { scenario: 'raft' }) : requestOfStep(step);
+      const before = this.#subject.value;
+      this.step.value = stepOfName(route.scenario);
+      this.request.value = requestOf(this.catalogue, route);
+      // Immediately clear the run of another lesson. Otherwise the page would show it with the new lesson's answer.
+      if (before !== this.#subject.value || this.recording.value !== '') this.shown.value = undefined;
+      this.beside.value = this.guessed.value = undefined;
+      this.recording.value = this.problem.value = '';
+      this.isAsking.value = this.step.value !== undefined && route.at === undefined;
+      this.place.value = 'run';
     });
-    void this.#run();
+    const request = this.request.value;
+    const beside = parseBeside(this.catalogue, request.scenario, route.beside);
+    if (beside === undefined) return this.#run();
+    // Show both runs together, so that the URL is never written without the second one.
+    const runId = this.#lastRunId + 1;
+    const both = Promise.all([this.#simulator({ type: 'run', request }), this.simulate(beside)]);
+    const run = both.then(([result, other]) => {
+      if (runId === this.#lastRunId) this.beside.value = other;
+      return result;
+    });
+    return this.show(run, '');
   }
 
   /** Toggles the comparison: keeps the current run as `beside`, or drops the run that was kept. */
@@ -297,7 +266,7 @@ export class LabStore {
       const { level, seed } = this.shown.value?.request ?? this.request.value;
       const runSettings = this.step.value === undefined && { level, seed };
       this.sheet.value = withAnswer(this.sheet.value, {
-        question: this.#question(),
+        question: this.#subject.value,
         chosen: guess,
         right,
         edition,
@@ -313,24 +282,18 @@ export class LabStore {
     });
   }
 
-  /** Returns the name of the current question in the user's answer sheet. */
-  #question(): string {
-    const step = this.step.value;
-    return step === undefined ? this.request.value.scenario : nameOfStep(step);
-  }
-
   /**
    * Updates the page's URL and returns it. Use this instead of `location.href`, which is out of date during playback
-   * because its updates are debounced.
+   * because its updates are throttled.
    */
   url(): URL {
-    this.#writeUrl(this.#urlState());
+    this.#writeUrl();
     return new URL(location.href);
   }
 
   /** Attaches a link to the current run to the user's answer to the current question. */
   addRunToAnswer(): void {
-    this.sheet.value = withAnswer(this.sheet.value, { question: this.#question(), run: this.url().hash });
+    this.sheet.value = withAnswer(this.sheet.value, { question: this.#subject.value, run: this.url().hash });
     this.said.value = 'Added to your answers.';
   }
 
@@ -341,14 +304,6 @@ export class LabStore {
   #answerAt(): number {
     const { until, diagram } = this.shown.value ?? {};
     return (this.step.value === undefined ? until : diagram?.endsAt) ?? this.at.value;
-  }
-
-  /** Returns the open step of the course, unless the user has changed that step's request. */
-  #stepOfRun(): CourseStep | undefined {
-    const step = course[this.step.value ?? -1];
-    const isUnchanged =
-      step !== undefined && JSON.stringify(requestOfStep(step)) === JSON.stringify(this.request.value);
-    return isUnchanged ? step : undefined;
   }
 
   /** Saves whether lessons begin with their question. Turning this off also skips a question that is open. */
@@ -363,8 +318,13 @@ export class LabStore {
    * there, and the lesson doesn't ask its question again.
    */
   ask(change: Partial<Omit<LabRequest, 'scenario'>>, at?: number): void {
+    const refusal = change.plan === undefined ? undefined : parsePlan(change.plan);
+    if (typeof refusal === 'string') {
+      this.problem.value = `The plan cannot take this change: ${refusal}. Leave out some steps first.`;
+      return;
+    }
     this.#recordedRange = undefined;
-    this.#wantedAt = at;
+    this.#wanted = defined({ at });
     this.isPlaying.value = false;
     const { plan, ...rest } = { ...this.request.value, ...change };
     // In the lesson about quorums, each level has its own quorum sizes. Drop any sizes that the user has set, because
@@ -374,10 +334,12 @@ export class LabStore {
     void this.#run();
   }
 
-  /** Moves the cursor to the next or the previous event. */
+  /** Moves the cursor to the next or the previous event that is not hidden. */
   move(direction: 1 | -1): void {
     const diagram = this.shown.value?.diagram;
-    if (diagram !== undefined) this.seek(neighbour(diagram, this.at.value, direction));
+    if (diagram === undefined) return;
+    const instants = narrate(diagram, this.hidden.value).map(({ at }) => at);
+    this.seek(neighbour({ instants, endsAt: diagram.endsAt }, this.at.value, direction));
   }
 
   /** Moves the cursor, but not beyond `endsAt`. */
@@ -405,17 +367,38 @@ export class LabStore {
     if (plan === undefined) return;
     this.isBusy.value = true;
     try {
-      this.ask({ plan: await this.#simulator({ type: 'shrink', request: { ...request, plan }, checker }) });
+      this.ask(
+        { plan: await this.#simulator({ type: 'shrink', request: { ...request, plan }, checker }) },
+        this.step.value === undefined ? undefined : this.at.value,
+      );
     } finally {
       this.isBusy.value = false;
     }
   }
 
-  /** Shows recording files that the user has chosen. */
+  /** Shows the files that the user has chosen, which are a saved run or the recordings of nodes. */
   async openFiles(files: readonly File[]): Promise<void> {
-    this.beside.value = this.#recordedRange = undefined;
-    const read = await Promise.all(files.map(async (file) => ({ name: file.name, text: await file.text() })));
-    await this.#showTexts(Promise.resolve(read), read.map(({ name }) => name).join(', '));
+    try {
+      const read = await Promise.all(files.map(async (file) => ({ name: file.name, text: await file.text() })));
+      const [saved] = read.flatMap((file) => parseSavedRun(this.catalogue, file) ?? []);
+      if (saved !== undefined && read.length > 1) throw new Error('A saved run must be opened alone. Choose one file.');
+      if (saved !== undefined) return await this.#openSavedRun(saved);
+      this.beside.value = this.#recordedRange = undefined;
+      await this.#showTexts(Promise.resolve(read), read.map(({ name }) => name).join(', '));
+    } catch (cause) {
+      this.problem.value = causeText(cause);
+    }
+  }
+
+  async #openSavedRun({ route, traceHash }: NonNullable<ReturnType<typeof parseSavedRun>>): Promise<void> {
+    const { result, until } = await this.simulate(requestOf(this.catalogue, route));
+    location.hash = formatRoute({ ...route, at: until });
+    // Open it even if the URL was the same, because the page may be showing the recordings of nodes.
+    this.#route = '';
+    this.open(parseRoute(location.hash) as LabRoute);
+    if (traceHash !== undefined && traceHash !== result.traceHash) {
+      this.said.value = 'This run differs from the saved one. The file was edited, or another release of grp wrote it.';
+    }
   }
 
   /** Fetches and shows what the nodes recorded in a time range, unless that range is already open. */
@@ -472,22 +455,6 @@ export class LabStore {
     await this.show(run, title);
   }
 
-  /** Runs the current request, and then the request that the URL names for comparison, if there is one. */
-  async #runRoute({ beside: text }: Route & { readonly page: 'lab' }): Promise<void> {
-    const beside = parseBeside(this.catalogue, this.request.value.scenario, text);
-    this.beside.value = undefined;
-    const run = this.#run();
-    const runId = this.#lastRunId;
-    await run;
-    if (beside === undefined) return;
-    try {
-      const other = await this.simulate(beside);
-      if (runId === this.#lastRunId) this.beside.value = other;
-    } catch (cause) {
-      this.problem.value = causeText(cause);
-    }
-  }
-
   async #run(): Promise<void> {
     await this.show(this.#simulator({ type: 'run', request: this.request.value }), '');
   }
@@ -505,47 +472,63 @@ export class LabStore {
       if (runId !== this.#lastRunId) return;
 
       const shown = shownOf(this.request.value, result);
-      const { diagram, until } = shown;
-      const step = recording === '' ? this.#stepOfRun() : undefined;
-      // An unchanged step of the course always asks its question. A lesson asks only if the user wants that.
-      const asks = step !== undefined || (this.asksFirst.value && this.#isUnseen(recording));
-      batch(() => {
-        this.problem.value = '';
-        this.recording.value = recording;
-        this.shown.value = shown;
-        this.isAsking.value = asks;
-        this.guessed.value = undefined;
-        this.#applyLessonDefaults(shown);
-        // `toldAt` is when the diagram starts to give the answer away, so the question has to come before it.
-        this.#askedAt.value = step?.askAt ?? askAt(diagram, result.toldAt);
-        // By default, the cursor is at the end of the interesting part. The playground starts at 0, ready to be played.
-        const firstAt = recording === '' && this.isPlayground.value ? 0 : until;
-        this.at.value = asks ? this.#askedAt.value : Math.min(this.#wantedAt ?? firstAt, diagram.endsAt);
-        this.#resetSelection(diagram.lanes);
-      });
+      batch(() => this.#present(shown, recording));
     } catch (cause) {
-      if (runId === this.#lastRunId) this.problem.value = causeText(cause);
+      if (runId !== this.#lastRunId) return;
+      this.problem.value = causeText(cause);
+      // The old run does not belong to the new request, so neither does its verdict.
+      if (recording === '') this.shown.value = undefined;
     } finally {
       if (runId === this.#lastRunId) this.isBusy.value = false;
     }
   }
 
+  /** Puts a run on screen, as `#wanted` says. */
+  #present(shown: Shown, recording: string): void {
+    const { diagram, until, result } = shown;
+    const { at, hidden, causes } = recording === '' ? this.#wanted : {};
+    this.problem.value = '';
+    this.recording.value = recording;
+    this.shown.value = shown;
+    this.isAsking.value = recording === '' && this.#shouldAsk();
+    this.guessed.value = undefined;
+    this.#applyLessonDefaults(shown);
+    if (hidden !== undefined) this.hidden.value = new Set(hidden);
+    if (causes !== undefined) {
+      this.selected.value = causes;
+      this.showsCone.value = true;
+    }
+    // `toldAt` is when the diagram starts to give the answer away, so the question has to come before it.
+    this.#askedAt.value = course[this.step.value ?? -1]?.askAt ?? askAt(diagram, result.toldAt);
+    // By default, the cursor is at the end of the interesting part. The playground starts at 0, ready to be played.
+    const firstAt = recording === '' && this.isPlayground.value ? 0 : until;
+    this.seek(at ?? (this.isAsking.value ? Infinity : firstAt));
+    this.#resetSelection(diagram.lanes);
+  }
+
   /**
-   * Whether the run is presumably new to the user, so that its question is worth asking. A user who opens a specific
-   * instant, has changed the plan or is comparing runs has seen it before. Recordings have no question.
+   * Whether the requested run begins with its question. A user who opens a specific instant, has changed the plan or is
+   * comparing runs has seen the run before. Otherwise the course always asks, and a lesson asks if the user wants that.
    */
-  #isUnseen(recording: string): boolean {
-    return recording === '' && this.#wantedAt === undefined && this.isOwnPlan.value && this.beside.value === undefined;
+  #shouldAsk(): boolean {
+    if (this.isChanged.value || this.isPlayground.value || this.beside.value !== undefined) return false;
+    if (this.#wanted.at !== undefined) return this.#wanted.isAsking === true;
+    return this.step.value !== undefined || this.asksFirst.value;
   }
 
   /** Sets the hidden messages and the speed when the lesson changes. Within a lesson, the user's choices stay. */
-  #applyLessonDefaults({ request, diagram }: Shown): void {
-    if (this.#defaultsAppliedFor === subjectOf(request)) return;
-    this.#defaultsAppliedFor = subjectOf(request);
-    // The playground shows heartbeats, because nothing else happens until the user does something.
-    this.hidden.value = new Set(isPlayground(request) ? ['ack'] : this.lesson.value.hidden);
+  #applyLessonDefaults({ diagram }: Shown): void {
+    const lesson = this.isPlayground.value ? playgroundName : this.request.value.scenario;
+    if (this.#defaultsAppliedFor === lesson) return;
+    this.#defaultsAppliedFor = lesson;
+    this.hidden.value = new Set(this.#hiddenByDefault());
     // A run of more than 10 s plays at a fifth of real time, and a shorter one at a twentieth.
     this.speed.value = diagram.endsAt > 10_000 ? 200 : 50;
+  }
+
+  /** The playground shows heartbeats, because nothing else happens until the user does something. */
+  #hiddenByDefault(): readonly string[] {
+    return this.isPlayground.value ? ['ack'] : this.lesson.value.hidden;
   }
 
   /** Deselects the message, and replaces `selected` and `peer` if the new run has no such process. */
@@ -565,40 +548,46 @@ export class LabStore {
     });
   }
 
-  #urlState(): UrlState {
-    // Omit the cursor while a question is open, because a URL with a cursor skips the question.
-    const at = this.isAsking.value ? undefined : this.at.value;
-    return { request: this.request.value, at, other: this.beside.value?.request };
+  /** Returns the route that reproduces the run on screen, or the requested run while that is being simulated. */
+  #routeOfRun(): LabRoute {
+    const { level, seed, plan } = this.request.value;
+    const other = this.beside.value?.request;
+    const { at, isAsking, hidden, causes } = this.isBusy.value ? this.#wanted : this.#presentation();
+    return {
+      page: 'lab',
+      scenario: this.#subject.value,
+      level,
+      seed,
+      ...defined({ at, isAsking, hidden, causes }),
+      ...(this.isChanged.value && { plan: JSON.stringify(plan) }),
+      ...(other !== undefined && { beside: besideText(this.catalogue, other) }),
+    };
   }
 
-  /** Mirrors a run in the URL, without adding an entry to the browser's history. */
-  #writeUrl({ request, at, other }: UrlState): void {
+  #presentation(): Presentation {
+    const hidden = [...this.hidden.value].toSorted();
+    return defined({
+      at: this.at.value,
+      isAsking: this.isAsking.value || undefined,
+      hidden: hidden.join() === this.#hiddenByDefault().toSorted().join() ? undefined : hidden,
+      causes: this.showsCone.value ? this.selected.value : undefined,
+    });
+  }
+
+  /** Mirrors the run in the URL, without adding an entry to the browser's history. */
+  #writeUrl(): void {
     if (location.hash !== this.#hash || !this.#hash.startsWith('#/lab')) return;
-    if (this.place.value !== 'run' || this.#recordedRange !== undefined) return;
-    const { scenario, level, seed, plan } = request;
-    const editedPlan = isOwnPlan(this.catalogue, request) ? {} : { plan: JSON.stringify(plan) };
-    const beside = other === undefined ? {} : { beside: besideText(this.catalogue, other) };
-    const run = { scenario, level, seed, ...(at !== undefined && { at }), ...editedPlan, ...beside };
-    // An unchanged step of the course is identified by its name alone.
-    const step = this.#stepOfRun() === undefined ? undefined : this.step.value;
-    const route = step === undefined ? run : { scenario: nameOfStep(step) };
-    history.replaceState(null, '', formatRoute({ page: 'lab', ...route }));
+    // The URL of a run that is on its way is in the address bar already, with the run to compare it with.
+    const isOpening = this.isBusy.value && 'page' in this.#wanted;
+    if (this.place.value !== 'run' || this.recording.value !== '' || isOpening) return;
+    history.replaceState(null, '', formatRoute(this.#routeOfRun()));
     this.#hash = location.hash;
+    this.#route = JSON.stringify(parseRoute(location.hash));
   }
 }
 
-/** The state that is encoded in the URL of a run. */
-interface UrlState {
-  readonly request: LabRequest;
-  readonly at: number | undefined;
-  /** The request of the run that is kept for comparison. */
-  readonly other: LabRequest | undefined;
-}
-
-/** Returns the name of a request's lesson. The playground is treated as a separate lesson, although it uses `raft`. */
-function subjectOf(request: LabRequest): string {
-  return isPlayground(request) ? playgroundName : request.scenario;
-}
+/** The parts of a route that say how a run is shown, rather than which run it is. */
+type Presentation = Pick<LabRoute, 'at' | 'isAsking' | 'hidden' | 'causes'>;
 
 function withoutSizes({ quorum: _sizes, ...plan }: Plan): Plan {
   return plan;

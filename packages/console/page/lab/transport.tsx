@@ -80,9 +80,9 @@ export function Transport({ store, shown }: { readonly store: LabStore; readonly
         aria-valuetext={`${at.toFixed(1)} ms`}
         min={0}
         max={Math.max(1, endsAt)}
-        step={0.1}
+        step="any"
         value={at}
-        onInput={({ currentTarget: { valueAsNumber } }) => (store.at.value = valueAsNumber)}
+        onInput={({ currentTarget: { valueAsNumber } }) => (store.at.value = sliderTime(valueAsNumber, endsAt))}
       />
       <output>{at.toFixed(1)} ms</output>
       <select
@@ -100,6 +100,11 @@ export function Transport({ store, shown }: { readonly store: LabStore; readonly
       {!store.isAsking.value && <OtherViews store={store} shown={shown} violationAt={violationAt} />}
     </div>
   );
+}
+
+/** Rounds the slider's value to 0.1 ms. Its right end is the exact end of the run, so that the last event is shown. */
+function sliderTime(value: number, endsAt: number): number {
+  return value > endsAt - 0.05 ? endsAt : Math.round(value * 10) / 10;
 }
 
 interface OtherViewsProps {

@@ -10,6 +10,7 @@
 // `raft` with a different plan.
 import { defined, parseRecord } from '@grp/core/internal';
 import { parsePlan, type Lesson as LabLesson, type Plan } from '@grp/lab/internal';
+import { seedMax } from '../route.ts';
 import { course, stepOfName, type CourseStep } from './course.ts';
 import type { System } from './faults.ts';
 
@@ -82,28 +83,44 @@ export function lessonOf(catalogue: Catalogue, name: string): Lesson {
   return known ?? (catalogue[0] as Lesson);
 }
 
+/** The parameters of a URL that specify a run. */
+interface Given {
+  readonly scenario: string;
+  readonly level?: string | undefined;
+  readonly seed?: number | undefined;
+  readonly plan?: string | undefined;
+}
+
 /**
- * Builds a request from the parameters of a URL. The lesson's defaults replace missing or invalid parameters. A step of
- * the course has a fixed run, so it ignores all parameters but its name.
+ * Builds a request from the parameters of a URL. The defaults of the lesson, the playground or the step of the course
+ * replace missing parameters, and also invalid ones, which `damageOf` reports.
  */
-export function requestOf(
-  catalogue: Catalogue,
-  given: {
-    readonly scenario: string;
-    readonly level?: string | undefined;
-    readonly seed?: number | undefined;
-    readonly plan?: string | undefined;
-  },
-): LabRequest {
-  const step = course[stepOfName(given.scenario) ?? -1];
+export function requestOf(catalogue: Catalogue, given: Given): LabRequest {
+  const original = originalRequest(catalogue, given.scenario);
+  const { levels } = lessonOf(catalogue, original.scenario);
+  const level = given.level !== undefined && Object.hasOwn(levels, given.level) ? given.level : original.level;
+  const plan = original.plan === undefined ? undefined : (parsePlanText(given.plan) ?? original.plan);
+  return { scenario: original.scenario, level, seed: given.seed ?? original.seed, ...defined({ plan }) };
+}
+
+function originalRequest(catalogue: Catalogue, name: string): LabRequest {
+  const step = course[stepOfName(name) ?? -1];
   if (step !== undefined) return requestOfStep(step);
-  if (given.scenario === playgroundName) {
-    return requestOf(catalogue, { ...given, scenario: 'raft', plan: JSON.stringify(playgroundPlan) });
-  }
-  const { name, level: own, levels, seed, plan } = lessonOf(catalogue, given.scenario);
-  const level = given.level !== undefined && Object.hasOwn(levels, given.level) ? given.level : own;
-  const wanted = plan === undefined ? undefined : (parsePlanText(given.plan) ?? plan);
-  return { scenario: name, level, seed: given.seed ?? seed, ...defined({ plan: wanted }) };
+  if (name === playgroundName) return { ...originalRequest(catalogue, 'raft'), plan: playgroundPlan };
+  const { name: scenario, level, seed, plan } = lessonOf(catalogue, name);
+  return { scenario, level, seed, ...defined({ plan }) };
+}
+
+/** Says why the parameters of a URL or a saved run don't specify a run. Returns undefined if they do. */
+export function damageOf(catalogue: Catalogue, given: Given & { readonly beside?: string }): string | undefined {
+  const { scenario, level, plan, beside } = given;
+  const request = requestOf(catalogue, given);
+  const isKnown = request.scenario === scenario || scenario === playgroundName || stepOfName(scenario) !== undefined;
+  if (!isKnown) return `there is no lesson "${scenario}"`;
+  if (level !== undefined && level !== request.level) return `this lesson has no level "${level}"`;
+  if (plan !== undefined && parsePlanText(plan) === undefined) return 'its plan is incomplete or invalid';
+  if (beside === undefined || parseBeside(catalogue, request.scenario, beside) !== undefined) return undefined;
+  return 'the run to compare with is incomplete or invalid';
 }
 
 export function requestOfStep({ seed, plan }: CourseStep): LabRequest {
@@ -112,18 +129,17 @@ export function requestOfStep({ seed, plan }: CourseStep): LabRequest {
 
 /**
  * Parses the URL parameter `beside`, which specifies a second run of the same lesson to compare with. Returns undefined
- * if the parameter is missing or is not a JSON object.
+ * if the parameter is missing or invalid.
  */
 export function parseBeside(catalogue: Catalogue, scenario: string, text: string | undefined): LabRequest | undefined {
-  const given = parseRecord(text ?? '');
-  if (given === undefined) return undefined;
-  const { level, seed, plan } = given;
-  return requestOf(catalogue, {
-    scenario,
-    level: typeof level === 'string' ? level : undefined,
-    seed: typeof seed === 'number' && Number.isInteger(seed) && seed >= 0 && seed <= 0xffff_ffff ? seed : undefined,
-    plan: plan === undefined ? undefined : JSON.stringify(plan),
-  });
+  const { level, seed, plan } = parseRecord(text ?? '') ?? {};
+  if (typeof level !== 'string' || !isSeed(seed)) return undefined;
+  const given = { scenario, level, seed, plan: plan === undefined ? undefined : JSON.stringify(plan) };
+  return damageOf(catalogue, given) === undefined ? requestOf(catalogue, given) : undefined;
+}
+
+export function isSeed(value: unknown): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= seedMax;
 }
 
 /** Formats a request for the URL parameter `beside`. The plan is left out unless the reader has changed it. */

@@ -310,7 +310,11 @@ function bandBegunBy({ lane, label, view }: Mark): Pick<Band, 'number' | 'word' 
 /**
  * Returns the time of the next (1) or previous (-1) event. If there is none, returns the end or the start of the run.
  */
-export function neighbour({ instants, endsAt }: Diagram, at: number, direction: 1 | -1): number {
+export function neighbour(
+  { instants, endsAt }: Pick<Diagram, 'instants' | 'endsAt'>,
+  at: number,
+  direction: 1 | -1,
+): number {
   // The margin of 0.001 ms skips an event at `at` itself.
   if (direction === 1) return instants[firstFrom(instants, at + 0.001, (one) => one)] ?? endsAt;
   return instants[firstFrom(instants, at - 0.001, (one) => one) - 1] ?? 0;

@@ -30,7 +30,7 @@ export interface Fault extends Place {
   readonly lanes: readonly string[];
 }
 
-interface FaultButton {
+export interface FaultButton {
   readonly kind: FaultKind;
   readonly name: string;
   /** The systems for which the button is offered. By default, it is offered for all. */
@@ -118,7 +118,10 @@ export const messageFaults: readonly FaultButton[] = [
   { kind: 'delay-message', name: `delay it by ${delayMs} ms` },
 ];
 
-/** Returns the buttons that are shown for a process in this kind of system. */
+/** The button that is shown for the whole network. */
+export const networkFaults: readonly FaultButton[] = [{ kind: 'heal', name: 'heal all cuts and splits' }];
+
+/** Returns the buttons that can be shown for a process in this kind of system. */
 export function faultsOf(system: System): readonly FaultButton[] {
   return processFaults.filter(({ only }) => only === undefined || only.includes(system));
 }
@@ -141,7 +144,7 @@ export function cutOffAt({ founders, steps }: Plan, at: number): readonly string
   const linkOf = (one: string, other: string): string => [one, other].toSorted().join();
 
   // Replay the steps up to `at`, to find the processes, the cut links and the sides of the partition at that time.
-  for (const step of steps.filter((one) => one.at <= roundToTenths(at)).toSorted((a, b) => a.at - b.at)) {
+  for (const step of steps.filter((one) => one.at <= at + 1e-6).toSorted((a, b) => a.at - b.at)) {
     if (step.type === 'join') nodes.add(step.node);
     if (step.type === 'partition') sides = step.sides.map((side) => side.filter((node) => nodes.has(node)));
     if (step.type === 'cut' && nodes.has(step.node) && nodes.has(step.peer)) cuts.add(linkOf(step.node, step.peer));

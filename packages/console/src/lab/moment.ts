@@ -203,6 +203,14 @@ export function ordersOf(events: readonly SpaceTimeEvent[], lanes: readonly stri
   return { rows: list, length, divergesAt, lastWords: divergesAt === undefined ? findLastWords(list) : undefined };
 }
 
+/** Returns the surviving processes that have delivered less than another survivor by the end of the run. */
+export function behindOf({ rows }: Orders): readonly string[] {
+  const living = rows.filter(({ isCrashed }) => !isCrashed);
+  const lengthOf = ({ base, deliveries }: Readonly<Row>): number => base + deliveries.length;
+  const longest = Math.max(0, ...living.map(lengthOf));
+  return living.filter((row) => lengthOf(row) < longest).map(({ node }) => node);
+}
+
 /** Returns the delivery at a place. Undefined if the row ends earlier, or if the place is within the row's `base`. */
 export function atPlace(
   row: Readonly<Row>,

@@ -12,7 +12,14 @@
 // - A "checker" verifies one guarantee, such as total order, and reports its violations. A lesson's `expect` lists, for
 //   each level, the checkers that are meant to fail.
 import { defined } from '@grp/core/internal';
-import { labLessons, type Lesson, type Plan, type ServerState } from '@grp/lab/internal';
+import {
+  labLessons,
+  progressCheckers,
+  type LeaderSend,
+  type Lesson,
+  type Plan,
+  type ServerState,
+} from '@grp/lab/internal';
 import { mergeRecordings, parseRecordingFile, type NodeRecording, type SpaceTimeEvent } from '@grp/lab/trace';
 import { groupCheckers } from '@grp/sim/checkers';
 import { isOwnPlan, type Catalogue, type LabRequest } from './catalogue.ts';
@@ -27,6 +34,10 @@ export interface LabResult {
   readonly violations: readonly Violation[];
   /** The names of the checkers to list for this run, whether or not they found a violation. */
   readonly checkers: readonly string[];
+  /** If the faults don't allow a recovery, the reason why progress was not checked. */
+  readonly unchecked?: string | undefined;
+  /** For a group, the sends of its leaders, between which the reader can crash them. */
+  readonly sends?: readonly LeaderSend[] | undefined;
   /** The checkers that the lesson expects to fail at this level. Undefined for a changed plan or a recording. */
   readonly expected: readonly string[] | undefined;
   /** For a group, the position at which the members' orders of delivery diverge, with an explanation. */
@@ -70,7 +81,7 @@ export async function simulate(catalogue: Catalogue, request: LabRequest, now: (
   const { plan, scenario, level, seed } = request;
   const lesson = lessonNamed(scenario);
   const report = await lesson.run(level, seed, plan);
-  const { trace, traceHash, violations, facts, group, servers } = report;
+  const { trace, traceHash, violations, unchecked, facts, group, servers } = report;
   const { lanes, events, omittedCount } = trace;
 
   // A report doesn't name the checkers that passed, so work out which to list. For a group, use the same options as its
@@ -85,13 +96,15 @@ export async function simulate(catalogue: Catalogue, request: LabRequest, now: (
     events,
     traceHash,
     violations,
+    unchecked,
+    sends: group?.sends,
     facts,
     servers,
     omittedCount,
     divergence: group?.divergence,
     answer: lesson.guess.answer(report),
     toldAt: lesson.guess.toldAt(report),
-    checkers: [...new Set(checkers)],
+    checkers: [...new Set(checkers)].filter((name) => unchecked === undefined || !progressCheckers.includes(name)),
     expected: isOwnPlan(catalogue, request) ? (lesson.expect[level] ?? []) : undefined,
     tookMs: now() - startedAt,
   };

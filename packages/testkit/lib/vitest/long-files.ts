@@ -34,6 +34,8 @@ export const longFiles: readonly string[] = [
   'packages/node/test/serf.e2e.test.ts',
   'packages/cli/test/{patroni,messenger-terminal}.e2e.test.ts',
   'packages/lab/test/maelstrom.e2e.test.ts',
+  // Every fault button and shared link of the lab, in every lesson
+  'packages/console/test/lab-every-{button,link}.test.ts',
   // Pages in a browser
   'packages/console/test/{course,outages}.e2e.test.ts',
   'scripts/test/site.e2e.test.ts',

@@ -24,6 +24,6 @@ export const slowFiles: readonly string[] = [
   'packages/swim/test/hostile-streams.test.ts',
   // The simulator and the lab, as used from the command line, the web console and the examples
   'packages/cli/test/{sim,lab}.test.ts',
-  'packages/console/test/lab.test.ts',
+  'packages/console/test/{lab,lab-faults}.test.ts',
   'packages/lab/test/examples.test.ts',
 ];

@@ -7,15 +7,14 @@ import { Logo } from '../../icons.tsx';
 // oxlint-disable-next-line import/no-unassigned-import -- a style sheet has nothing to assign
 import '../../style.css';
 import { createTheme } from '../../browser.ts';
+import { SkipLink } from '../../skip-link.tsx';
 import { createLab, type Lab } from '../index.tsx';
 import { NotLoaded } from '../not-loaded.tsx';
 
 function Site(): JSX.Element {
   return (
     <>
-      <a class="skip" href="#main">
-        To the content
-      </a>
+      <SkipLink />
       <header class="top">
         <h1>
           <Logo /> grp lab
@@ -44,10 +43,7 @@ function currentRoute(): Route & { readonly page: 'lab' } {
 const { theme, toggle } = createTheme();
 const lab = signal<Lab | undefined>(undefined);
 const hasFailed = signal(false);
-addEventListener('hashchange', () => {
-  // `#main` is the target of the skip link, not a route.
-  if (location.hash !== '#main') lab.value?.open(currentRoute());
-});
+addEventListener('hashchange', () => lab.value?.open(currentRoute()));
 
 const root = document.getElementById('app');
 if (root !== null) {
