@@ -52,6 +52,15 @@ describe('the search', () => {
     expect(firstPages(word)[0]).toMatch(/^docs\/(?!reference)/);
   });
 
+  test.each([
+    ['backup', 'docs/backup'],
+    ['security', 'docs/security'],
+    ['raft', 'docs/raft'],
+    ['back up buckets', 'docs/s3'],
+  ])('opens the page that is about "%s" as a whole', (query, wanted) => {
+    expect(firstPages(query)[0]).toBe(wanted);
+  });
+
   test('completes a word only if the manual does not have it', () => {
     const marked = (query: string): readonly string[] =>
       search(query).flatMap(({ excerpt }) => excerpt.filter((_, at) => at % 2 === 1).map((word) => word.toLowerCase()));
@@ -105,6 +114,18 @@ describe.skipIf(noBrowser !== undefined)(`the site in a browser${why}`, () => {
     await page.keyboard.press('Enter');
     await page.waitForURL(/errors\.html#/);
     expect(await page.locator('tr:target').textContent()).toContain('Store large content elsewhere');
+  });
+
+  test('Enter opens the first result, even if it is pressed before the index has loaded', async () => {
+    await page.goto(`${base}docs/reference/metrics.html`);
+    const status = await page.evaluate(`(() => {
+      document.querySelector('#find').click();
+      document.querySelector('#search input').value = 'backup';
+      document.querySelector('#search form').requestSubmit();
+      return document.querySelector('#search p').textContent;
+    })()`);
+    expect(status).toBe('Loading the index …');
+    await page.waitForURL(/docs\/backup\.html/);
   });
 
   test('every diagram is drawn', async () => {

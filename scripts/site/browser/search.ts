@@ -36,6 +36,8 @@ interface Entry {
 interface Matches {
   readonly weight: number;
   readonly scores: ReadonlyMap<Entry, number>;
+  /** The pages that have the topic in their title. */
+  readonly titled: ReadonlySet<SearchedPage>;
   /** The index terms that matched, which are used to highlight words in the excerpts. */
   readonly terms: ReadonlySet<string>;
 }
@@ -47,6 +49,11 @@ const fieldWeights = { title: 1, heading: 1.6, linkTexts: 0.6, text: 1 };
 const termWeights = { spelling: 0.4, synonym: 0.95 };
 /** For each topic, a section also gets this share of the best score on its page, which favours relevant pages. */
 const contextWeight = 0.5;
+/**
+ * The factor for a page whose title has every topic of the query. Such a page is about the query as a whole, whereas
+ * a section of another page, even one with the same heading, covers only a part of it.
+ */
+const titleWeight = 1.3;
 /**
  * Each topic's score is raised to this power. It is below 1, so that fair matches of two topics beat a very good match
  * of one.
@@ -90,7 +97,10 @@ export function createSearch({ pages, names }: Searched): (query: string) => rea
     for (const [entry, score] of synonyms.flatMap((synonym) => find(synonym, termWeights.synonym))) {
       scores.set(entry, Math.max(scores.get(entry) ?? 0, score));
     }
-    return { weight, scores, terms };
+    const titled = new Set(
+      index.search(term, { fields: ['title'] }).map(({ id }) => (entries[id as number] as Entry).page),
+    );
+    return { weight, scores, titled, terms };
   }
 
   return (query) => {
@@ -128,7 +138,8 @@ function bestSections(matches: readonly Matches[]): readonly Entry[] {
         weight *
         ((scores.get(entry) ?? 0) ** scoreExponent + contextWeight * (ofPages.get(entry.page) ?? 0) ** scoreExponent);
     }
-    return sum * entry.page.weight;
+    const isTitled = matches.every(({ titled }) => titled.has(entry.page));
+    return sum * entry.page.weight * (isTitled ? titleWeight : 1);
   };
   const ranked = [...new Set(matches.flatMap(({ scores }) => [...scores.keys()]))]
     .map((entry) => ({ entry, score: scoreOf(entry) }))

@@ -57,14 +57,15 @@ function setUpSearch(): void {
   const [input, list, status] = [find('input', dialog) as HTMLInputElement, find('ol', dialog), find('p', dialog)];
   let search: Promise<(query: string) => readonly Result[]> | undefined;
   const show = async (): Promise<void> => {
+    if (search === undefined) status.textContent = 'Loading the index …';
     search ??= load('assets/searched.js').then(() => createSearch(grpSearched));
     const results = (await search)(input.value);
     list.replaceChildren(...results.map(itemOf));
     status.textContent = input.value.trim() === '' || results.length > 0 ? '' : 'No page has these words.';
     list.dataset['query'] = input.value;
   };
-  const update = (): void =>
-    void show().catch((error: Error) => {
+  const update = (): Promise<void> =>
+    show().catch((error: Error) => {
       // Forget a failed load, so that the next keystroke tries again.
       search = undefined;
       status.textContent = error.message;
@@ -72,13 +73,15 @@ function setUpSearch(): void {
   const open = (): void => {
     dialog.showModal();
     input.select();
-    update();
+    void update();
   };
-  input.addEventListener('input', update);
+  input.addEventListener('input', () => void update());
   find('#find').addEventListener('click', open);
   find('form', dialog).addEventListener('submit', (event) => {
     event.preventDefault();
-    list.querySelector('a')?.click();
+    // The index may still be loading. Open the first result when it arrives, unless the reader has moved on.
+    const query = input.value;
+    void update().then(() => (dialog.open && input.value === query ? list.querySelector('a')?.click() : undefined));
   });
   dialog.addEventListener('click', ({ target }) => {
     // A click on the backdrop has the dialog itself as its target.
