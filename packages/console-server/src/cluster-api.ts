@@ -14,6 +14,8 @@ export interface ConsoleRequest {
   readonly name: string;
   /** The token with which this node's own documents are read: the one that the client sent, or else this node's own. */
   readonly token: string | undefined;
+  /** A web page with the credentials of this request cannot change anything. */
+  readonly isReadOnly: boolean;
   readonly cluster: ClusterView;
   readonly overview: Overview;
   /** Collects this node's documents. The SWIM member list is included only if `members` is true. */
@@ -40,7 +42,8 @@ export const clusterApi = {
   overview: get('/v1/cluster/overview', {
     summary: 'Show the problems, nodes and services of the cluster',
     right: 'read',
-    answer: async ({ overview, token }: ConsoleRequest) => asDocument('cluster.overview', await overview.state(token)),
+    answer: async ({ overview, token, isReadOnly }: ConsoleRequest) =>
+      asDocument('cluster.overview', { ...(await overview.state(token)), isReadOnly }),
   }),
   nodes: get('/v1/cluster/nodes', {
     summary: 'Show the documents of all nodes',

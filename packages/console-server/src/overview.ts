@@ -7,7 +7,7 @@
 import type { Clock } from '@grp/core';
 import { parseRecord, settlesWithin } from '@grp/core/internal';
 import type { History, HistoryKind } from '@grp/host/internal';
-import { LastResponses, type NodeRow } from './cluster/cluster-state.ts';
+import { LastResponses, type ClusterModel, type NodeRow } from './cluster/cluster-state.ts';
 import type { ClusterView } from './cluster/cluster.ts';
 import { summarize, type ClusterSummary } from './health/health.ts';
 import { eventLines, IncidentLog, type EventLine, type Incident } from './history/incidents.ts';
@@ -23,6 +23,8 @@ export interface ClusterOverview extends ClusterSummary {
   readonly timeline: Timeline;
   /** The events of the node that was asked, the newest first. */
   readonly events: readonly EventLine[];
+  /** A web page with the credentials of this request cannot change anything, such as pause a job. */
+  readonly isReadOnly?: boolean;
 }
 
 const incidentsMax = 20;
@@ -109,7 +111,7 @@ export function createOverview({ cluster, clock, history, get, name: ownName }: 
       incidents.observe(model, now);
       const failedJobs = await jobIncidents.of(model.jobs, now);
       return {
-        ...summarize(model),
+        ...summarize(withoutTimesOf(incidents.untimedNodes(), model)),
         incidents: [...incidents.incidents(), ...failedJobs]
           .toSorted((a, b) => b.startedAt - a.startedAt)
           .slice(0, incidentsMax),
@@ -118,6 +120,12 @@ export function createOverview({ cluster, clock, history, get, name: ownName }: 
       };
     },
   };
+}
+
+/** Keeps the headline from dating the failure of these nodes to the partition during which they have failed. */
+function withoutTimesOf(nodes: readonly string[], model: ClusterModel): ClusterModel {
+  const noTimes = { changedAt: undefined, silentSince: undefined };
+  return { ...model, rows: model.rows.map((row) => (nodes.includes(row.name) ? { ...row, ...noTimes } : row)) };
 }
 
 /** Parses a history, which has one JSON object per line. Invalid lines are skipped. */

@@ -9,6 +9,7 @@
 //
 // The role also supplies the host's stop check with the other nodes' reports (`groupReports` and `diskOf`). See
 // docs/adr/0017-nodes-judge-the-cluster.md.
+import type { Socket } from 'node:net';
 import { resolve } from 'node:path';
 import { invariant } from '@grp/core';
 import { isLoopback, defined } from '@grp/core/internal';
@@ -76,7 +77,11 @@ export function openConsoleRole(
       const disk = () => diskContents(context.dataDir?.folder);
       const overview = createOverview({ cluster, clock, history, name, get });
       const recording = given.record;
-      clusterRoutes(app, { ...admission, cluster, overview, groups, disk, hub, eventClientsMax, recording });
+      const { isKeyHolder } = context.clients.listener('http');
+      // A node that needs no credentials refuses all changes from web pages.
+      const mayChange = (socket: Socket, sent: string | undefined): boolean =>
+        tokens.isNeeded && (isKeyHolder(socket) || tokens.refusalOf(sent, 'write') === undefined);
+      clusterRoutes(app, { ...admission, mayChange, cluster, overview, groups, disk, hub, eventClientsMax, recording });
       clusterEventRoutes(app, events, eventClientsMax);
       if (page !== undefined) pageRoutes(app, new PageFiles(page), { others });
     },

@@ -3,6 +3,7 @@
 // It also collects the node's own "documents". A document is the JSON response of a status route, such as
 // `/v1/node/status`. `localDocuments` calls these routes within the process and bundles the results by name, so that
 // another node can fetch them all with one request.
+import type { Socket } from 'node:net';
 import { promisify } from 'node:util';
 import { constants, gzip } from 'node:zlib';
 import type { Clock } from '@grp/core';
@@ -79,6 +80,8 @@ interface RouteParts extends Pick<LocalOptions, 'disk'> {
   readonly token: () => string | undefined;
   /** Returns all tokens that grant the right to read from this node. */
   readonly readers: () => readonly string[];
+  /** Whether a web page may change something with a request that comes on this socket and has this token. */
+  readonly mayChange: (socket: Socket, token: string | undefined) => boolean;
   readonly name: () => string;
   /** The names of this node's Raft groups. */
   readonly groups?: () => readonly string[];
@@ -126,11 +129,13 @@ function peerAdmission({ readers, name, clock }: RouteParts) {
 /** Registers the routes of cluster-api.ts, and the stream on which other nodes follow this node's events. */
 export function clusterRoutes(app: FastifyInstance, parts: RouteParts): void {
   const { cluster, overview, clock, disk, hub, eventClientsMax } = parts;
-  const consoleOf = ({ headers }: HttpRequest): ConsoleRequest => {
-    const token = parseToken(headers.authorization) ?? parts.token();
+  const consoleOf = ({ headers, raw }: HttpRequest): ConsoleRequest => {
+    const sent = parseToken(headers.authorization);
+    const token = sent ?? parts.token();
     return {
       name: parts.name(),
       token,
+      isReadOnly: !parts.mayChange(raw.socket, sent),
       cluster,
       overview,
       ownDocuments: (members) =>

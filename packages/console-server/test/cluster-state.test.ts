@@ -417,8 +417,8 @@ test('files that lack copies are reported', () => {
   const repair = { idle: false, files: 1, lost: 1, underReplicated: 2, copying: 1, copiesDone: 4 };
   const model = clusterModel({ nodes: [node('n1', {}, { 'dfs.repair': repair })] });
   expect(healthOf(model).map(({ what }) => what)).toEqual([
-    '1 file cannot be read until a server comes back',
-    '1 file with too few replicas',
+    '1 file version cannot be read until a server comes back',
+    '1 file version with too few replicas',
   ]);
 });
 
@@ -426,7 +426,7 @@ test('content that no running server has is said to be gone', () => {
   const repair = { idle: false, files: 3, lost: 1, underReplicated: 1, gone: [{ name: 'a', version: 4 }] };
   const model = clusterModel({ nodes: [node('n1', {}, { 'dfs.repair': repair })] });
   expect(healthOf(model)).toMatchObject([
-    { what: 'The content of 1 file is gone', todo: expect.stringContaining('backup') },
+    { what: 'The content of 1 file version is gone', todo: expect.stringContaining('backup') },
   ]);
 });
 

@@ -40,6 +40,7 @@ async function consoleApi(options: TestApiOptions = {}, parts: Partial<ClusterPa
   });
   clusterRoutes(api.server.app, {
     readers: () => api.tokens.secretsWith('read'),
+    mayChange: () => false,
     cluster: view,
     overview: undefined as never, // no request of these tests reaches it
     clock: systemClock(),

@@ -35,7 +35,7 @@ test('a crash is one incident: who noticed, how long it took, and what writes ha
   const [incident, ...others] = log.incidents();
   expect(others).toEqual([]);
   expect(incident).toEqual({
-    title: 'n3 is down',
+    title: 'n3 is down or cut off',
     nodes: ['n3'],
     startedAt: start + 900,
     downAt: start + 3_000,
@@ -78,7 +78,7 @@ test('nodes that fail together are one incident, and it ends when all are back',
   const [ended, ...others] = logOf(...events, [12_000, 'n1', swim('join', 'n4')]).incidents();
   expect(others).toEqual([]);
   expect(ended).toMatchObject({ nodes: ['n3', 'n4'], backAt: start + 12_000 });
-  expect(ended?.title).toBe('n3 and n4 were down');
+  expect(ended?.title).toBe('n3 and n4 were down or cut off');
 });
 
 test('nodes that fail while another one is suspected are one incident with it, also if noticing takes long', () => {
@@ -260,17 +260,17 @@ function cardsOf(history: string, leader: string, term: number): readonly (reado
 test('the crash of a follower stops no writes, whatever happens afterwards', () => {
   const took = 'Writes to the log raft waited for less than a second.';
   expect(cardsOf(failures, 'n5', 3)).toEqual([
-    ['n4 is down', false, 'No writes to the log raft: no leader.'],
-    ['n5 is down', false, took],
-    ['n2 is down', false, 'Writes to the log raft continued.'],
+    ['n4 is down or cut off', false, 'No writes to the log raft: no leader.'],
+    ['n5 is down or cut off', false, took],
+    ['n2 is down or cut off', false, 'Writes to the log raft continued.'],
   ]);
 });
 
 test('when all nodes are back, each card says how long writes waited because of its failure', () => {
   expect(cardsOf(failures + returns, 'n5', 3)).toEqual([
-    ['n4 was down', true, 'Writes to the log raft waited for 25 s.'],
-    ['n5 was down', true, 'Writes to the log raft waited for less than a second.'],
-    ['n2 was down', true, 'Writes to the log raft continued.'],
+    ['n4 was down or cut off', true, 'Writes to the log raft waited for 25 s.'],
+    ['n5 was down or cut off', true, 'Writes to the log raft waited for less than a second.'],
+    ['n2 was down or cut off', true, 'Writes to the log raft continued.'],
   ]);
 });
 
@@ -300,7 +300,7 @@ const cards = (...events: readonly Event[]) =>
 
 test.each([
   ['crash', 'down'],
-  ['pause', 'down'],
+  ['pause', 'frozen'],
   ['stop', 'stopped'],
 ])('a %s of all nodes is an outage for as long as they did not run', (cause, word) => {
   expect(cards(...reportedBy(42_000, absent(cause, 32_000)), ...reportedBy(42_300, role(2, 'n3')))).toEqual([
@@ -314,7 +314,7 @@ test('a node that is stopped has a card only if writes stop, and an earlier card
     [14_000, 'n1', absent('pause', 6_000)],
     [30_000, 'n3', swim('leave', 'n1')],
   ];
-  const earlier = ['n1 was down', 'Writes to the chat continued.'];
+  const earlier = ['n1 was frozen', 'Writes to the chat continued.'];
   expect(cards(...frozen)).toEqual([earlier]);
   expect(cards(...frozen, [40_000, 'n3', swim('leave', 'n2')], [40_400, 'n3', role(1, null)])).toEqual([
     ['n2 is stopped', 'No writes to the chat: no leader.'],
@@ -512,7 +512,7 @@ describe('a node that is forgotten', () => {
   test('leaves the failure of another node ongoing', () => {
     const log = logOf(crash, [100, 'n1', swim('down', 'n2')], forgetting);
     log.observe(listing('n1', 'n2'), start + 70_000);
-    expect(log.incidents()).toMatchObject([{ title: 'n2 is down', nodes: ['n2'], backAt: undefined }]);
+    expect(log.incidents()).toMatchObject([{ title: 'n2 is down or cut off', nodes: ['n2'], backAt: undefined }]);
   });
 
   test('also ends the time in which it was not ready', () => {

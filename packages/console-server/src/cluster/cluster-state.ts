@@ -88,7 +88,7 @@ export interface RaftGroup {
 }
 
 /** A node's view of its multicast group (the role gms). */
-interface MulticastStatus {
+export interface MulticastStatus {
   readonly group: string;
   readonly status: string;
   /** The id of the current view, which is the agreed list of members. */
@@ -132,7 +132,10 @@ export interface NodeRow extends Side {
   /** The addresses of its roles, from the membership. */
   readonly addresses: Readonly<Record<string, string>>;
   readonly rttMs: number | undefined;
-  /** When `state` last changed. If the node is down and SWIM has no such time, when it last responded. */
+  /**
+   * When `state` last changed. If the node is down and SWIM has no such time, when it last responded. If it was cut off
+   * before it ended, see `withCrashTime`.
+   */
   readonly changedAt: number | undefined;
   /**
    * The outcome of asking the node for its documents:
@@ -193,6 +196,8 @@ export interface NodeRow extends Side {
   readonly summaries?: ReadonlyMap<string, string>;
   /** Its own view of the membership. Empty if it has not sent its member list. */
   readonly sees: ReadonlyMap<string, MemberState>;
+  /** When each state in `sees` last changed, by our clock. */
+  readonly seenSince?: ReadonlyMap<string, number>;
 }
 
 /** A job that runs on a schedule. Times are in Unix ms. */
@@ -303,7 +308,8 @@ export function clusterModel(document: unknown, now: number): ClusterModel {
   const reported = [...nodes, ...unasked.map((name) => ({ name, reach: 'skipped' }))]
     .map((node) => rowOf(node, { members, respondedAt, now }))
     .toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
-  const rows = withSides(reported, hasEnded); // adds `isAcross` and `isCutOff`
+  const sided = withSides(reported, hasEnded); // adds `isAcross` and `isCutOff`
+  const rows = sided.map((row) => withCrashTime(row, sided));
 
   return {
     rows,
@@ -315,6 +321,22 @@ export function clusterModel(document: unknown, now: number): ClusterModel {
     // 3 is the default replication factor.
     dfsReplicas: 'node.settings' in record(self?.['documents']) ? number(settings['dfsReplicas'], 3) : undefined,
   };
+}
+
+/**
+ * Corrects the time of a node that has crashed behind a partition. The node that was asked has listed it as down ever
+ * since the partition began. It was still running when it last responded, and until its own side declared it down.
+ */
+function withCrashTime(row: NodeRow, rows: readonly NodeRow[]): NodeRow {
+  const { name, state, changedAt, silentSince = 0 } = row;
+  const self = rows.find(({ isSelf }) => isSelf)?.name ?? '';
+  if (state !== 'down' || changedAt === undefined || row.isAcross === true) return row;
+  const declaredAt = rows.flatMap(({ sees, seenSince, startedAt = 0 }) => {
+    // A node on the other side has lost the node that was asked, and may have found it again since.
+    const wasAcross = sees.get(self) === 'down' || (seenSince?.get(self) ?? 0) > changedAt;
+    return wasAcross && startedAt < changedAt && sees.get(name) === 'down' ? (seenSince?.get(name) ?? []) : [];
+  });
+  return { ...row, changedAt: Math.max(changedAt, silentSince, ...declaredAt) };
 }
 
 /**
@@ -354,6 +376,7 @@ function rowOf(node: Json, { members, respondedAt, now }: RowContext): NodeRow {
   const silentSince = optional(node['silentSince']);
   const disk = record(status['disk']);
   const s3 = record(status['s3']);
+  const listed = records(documentOf(node, 'swim.members')['members']);
   return {
     name,
     isSelf: node['isSelf'] === true,
@@ -402,13 +425,16 @@ function rowOf(node: Json, { members, respondedAt, now }: RowContext): NodeRow {
         .slice(0, entriesMax)
         .map(([role, words]) => [role, text(words)]),
     ),
-    sees: new Map(
-      records(documentOf(node, 'swim.members')['members']).map((one) => [
-        text(one['name'], '?'),
-        stateOf(one['status']),
-      ]),
+    sees: new Map(listed.map((one) => [text(one['name'], '?'), stateOf(one['status'])])),
+    seenSince: new Map(
+      listed.map((one) => [text(one['name'], '?'), byOurClock(Date.parse(text(one['changedAt'])) || 0, aheadMs)]),
     ),
   };
+}
+
+/** Converts a time of a node's clock. An offset of less than 5 s is ignored, because it may be just the response's delay. */
+function byOurClock(at: number, aheadMs = 0): number {
+  return Math.abs(aheadMs) < 5_000 ? at : at - aheadMs;
 }
 
 const keyOf = ({ key }: Json): string | undefined => (key === null ? 'none' : text(key) || undefined);
@@ -547,8 +573,7 @@ function reasonsOf(status: Json, kind: keyof typeof briefMs, aheadMs = 0): reado
     const [role, code] = [text(one['role'], '?'), text(one['code'])];
     // If the clock was set back, `reported` can lie far in the future. `Math.abs` keeps that from counting as recent.
     const isNew = isNewNode(status) || (reported !== undefined && Math.abs(now - reported) < briefMs[kind]);
-    // Convert to our clock, but ignore an offset of less than 5 s, which may be just the delay of the response.
-    const since = reported && (Math.abs(aheadMs) < 5_000 ? reported : reported - aheadMs);
+    const since = reported && byOurClock(reported, aheadMs);
     const words = text(one['reason'], 'it is not ready');
     const command = text(one['command']) || undefined;
     // A store that is near its limit will not shrink by itself, so report it immediately. The heap (role `node`) is

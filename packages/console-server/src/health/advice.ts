@@ -72,6 +72,16 @@ export function startAdvice(rows: Rows, away: Rows, needed = away.length): Advic
 const commandsMax = 3;
 
 /**
+ * Returns a command such as `grp cluster heal`, with the flags that select the asked node's local cluster. Returns
+ * undefined unless the node belongs to a cluster of `grp cluster up`, which is recognized by its start command.
+ */
+export function localClusterCommand(rows: Rows, words: string): string | undefined {
+  const startCommand = rows.find(({ isSelf }) => isSelf)?.startCommand ?? '';
+  const [, flags] = /^grp cluster restart \{name\}(.*)$/.exec(startCommand) ?? [];
+  return flags === undefined ? undefined : `grp cluster ${words}${flags}`;
+}
+
+/**
  * Advises a restart after a step such as "Install 1.2.0 on n2". Includes commands only if the start command is known.
  */
 export function restartAdvice(rows: Rows, nodes: Rows, step: string): Advice {

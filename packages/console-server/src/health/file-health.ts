@@ -65,7 +65,7 @@ export function underReplicatedIn(model: ClusterModel): number {
   return counted ?? number(repair['underReplicated']) - number(repair['lost']);
 }
 
-const repairAdvice = { todo: 'See the state of the replicas:', commands: ['grp dfs repair'] };
+const repairAdvice = { todo: 'See the state of the replicas:', commands: ['grp dfs repair --status'] };
 
 /**
  * Returns the problems of the file store. Those that an unreachable file server would explain are marked with the topic
@@ -101,8 +101,8 @@ function unreadableIn(model: ClusterModel): number {
 }
 
 /**
- * Reports files that are lost even though all file servers are running. The repair status lists only a limited number
- * of them, so the text says "at least" if more files are unreadable than are listed.
+ * Reports versions that are lost even though all file servers are running. The repair status lists only a limited number
+ * of them, so the text says "at least" if more versions are unreadable than are listed.
  */
 function goneFinding(model: ClusterModel): Finding | undefined {
   const gone = Array.isArray(model.repair['gone']) ? model.repair['gone'].length : 0;
@@ -110,7 +110,7 @@ function goneFinding(model: ClusterModel): Finding | undefined {
   return {
     level: 'trouble',
     loses: 'service',
-    what: `The content of ${unreadableIn(model) > gone ? 'at least ' : ''}${plural(gone, 'file')} is gone`,
+    what: `The content of ${unreadableIn(model) > gone ? 'at least ' : ''}${plural(gone, 'file version')} is gone`,
     why: 'all file servers run, and none has a good replica',
     todo: 'Bring the content from a backup with "grp dfs restore". Put a file that no backup has again, or erase it. See the names:',
     commands: ['grp dfs repair --status'],
@@ -120,7 +120,7 @@ function goneFinding(model: ClusterModel): Finding | undefined {
 function readFinding(model: ClusterModel): Finding | undefined {
   const lost = unreadableIn(model);
   if (lost === 0) return undefined;
-  const what = `${plural(lost, 'file')} cannot be read until a server comes back`;
+  const what = `${plural(lost, 'file version')} cannot be read until a server comes back`;
   return { level: 'trouble', loses: 'service', what, ...repairAdvice };
 }
 
@@ -146,7 +146,7 @@ function repairFinding(model: ClusterModel): Finding | undefined {
   if (underReplicated <= 0) return undefined;
   return {
     level: 'notice',
-    what: `${plural(underReplicated, 'file')} with too few replicas`,
+    what: `${plural(underReplicated, 'file version')} with too few replicas`,
     ...progressOf(model),
     ...repairAdvice,
   };
@@ -157,7 +157,7 @@ function zoneFinding(model: ClusterModel): Finding | undefined {
   if (misplaced === 0) return undefined;
   return {
     level: 'notice',
-    what: `${plural(misplaced, 'file')} in too few zones`,
+    what: `${plural(misplaced, 'file version')} in too few zones`,
     ...progressOf(model),
     ...repairAdvice,
   };

@@ -121,5 +121,10 @@ export function earliest(times: readonly (number | undefined)[]): number | undef
   return known.length === 0 ? undefined : Math.min(...known);
 }
 
+export function latest(times: readonly (number | undefined)[]): number | undefined {
+  const known = times.filter((time) => time !== undefined);
+  return known.length === 0 ? undefined : Math.max(...known);
+}
+
 export const is = (names: readonly string[]): string => (names.length === 1 ? 'is' : 'are');
 export const does = (names: readonly string[]): string => (names.length === 1 ? 'does' : 'do');

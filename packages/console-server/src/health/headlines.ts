@@ -17,12 +17,21 @@
 // and its row has `isSelf`. In a partition, the nodes on the smaller side have `isCutOff`. A node has `isAcross` if the
 // asked node considers it down although it is known to be running.
 import { listText, groupBy } from '@grp/core/internal';
-import { completeCommand, hostCheckWords, namesOf, networkAdvice, startAdvice, type Advice } from './advice.ts';
+import {
+  completeCommand,
+  hostCheckWords,
+  localClusterCommand,
+  namesOf,
+  networkAdvice,
+  startAdvice,
+  type Advice,
+} from './advice.ts';
 import { blockedGroupAdvice, parseBlockedGroup, type BlockedGroup } from '../cluster/blocked-group.ts';
 import { hasEnded, respondingIn, shownState, type ClusterModel, type NodeRow } from '../cluster/cluster-state.ts';
 import { byTime, does, earliest, is, plainFinding, type Headline, type Statement, type Traced } from './finding.ts';
 import { ownViewText } from './own-view.ts';
 import { spareText } from './services.ts';
+import { continuesOnEverySide } from './split-groups.ts';
 
 type Rows = readonly NodeRow[];
 
@@ -83,7 +92,8 @@ export function headlinesOf(findings: readonly Traced[], rows: Rows, model: Clus
   // Build the headline. `spareText` says whether writes continue and how many more nodes may fail. `ownViewText` is a
   // caveat, which is defined only if the asked node may be on the smaller side of a partition.
   const spare = spareText(model);
-  const writes = absent.some(({ isSelf }) => isSelf) ? spare?.replace('continue', 'continue on the other side') : spare;
+  const hasStopped = absent.some(({ isSelf }) => isSelf) && !continuesOnEverySide(model);
+  const writes = hasStopped ? spare?.replace('continue', 'continue on the other side') : spare;
   const effect = [writes, ownViewText(model)].filter(Boolean).join(' ');
   const headline: Headline = {
     level: first.level,
@@ -169,17 +179,13 @@ function peersToCheck(absent: Rows, rows: Rows): readonly string[] {
   return namesOf(isInMinority ? rows.filter(({ isAcross }) => isAcross) : withAbsence(absent, 'cut', 'away', 'silent'));
 }
 
-/**
- * Advises restoring the links that were cut on purpose. A local cluster of `grp cluster up`, which is recognized by its
- * start command, needs only one command for all its nodes.
- */
+/** Advises restoring the links that were cut on purpose. A local cluster needs only one command for all its nodes. */
 function healAdvice(blocks: readonly Advice[], rows: Rows): readonly Advice[] {
   if (blocks.length === 0) {
     return [];
   }
-  const startCommand = rows.find(({ isSelf }) => isSelf)?.startCommand ?? '';
-  const [, flags] = /^grp cluster restart \{name\}(.*)$/.exec(startCommand) ?? [];
-  return flags === undefined ? blocks : [{ todo: 'End them:', commands: [`grp cluster heal${flags}`] }];
+  const command = localClusterCommand(rows, 'heal');
+  return command === undefined ? blocks : [{ todo: 'End them:', commands: [command] }];
 }
 
 /**

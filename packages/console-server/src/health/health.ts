@@ -21,12 +21,13 @@
 //   health/codes.ts in @grp/host).
 // - A reason is "brief" while it is recent enough to be normal, as during an election or just after the node's start.
 // - A node "is there" (`isThere`) if it is running and is not on the smaller side of a partition.
-import { listText, plural, groupBy, builtInGroups, roleOfGroup, type Weakness } from '@grp/core/internal';
+import { listText, plural, groupBy, builtInGroups, roleOfGroup, shellWord, type Weakness } from '@grp/core/internal';
 import type { NotReadyCode, warningCodes } from '@grp/host/api';
 import {
   addAdvice,
   completeCommand,
   diskAdvice,
+  localClusterCommand,
   namesOf,
   networkAdvice,
   reasonAdvice,
@@ -50,7 +51,7 @@ import {
   type Reason,
 } from '../cluster/cluster-state.ts';
 import { fileFindings } from './file-health.ts';
-import { byTime, earliest, is, plainFinding, type Finding, type Headline, type Traced } from './finding.ts';
+import { byTime, earliest, is, latest, plainFinding, type Finding, type Headline, type Traced } from './finding.ts';
 import { logName } from '../cluster/group-reports.ts';
 import { headlinesOf } from './headlines.ts';
 import { leaderPortFindings } from './leader-ports.ts';
@@ -58,6 +59,7 @@ import { memberFindings } from './member-findings.ts';
 import { ownViewText } from './own-view.ts';
 import { laggardsIn, progressFindings } from './progress.ts';
 import { judgementOf, servicesOf, spareOf, spareText, unreplicatedServices, type Service } from './services.ts';
+import { splitFindings } from './split-groups.ts';
 import { stuckMemberFindings } from './stuck-members.ts';
 import { durationText } from '../duration-text.ts';
 
@@ -89,6 +91,8 @@ export interface NodeSummary
   readonly problems: readonly Reason[];
   /** The Raft groups that the node leads, by their display names, such as "the key-value store". */
   readonly leads: readonly string[];
+  /** The command that prints the node's log, if the node belongs to a cluster of `grp cluster up`. */
+  readonly logCommand?: string | undefined;
 }
 
 /** The state of a cluster at one time. */
@@ -113,7 +117,7 @@ export function summarize(model: ClusterModel): ClusterSummary {
   return {
     findings: traced.map(plainFinding),
     headlines: headlinesOf(traced, withUsualKey(model.rows), model),
-    nodes: problemsFirst(model.rows).map(summaryOf),
+    nodes: problemsFirst(model.rows).map((row) => summaryOf(row, model.rows)),
     services: [...servicesOf(model), ...unreplicatedServices(model)],
     jobs: model.jobs.map((job) => (isBlocked ? { ...job, isBlocked } : job)),
   };
@@ -122,6 +126,7 @@ export function summarize(model: ClusterModel): ClusterSummary {
 /** The fields of a row that only the checks need. They are left out of a `NodeSummary`. */
 const internalFields: ReadonlySet<string> = new Set<keyof NodeRow>([
   'sees',
+  'seenSince',
   'group',
   'raft',
   'clock',
@@ -139,7 +144,7 @@ const internalFields: ReadonlySet<string> = new Set<keyof NodeRow>([
   'isCutOff',
 ]);
 
-function summaryOf(row: NodeRow): NodeSummary {
+function summaryOf(row: NodeRow, rows: Rows): NodeSummary {
   const { raft, notReady, warnings } = row;
   const shown = Object.entries(row).filter(([field]) => !internalFields.has(field));
   return {
@@ -150,6 +155,7 @@ function summaryOf(row: NodeRow): NodeSummary {
     since: stateSince(row),
     problems: [...notReady, ...warnings].map((one) => ({ ...one, words: withoutGroupAdvice(one.words) })),
     leads: raft.filter(({ role }) => role === 'leader').map(({ group }) => logName(group)),
+    logCommand: localClusterCommand(rows, `logs ${shellWord(row.name)}`),
   };
 }
 
@@ -171,6 +177,7 @@ export function healthOf(model: ClusterModel): readonly Traced[] {
     ...reasonFindings(usualKeyRows, model),
     ...progressFindings(model),
     ...voterFindings(model),
+    ...splitFindings(rows),
     ...deliveryFindings(rows),
     ...fileFindings(model),
     ...startFindings(usualKeyRows),
@@ -292,7 +299,8 @@ function leaderFindings(model: ClusterModel): readonly Traced[] {
       const why = isStuck ? `${count} can store data` : running;
       const effect = !isStuck && { effect: 'Reads fail, too, except local ones.' };
       const advice = majorityAdvice(rows, group, missing, -tolerance);
-      return [{ ...common, loses: 'service', what: 'No writes to', why, ...effect, ...advice, topic: 'outage', about }];
+      const outage = { loses: 'service', what: 'No writes to', since: outageStart(group, waiting), why } as const;
+      return [{ ...common, ...outage, ...effect, ...advice, topic: 'outage', about }];
     }
 
     // The log works, but not for the nodes that are waiting.
@@ -307,8 +315,22 @@ function leaderFindings(model: ClusterModel): readonly Traced[] {
   return [...groupBy(perLog, ({ what, why, todo }) => `${what} ${why} ${todo}`).values()].map((same) => {
     const [{ log: _, ...first }] = same as [(typeof perLog)[number]];
     const what = `${first.what} ${listText(same.map(({ log }) => log))}`;
-    return { ...first, what, since: earliest(same.map(({ since }) => since)) };
+    return { ...first, what, since: latest(same.map(({ since }) => since)) };
   });
+}
+
+/**
+ * Returns when a log stopped accepting writes, which is when the last of its servers lost its leader. A server that was
+ * cut off has lost its leader earlier. A server that has restarted since then has a later time, but is ignored if it
+ * knows of fewer committed entries than the others.
+ */
+function outageStart(
+  { servers }: RaftGroup,
+  waiting: readonly (Reason & { readonly name: string })[],
+): number | undefined {
+  const commitOf = (name: string): number => servers.find(({ node }) => node === name)?.commit ?? 0;
+  const commit = Math.max(...waiting.map(({ name }) => commitOf(name)));
+  return latest(waiting.filter(({ name }) => commitOf(name) === commit).map(({ since }) => since));
 }
 
 /** Reports other nodes that have just started and are not ready yet. That is normal, but their clients have to wait. */
@@ -539,8 +561,11 @@ function keyFindings(withOtherKey: Rows, others: Rows, model: ClusterModel): rea
  */
 function deliveryFindings(rows: Rows): readonly Finding[] {
   const joined = rows.flatMap(({ group }) => (group?.status === 'joined' ? [group] : []));
-  // Each multicast group has its own sequence numbers, so compare members only within a group.
-  return [...groupBy(joined, ({ group, sequence }) => JSON.stringify([group, sequence])).values()]
+  // Each multicast group has its own sequence numbers, so compare members only within a group. Without a quorum, so has
+  // each side of a partition, and the sides differ in their members.
+  const keyOf = ({ group, founding, quorum, members, sequence }: (typeof joined)[number]): string =>
+    JSON.stringify([group, founding, quorum === 'none' ? members : [], sequence]);
+  return [...groupBy(joined, keyOf).values()]
     .filter((parts) => new Set(parts.map(({ orderHash }) => orderHash)).size > 1)
     .map(([first]) => ({
       level: 'trouble',

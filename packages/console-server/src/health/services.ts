@@ -17,6 +17,7 @@ import {
 import { putSpare, readSpare, underReplicatedIn } from './file-health.ts';
 import { logName, reportsOn } from '../cluster/group-reports.ts';
 import { number } from '../cluster/read.ts';
+import { otherSideText } from './split-groups.ts';
 import { seatsOfGroup, seatsOfLog, type Seat } from './seats.ts';
 
 type Rows = readonly NodeRow[];
@@ -62,7 +63,10 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
   });
   const parts = rows.flatMap(({ group }) => group ?? []);
   for (const same of groupBy(parts, ({ group }) => group).values()) {
-    const newest = same.reduce((best, part) => (part.view > best.view ? part : best));
+    // If the group has split, show the side of the node that was asked.
+    const own = rows.find((row) => row.isSelf && row.group !== undefined && same.includes(row.group))?.group;
+    const split = own && otherSideText(rows, own);
+    const newest = own && split ? own : same.reduce((best, part) => (part.view > best.view ? part : best));
     const { group, leader, members, sequence } = newest;
     const seats = seatsOfGroup(rows, newest);
     const running = seats.filter(
@@ -71,7 +75,7 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     // All members have the same quorum setting, so one report is enough. With `none`, a single member can continue.
     const needed = same.some(({ quorum }) => quorum === 'none') ? 1 : Math.floor(members.length / 2) + 1;
     const spare = running - needed;
-    const note = `${plural(sequence, 'message')} so far`;
+    const note = [`${plural(sequence, 'message')} so far`, split].filter(Boolean).join(' · ');
     services.push({
       name: `the group ${group}`,
       leader,
@@ -152,7 +156,7 @@ export function judgementOf(model: ClusterModel, group: string): GroupJudgement 
 function repairText(model: ClusterModel): string {
   const files = plural(number(model.repair['files']), 'file');
   const short = underReplicatedIn(model);
-  return short <= 0 ? files : `${files}, ${short} with too few replicas`;
+  return short <= 0 ? files : `${files}, ${plural(short, 'version')} with too few replicas`;
 }
 
 /**

@@ -52,7 +52,7 @@ export const charts: readonly ChartDefinition[] = [
   },
   {
     id: 'files',
-    title: 'Files with too few replicas',
+    title: 'File versions with too few replicas',
     metric: 'grp_dfs_under_replicated_files',
     unit: 'files',
     isShared: true,
@@ -151,7 +151,7 @@ export const alerts: readonly AlertDefinition[] = [
     for: '1m',
     severity: 'critical',
     summary: '{{ $value }} versions of files cannot be read.',
-    action: 'Start the servers that have replicas. grp dfs repair shows the state.',
+    action: 'Start the servers that have replicas. grp dfs repair --status shows the state.',
   },
   {
     name: 'GrpNodeImpaired',

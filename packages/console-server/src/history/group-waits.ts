@@ -5,30 +5,16 @@
 // the node that reported it in `by`. A group can be unavailable in two ways:
 // - A member is blocked, for example during a view change or without a majority. This is called a "wait" (`waitsIn`).
 // - No member is running at all, so nobody can report a wait (`timesWithoutMembers`).
+import type { MemberFact } from './failures.ts';
 import type { Downtime, Outage } from './outages.ts';
 import type { Span } from './timeline.ts';
 
 /** What a member reports about its multicast group. */
 export type GroupFact = { readonly at: number; readonly by: string } & (
   | { readonly kind: 'blocked'; readonly isMinority: boolean }
-  | { readonly kind: 'unblocked' }
+  | { readonly kind: 'unblocked' | 'excluded' }
   | { readonly kind: 'view'; readonly leader: string }
 );
-
-/** What is known about whether a node runs. */
-export interface MemberFact {
-  /**
-   * - `suspect`, `down`, `back`: the node came under suspicion, went down, or returned.
-   * - `lost`: the node responded to the console for the last time before it fell silent.
-   * - `unlisted`: the node appeared in the list of the cluster's nodes for the last time.
-   */
-  readonly kind: 'suspect' | 'down' | 'back' | 'lost' | 'unlisted';
-  readonly at: number;
-  readonly by: string;
-  readonly node: string;
-  /** The node was stopped on purpose. */
-  readonly isStop?: boolean;
-}
 
 /** A period in which the member `by` accepted no messages. */
 export interface Wait {

@@ -8,9 +8,9 @@
 //
 // Facts can arrive late and out of order, because a node's history is unavailable while the node is down. So every
 // query sorts the facts by time and derives its results from scratch:
-// 1. The facts about each node become "absences", and absences that began together form a "failure" (`failuresIn`).
-// 2. If the nodes of a failure have declared each other down, it was a partition, and has two sides (`sidesOf`).
-// 3. outages.ts finds when each Raft group (or "log") had no leader, and group-waits.ts finds when the multicast group
+// 1. failures.ts finds the "absences" of nodes, and groups those that began together into a "failure". A failure that
+//    is a partition has two sides, and a node that crashes during it has a further, "inner" absence.
+// 2. outages.ts finds when each Raft group (or "log") had no leader, and group-waits.ts finds when the multicast group
 //    was blocked. A period without a leader is an "outage", and one in which a member could not send is a "wait". Both
 //    are attributed to the failure that began at about the same time.
 //
@@ -28,14 +28,16 @@ import { listText, plural, firstNodeOf, groupBy } from '@grp/core/internal';
 import { healthTraits } from '@grp/host/api';
 import { hasEnded, shownState, type ClusterModel, type NodeRow, type RaftGroup } from '../cluster/cluster-state.ts';
 import {
-  timesOf,
-  timesWithoutMembers,
-  waitsAfter,
-  waitsIn,
-  type GroupFact,
+  failuresIn,
+  isDeclared,
+  sidesOf,
+  type Absence,
+  type Failure,
   type MemberFact,
-  type Wait,
-} from './group-waits.ts';
+  type Sides,
+} from './failures.ts';
+import { timesOf, timesWithoutMembers, waitsAfter, waitsIn, type GroupFact, type Wait } from './group-waits.ts';
+import { hasFarMajority, ownViewText } from '../health/own-view.ts';
 import { is, togetherMs } from '../health/finding.ts';
 import { logName } from '../cluster/group-reports.ts';
 import { outagesOf, type Downtime, type LeaderReport, type Outage } from './outages.ts';
@@ -59,17 +61,10 @@ export interface Incident {
   readonly effects: readonly string[];
 }
 
-/**
- * Something that the node `by` observed at the time `at`. In a `down` or `back` fact, `by` is empty if the node left
- * on purpose or recorded its own downtime, because no other member declared it down.
- */
+/** Something that the node `by` observed at the time `at`. */
 type Fact =
-  /**
-   * News about `node`: it is `suspect`, `down` or `back`. `lost` marks its last response to the console before it fell
-   * silent, and `unlisted` its last appearance in the list of the cluster's nodes.
-   */
   | MemberFact
-  /** News about the multicast group: the member `by` is `blocked` or `unblocked`, or has a new `view` (member list). */
+  /** News about the multicast group: the member `by` is `blocked`, `unblocked` or `excluded`, or has a new `view`. */
   | GroupFact
   /** A change in the node's readiness. `reasons` lists its lasting problems, and is empty if it has none. */
   | { readonly kind: 'ready'; readonly at: number; readonly by: string; readonly reasons: readonly string[] }
@@ -81,24 +76,6 @@ interface RoleFact extends LeaderReport {
   readonly group: string;
 }
 
-/** A period in which one node was suspected or down. */
-interface Absence {
-  readonly node: string;
-  readonly startedAt: number;
-  /** The members that have declared the node down. It can include the empty name (see `Fact`). */
-  readonly declaredBy: Set<string>;
-  /** The node was stopped on purpose. */
-  readonly isStop: boolean;
-  /** When the node was first declared down. Undefined if it was only suspected. */
-  downAt: number | undefined;
-  backAt: number | undefined;
-  /** When the node was removed from the cluster, for example by `grp node forget`. */
-  removedAt?: number;
-}
-
-/** The absences of nodes that failed together, in the order in which they were noticed. */
-type Failure = [Absence, ...Absence[]];
-
 /** An outage of a Raft group, and the failure that caused it, if any. */
 interface LogOutage extends Outage {
   readonly group: string;
@@ -106,20 +83,12 @@ interface LogOutage extends Outage {
 }
 
 /**
- * While a node of a failure is still only suspected, further absences join that failure for up to this long after its
- * start. A busy cluster can take that long to notice all the nodes that failed together.
- */
-const suspectedMs = 30_000;
-/**
  * The margin for attributing an outage to a failure. An outage can seem to precede its cause, because Raft may elect a
  * new leader before the membership suspects the old one.
  */
 const causeMarginMs = 5_000;
-/**
- * If a node is suspected or declared down within this time after its last response, its absence starts at that
- * response.
- */
-const lostMs = 30_000;
+/** A node that restarts after a partition has healed is noticed by the former other side within this time. */
+const rejoinMs = 10_000;
 /** An outage shorter than this is a normal election. The servers' records are too coarse to give its exact length. */
 const electionMs = 1_000;
 /** How often a node records that it is running. This "pulse" is how it detects that it was frozen or down. */
@@ -140,6 +109,8 @@ export class IncidentLog {
   readonly #leaders = new Map<string, RoleFact>();
   /** Nodes that did not respond at the last check. */
   readonly #silent = new Set<string>();
+  /** Nodes whose hosts refused connections at the last check. */
+  readonly #ended = new Set<string>();
   /** The members whose multicast messages are blocked, each with the time at which that fact was received here. */
   readonly #waiting = new Map<string, number>();
   /** The cluster's current logs. Histories can also mention the logs of roles that no node has any more. */
@@ -148,6 +119,12 @@ export class IncidentLog {
   #group = 'default';
   /** Whether some node is still configured to take part in a multicast group (it has the role gms). */
   #hasGroup = true;
+  /** Whether the multicast group has the quorum rule `none`, with which each side of a partition continues. */
+  #isQuorumless = false;
+  /** The logs of which a majority was out of reach at the last check, but may be running. */
+  #unseenLogs: readonly string[] = [];
+  /** Whether the node that made the last check may be on the smaller side of a partition. */
+  #isOwnView = false;
   /** The periods in which nodes were not running, according to their own histories. */
   #downtimes: (Downtime & Pick<Span, 'kind'>)[] = [];
   /** For each node, the time up to which its own history is known. */
@@ -175,8 +152,8 @@ export class IncidentLog {
       const [from, isPause] = [at - number(event['forMs']), event['cause'] === 'pause'];
       const kind = isPause ? 'frozen' : event['cause'] === 'stop' ? 'stopped' : 'down';
       this.#downtimes = [...this.#downtimes.slice(1 - this.#factsMax), { node: by, kind, from, to: at, isPause }];
-      this.#note({ kind: 'down', at: from, by: '', node: by, isStop: event['cause'] === 'stop' }, now);
-      this.#note({ kind: 'back', at, by: '', node: by }, now);
+      this.#note({ kind: 'down', at: from, by, node: by, isStop: event['cause'] === 'stop' }, now);
+      this.#note({ kind: 'back', at, by, node: by }, now);
     }
     const fact = factOf(by, event, at);
     if (fact !== undefined) this.#note(fact, now);
@@ -193,12 +170,16 @@ export class IncidentLog {
     const groups = new Set(rows.flatMap(({ group }) => group?.group ?? []));
     if (groups.size > 0) this.#group = [...groups].join(' or ');
     this.#hasGroup = rows.some(({ roles }) => roles.includes('gms'));
+    if (groups.size > 0) this.#isQuorumless = rows.some(({ group }) => group?.quorum === 'none');
+    this.#unseenLogs = raft.filter((group) => hasFarMajority(rows, group)).map(({ name }) => name);
+    this.#isOwnView = ownViewText({ rows, raft }) !== undefined;
     this.#unreachable = unreachableIn(rows);
     this.#noteListed(new Set(rows.map(({ name }) => name)), by, now);
 
     const missed = [
       ...rows.flatMap((row) => [
         this.#noteReach(row, now),
+        this.#noteEnd(row, by, now),
         this.#missedStateChange(row, by, now),
         this.#missedUnblock(row, now),
       ]),
@@ -230,6 +211,25 @@ export class IncidentLog {
   }
 
   /**
+   * Returns when a failure ended, or undefined if it is ongoing. A partition is over once either side has no node left
+   * that is cut off, so a node that has crashed in the meantime does not prolong it.
+   */
+  #endOfFailure(failure: Failure, { failed, others }: Sides): number | undefined {
+    const endOfSide = (side: readonly string[]): number =>
+      Math.max(...failure.filter(({ node }) => side.includes(node)).map((one) => this.#endOfOuter(one) ?? Infinity));
+    const end = others.length === 0 ? endOfSide(failed) : Math.min(endOfSide(failed), endOfSide(others));
+    return end === Infinity ? undefined : end;
+  }
+
+  /** Like `#endOf`, but an absence ends with the node's crash, unless the node has restarted and was still cut off. */
+  #endOfOuter(absence: Absence): number | undefined {
+    const end = this.#endOf(absence);
+    const last = absence.inner.findLast(isDeclared);
+    const isStillCut = last?.backAt !== undefined && (end ?? Infinity) - last.backAt >= rejoinMs;
+    return last === undefined || isStillCut ? end : Math.min(last.startedAt, end ?? Infinity);
+  }
+
+  /**
    * Returns the periods in which nodes were not ready. A removed node cannot report that it is ready again, so its
    * period ends with the last fact about it.
    */
@@ -257,6 +257,15 @@ export class IncidentLog {
     this.#silent.add(name);
     // Nodes are asked only while somebody is watching, so an old last response says nothing about when the node failed.
     return now - silentSince < staleMs ? { kind: 'lost', at: silentSince, by: name, node: name } : undefined;
+  }
+
+  /** Returns an `ended` fact if a node's host has just begun to refuse connections. */
+  #noteEnd(row: NodeRow, by: string, now: number): Fact | undefined {
+    const { name: node } = row;
+    if (!hasEnded(row)) return void this.#ended.delete(node);
+    if (this.#ended.has(node)) return undefined;
+    this.#ended.add(node);
+    return { kind: 'ended', at: now, by, node, heardAt: this.#heardAt.get(node) };
   }
 
   /** Returns a fact if the membership shows that a node has gone down or returned, but no event has said so. */
@@ -310,11 +319,7 @@ export class IncidentLog {
   #conclude() {
     const facts = this.#facts.toSorted((a, b) => a.at - b.at);
 
-    // Find the failures. A node that was suspected but never declared down has not failed.
-    const failures = failuresIn(facts).flatMap((failure): Failure[] => {
-      const [first, ...others] = failure.filter(({ downAt }) => downAt !== undefined);
-      return first === undefined ? [] : [[first, ...others]];
-    });
+    const failures = failuresIn(facts.filter((fact) => 'node' in fact));
     const sides = new Map(failures.map((failure) => [failure, this.#sidesOf(failure)]));
 
     // Find the outages of each current log, from its leaders and from the times at which nodes were not running.
@@ -323,8 +328,9 @@ export class IncidentLog {
       ({ group }) => group,
     );
     // A node's own history says best when it was not running. Use the reports of others only for the absences that its
-    // history does not cover yet.
-    const uncovered = failures.flat().filter(
+    // history does not cover yet. A node that was cut off kept running, except during its inner absences.
+    const stoppages = failures.filter((failure) => sides.get(failure)?.others.length === 0).flat();
+    const uncovered = stoppages.filter(
       ({ node, downAt = 0, backAt }) =>
         // Normally, an absence is uncovered if the node's history ends before `downAt`. Without swim, `downAt` is the
         // node's last response, so its history reaches that far. The second test catches it while it is silent.
@@ -410,35 +416,78 @@ export class IncidentLog {
     // The lanes of the logs and of the multicast group. Before `knownSince`, a lane shows neither health nor trouble.
     const services = [...roles].flatMap(([group, reports]): Lane | [] => {
       const knownSince = reports.find(({ leader }) => leader !== undefined)?.at;
-      const spans = outages.filter((outage) => outage.group === group).map(spanOf);
+      const isUnseen = this.#unseenLogs.includes(group);
+      const spans = outages.filter((outage) => outage.group === group).map((outage) => spanOf(outage, { isUnseen }));
       return knownSince === undefined ? [] : { of: 'service', name: logName(group), knownSince, spans };
     });
     const viewedAt = facts.find(({ kind }) => kind === 'view' || kind === 'blocked')?.at;
     if (viewedAt !== undefined) {
-      const spans = timesOf([...[...waits.values()].flat(), ...stops]).map(spanOf);
+      const spans = timesOf([...[...waits.values()].flat(), ...stops]).map((time) =>
+        spanOf(time, { isUnseen: this.#isOwnView }),
+      );
       services.push({ of: 'service', name: `the group ${this.#group}`, knownSince: viewedAt, spans });
     }
 
     // The lanes of the nodes.
     const selfRecorded = this.#downtimes.map(({ node: name, kind, from, to }) => ({ name, kind, from, to }));
-    const reported = [...sides].flatMap(([failure, { failed, others }]) =>
-      failure
-        .filter(({ node }) => failed.includes(node))
-        .map((absence) => {
-          const { node: name, isStop, startedAt: from } = absence;
-          const to = this.#endOf(absence);
-          const currentState = to === undefined ? this.#stateOf([name]) : undefined;
-          const kind: Span['kind'] = isStop ? 'stopped' : (currentState ?? (others.length > 0 ? 'cut' : 'away'));
-          return { name, kind, from, to };
-        })
-        // Where a node has recorded its own downtime, prefer that to the reports of others.
-        .filter((span) => !selfRecorded.some((one) => one.name === span.name && overlap(one, span))),
-    );
+    const reported = [...sides].flatMap(([failure, { failed, others }]) => {
+      const end = this.#endOfFailure(failure, { failed, others }) ?? Infinity;
+      return (
+        failure
+          .filter(({ node }) => failed.includes(node))
+          .flatMap((absence) => {
+            const to = Math.min(end, this.#endOfOuter(absence) ?? Infinity);
+            const kind = this.#kindOf([absence], { isPartition: others.length > 0, isOver: to < Infinity });
+            return periodsOutside(absence, to).map((period) => ({ name: absence.node, kind, ...period }));
+          })
+          // Where a node has recorded its own downtime, prefer that to the reports of others.
+          .filter((span) => !selfRecorded.some((one) => one.name === span.name && overlap(one, span)))
+      );
+    });
     const unready = this.#unreadyPeriodsIn(facts).map(
       ({ nodes: [name = ''], startedAt: from, backAt: to }) => ({ name, kind: 'unready', from, to }) as const,
     );
     const nodes = lanesOf('node', [...selfRecorded, ...reported, ...unready]);
     return [services, nodes].flatMap((lanes) => lanes.toSorted((a, b) => byName(a.name, b.name)));
+  }
+
+  /** Returns what is known about why these nodes are or were absent. */
+  #kindOf(
+    absences: readonly Absence[],
+    { isPartition, isOver }: { readonly isPartition: boolean; readonly isOver: boolean },
+  ): keyof typeof failureWords {
+    if (absences.every(({ isStop }) => isStop)) return 'stopped';
+    // A node that has failed later was running until then.
+    if (isPartition || absences.every(({ inner }) => inner.some(isDeclared))) return 'cut';
+    const currentState = isOver ? undefined : this.#stateOf(absences.map(({ node }) => node));
+    if (currentState !== undefined) return currentState;
+
+    const wasFrozen = ({ node, startedAt: from, backAt: to }: Absence): boolean =>
+      this.#downtimes.findLast((one) => one.node === node && overlap(one, { from, to }))?.isPause === true;
+    if (absences.every(wasFrozen)) return 'frozen';
+    return absences.every((one) => one.hasEnded || one.isStop || one.removedAt !== undefined) ? 'down' : 'away';
+  }
+
+  /** Says what a partition meant for a multicast group in which both sides have continued. */
+  #splitSentences(facts: readonly Fact[], { failed, others }: Sides, from: number, to = Infinity): readonly string[] {
+    const reporters = (kind: Fact['kind'], until: number): readonly string[] => [
+      ...new Set(facts.filter((fact) => fact.kind === kind && fact.at > from && fact.at < until).map(({ by }) => by)),
+    ];
+    const continuing = reporters('view', to);
+    const isSplit = [failed, others].every((side) => side.some((node) => continuing.includes(node)));
+    if (!this.#isQuorumless || !isSplit) return [];
+    if (to === Infinity) return ['Both sides of the multicast group continue, and one side will lose its messages.'];
+    const losers = reporters('excluded', to + rejoinMs).toSorted(byName);
+    const lost =
+      losers.length === 0 ? "One side's messages from that time" : `The messages that only ${namesText(losers)} had`;
+    return ['Both sides of the multicast group continued.', `${lost} are lost.`];
+  }
+
+  /** Returns the nodes that are down now, but whose time of failure is not known. */
+  untimedNodes(): readonly string[] {
+    if (this.#ended.size === 0) return [];
+    const absences = this.#conclude().failures.flat();
+    return absences.filter(({ isUntimed, backAt }) => isUntimed && backAt === undefined).map(({ node }) => node);
   }
 
   /** The incidents, newest first. */
@@ -454,11 +503,10 @@ export class IncidentLog {
       if (isStop && !caused.some(isLong)) return [];
 
       const { failed, others } = sides.get(failure) ?? { failed: [], others: [] };
-      // `Infinity` means that some node is still absent.
-      const backAt = Math.max(...failure.map((absence) => this.#endOf(absence) ?? Infinity));
+      const backAt = this.#endOfFailure(failure, { failed, others });
       // Mention only the logs that are known to have existed at the time of the failure.
       const logs = [...roles].flatMap(([group, [first]]) => ((first?.at ?? 0) < downAtOf(failure) ? group : []));
-      const isOver = backAt < Infinity;
+      const [isOver, isPartition] = [backAt !== undefined, others.length > 0];
 
       // Choose the nodes and the wording for the title.
       const removed = failure
@@ -468,17 +516,21 @@ export class IncidentLog {
       // If some nodes were removed while others are still away, name only those that are away.
       const named =
         isOver || removed.length === failed.length ? failed : failed.filter((node) => !removed.includes(node));
-      const currentState = isOver ? undefined : this.#stateOf(named);
-      const kind = isStop ? 'stopped' : (currentState ?? (others.length > 0 ? 'cut' : 'down'));
+      const absences = failure.filter(({ node }) => named.includes(node));
+      // The title of an ongoing failure must not say that a node is down if it has returned.
+      const titled = isOver || isPartition ? absences : absences.filter((one) => this.#endOfOuter(one) === undefined);
+      const kind = this.#kindOf(titled, { isPartition, isOver });
       return {
-        title: titleOf(named.toSorted(byName), others.toSorted(byName), { isOver, kind }),
+        title: titleOf(titled.map(({ node }) => node).toSorted(byName), others.toSorted(byName), { isOver, kind }),
         nodes: named.toSorted(byName),
         startedAt,
         downAt: downAtOf(failure),
-        backAt: backAt === Infinity ? undefined : backAt,
+        backAt,
         effects: [
+          ...untimedSentence(failure),
+          ...this.#splitSentences(facts, { failed, others }, startedAt, backAt),
           ...groupSentence(waited, stopped),
-          ...logSentences(logs, outages, failure),
+          ...logSentences(logs, outages, failure, this.#unseenLogs),
           ...removalSentence(removed),
         ],
       };
@@ -506,7 +558,18 @@ function unreachableIn(rows: readonly NodeRow[]): Map<string, Unreachable> {
   return states;
 }
 
-function overlap(one: Span, other: Span): boolean {
+type Period = Pick<Span, 'from' | 'to'>;
+
+/** Returns the parts of an absence until `end` that lie outside its inner absences. `end` is infinite if it is ongoing. */
+function periodsOutside({ startedAt, inner }: Absence, end: number): readonly Period[] {
+  const gaps = inner.filter(isDeclared);
+  return [startedAt, ...gaps.map(({ backAt }) => backAt ?? Infinity)].flatMap((from, index) => {
+    const to = Math.min(end, gaps[index]?.startedAt ?? Infinity);
+    return from > to || from === Infinity ? [] : { from, to: to === Infinity ? undefined : to };
+  });
+}
+
+function overlap(one: Period, other: Period): boolean {
   return one.from < (other.to ?? Infinity) && other.from < (one.to ?? Infinity);
 }
 
@@ -518,7 +581,9 @@ function isLong({ from, to = Infinity }: Pick<Span, 'from' | 'to'>): boolean {
   return to - from >= electionMs;
 }
 
-function spanOf({ from, to }: Pick<Span, 'from' | 'to'>): Span {
+/** With `isUnseen`, the service may be working on the other side of a partition right now. */
+function spanOf({ from, to }: Period, { isUnseen }: { readonly isUnseen: boolean }): Span {
+  if (isUnseen && to === undefined) return { kind: 'unknown', from, to };
   return { kind: isLong({ from, to }) ? 'outage' : 'election', from, to };
 }
 
@@ -551,7 +616,7 @@ function factOf(by: string, event: Json, at: number): Fact | undefined {
       const node = text(record(event['member'])['name']);
       if (node === '') return undefined;
       if (type === 'suspect' || type === 'down') return { kind: type, at, by, node };
-      if (type === 'leave') return { kind: 'down', at, by: '', node, isStop: true };
+      if (type === 'leave') return { kind: 'down', at, by, node, isStop: true };
       return type === 'alive' || type === 'join' ? { kind: 'back', at, by, node } : undefined;
     }
     case 'gms': {
@@ -562,7 +627,7 @@ function factOf(by: string, event: Json, at: number): Fact | undefined {
       if (type === 'blocked' && event['reason'] !== 'flow') {
         return { kind: type, at, by, isMinority: event['reason'] === 'minority' };
       }
-      return type === 'unblocked' ? { kind: type, at, by } : undefined;
+      return type === 'unblocked' || type === 'excluded' ? { kind: type, at, by } : undefined;
     }
     case 'raft': {
       if (type !== 'role') return undefined;
@@ -620,99 +685,6 @@ function unreadyPeriodsIn(facts: readonly Fact[]): readonly Incident[] {
 }
 
 /**
- * Builds the absences of nodes from facts that are sorted by time, and groups them into failures. An absence begins
- * when a node is suspected or declared down, and lasts until it is back.
- */
-function failuresIn(facts: readonly Fact[]): readonly Failure[] {
-  const failures: Failure[] = [];
-  const lostAt = new Map<string, number>();
-  const latest = new Map<string, Absence>();
-  for (const fact of facts) {
-    if (fact.kind === 'lost') lostAt.set(fact.node, fact.at);
-    if (fact.kind !== 'suspect' && fact.kind !== 'down' && fact.kind !== 'back' && fact.kind !== 'unlisted') continue;
-
-    // If the node is already absent, the fact belongs to that absence.
-    const { kind, at, by, node } = fact;
-    const previous = latest.get(node);
-    if (previous !== undefined && previous.backAt === undefined) {
-      updateAbsence(previous, fact);
-      continue;
-    }
-    if (kind === 'back' || kind === 'unlisted') continue;
-
-    // Otherwise a new absence begins. It is backdated to the node's last response, if that was recent.
-    const downAt = kind === 'down' ? at : undefined;
-    const lost = lostAt.get(node) ?? at;
-    const startedAt = at - lost < lostMs ? lost : at;
-    const declaredBy = new Set(kind === 'down' ? [by] : []);
-    const absence: Absence = { node, startedAt, declaredBy, isStop: fact.isStop === true, downAt, backAt: undefined };
-    latest.set(node, absence);
-
-    // It joins the latest failure if it can, but a failure has at most one absence of each node.
-    const newest = failures.at(-1);
-    if (newest !== undefined && belongsToFailure(newest, startedAt) && !newest.some((absent) => absent.node === node)) {
-      newest.push(absence);
-    } else failures.push([absence]);
-  }
-  return failures;
-}
-
-/** Applies a further fact about a node to its ongoing absence. */
-function updateAbsence(absence: Absence, { kind, at, by, isStop }: MemberFact): void {
-  if (kind === 'back') absence.backAt = at;
-  if (kind === 'unlisted') absence.removedAt = at;
-  if (kind !== 'down') return;
-
-  // When an operator forgets a member that was declared down, the membership reports that it has left. So a "stop" at
-  // this point is really a removal.
-  const wasDeclaredDown = !absence.isStop && [...absence.declaredBy].some((name) => name !== '');
-  if (isStop === true && wasDeclaredDown) absence.removedAt = at;
-  absence.downAt ??= at;
-  absence.declaredBy.add(by);
-}
-
-/**
- * Whether an absence that began at `startedAt` is part of this failure. It is if both began at about the same time, or
- * if one of the failure's nodes is still only suspected (see `suspectedMs`).
- */
-function belongsToFailure(failure: Failure, startedAt: number): boolean {
-  const sinceMs = startedAt - failure[0].startedAt;
-  if (Math.abs(sinceMs) < togetherMs) return true;
-  return sinceMs < suspectedMs && failure.some(({ downAt, backAt }) => downAt === undefined && backAt === undefined);
-}
-
-interface Sides {
-  /** The nodes that failed or, in a partition, the smaller side. */
-  readonly failed: readonly string[];
-  /** The other side of a partition. Empty if the failure was not a partition. */
-  readonly others: readonly string[];
-}
-
-/**
- * Tells a partition from a crash. If two nodes have declared each other down, both were running, so the network between
- * them was cut.
- */
-function sidesOf(failure: Failure): Sides {
-  const absent = new Map(failure.map((absence) => [absence.node, absence]));
-  const nodes = [...absent.keys()];
-  const accuses = (one: string, other: string): boolean => absent.get(other)?.declaredBy.has(one) === true;
-  // A node "accuses" another if it has declared it down. The witness is any node that accuses one of its accusers.
-  const witness = nodes.find((one) => nodes.some((other) => accuses(one, other) && accuses(other, one)));
-  if (witness === undefined) return { failed: nodes, others: [] };
-  // Starting from the witness, put nodes on opposite sides if one has declared the other down. This is a breadth-first
-  // search, because the loop also visits the entries that it adds to the map.
-  const isFar = new Map([[witness, false]]);
-  for (const [one, side] of isFar) {
-    for (const other of nodes) {
-      if (!isFar.has(other) && (accuses(one, other) || accuses(other, one))) isFar.set(other, !side);
-    }
-  }
-  const far = nodes.filter((node) => isFar.get(node) === true);
-  const near = nodes.filter((node) => isFar.get(node) === false);
-  return near.length < far.length ? { failed: near, others: far } : { failed: far, others: near };
-}
-
-/**
  * Describes what a failure meant for the multicast group: how long it had no member, which members are still blocked,
  * or else the longest wait of a surviving member.
  */
@@ -729,6 +701,12 @@ function groupSentence(waits: readonly Wait[], [stop]: readonly Outage[]): reado
   return longest < 50 ? [] : [`Multicast messages waited for ${durationText(longest)}.`];
 }
 
+function untimedSentence(failure: Failure): readonly string[] {
+  const nodes = failure.filter(({ isUntimed }) => isUntimed).map(({ node }) => node);
+  if (nodes.length === 0) return [];
+  return [`It is not known when ${namesText(nodes)} failed. The time shown is the last sign of life.`];
+}
+
 function removalSentence(nodes: readonly string[]): readonly string[] {
   return nodes.length === 0 ? [] : [`${namesText(nodes)} ${is(nodes)} no longer in the cluster.`];
 }
@@ -736,13 +714,25 @@ function removalSentence(nodes: readonly string[]): readonly string[] {
 /**
  * Describes what a failure meant for writes, with one sentence for all the logs that had the same "fate":
  * - `open`: the failure caused an outage that is still ongoing.
+ * - `unseen`: the same, but the log is in `unseenLogs`, so it may have a leader on the other side of a partition.
  * - `waited`: it caused outages that have ended.
  * - `before`: the log already had no leader when the failure began.
  * - `wentOn`: the log was not affected.
  */
-function logSentences(groups: readonly string[], outages: readonly LogOutage[], failure: Failure): readonly string[] {
+function logSentences(
+  groups: readonly string[],
+  outages: readonly LogOutage[],
+  failure: Failure,
+  unseenLogs: readonly string[],
+): readonly string[] {
   const [{ startedAt }] = failure;
-  const fates = { open: [] as string[], waited: [] as string[], before: [] as string[], wentOn: [] as string[] };
+  const fates: Record<'open' | 'unseen' | 'waited' | 'before' | 'wentOn', string[]> = {
+    open: [],
+    unseen: [],
+    waited: [],
+    before: [],
+    wentOn: [],
+  };
   let longest = 0;
   for (const group of groups) {
     const own = outages.filter((one) => one.cause === failure && one.group === group);
@@ -751,22 +741,32 @@ function logSentences(groups: readonly string[], outages: readonly LogOutage[], 
       (one) => one.group === group && one.from < startedAt && (one.to ?? Infinity) > startedAt,
     );
     const isOpen = own.some(({ to }) => to === undefined);
-    const fate = isOpen ? 'open' : own.length > 0 ? 'waited' : hadStopped ? 'before' : 'wentOn';
+    const ongoing = unseenLogs.includes(group) ? 'unseen' : 'open';
+    const fate = isOpen ? ongoing : own.length > 0 ? 'waited' : hadStopped ? 'before' : 'wentOn';
     if (fate === 'waited') longest = Math.max(longest, waitedMs);
     fates[fate].push(logName(group));
   }
-  const { open, waited, before, wentOn } = fates;
+  const { open, unseen, waited, before, wentOn } = fates;
   const wait =
     longest < electionMs ? 'less than a second' : `${waited.length === 1 ? '' : 'up to '}${durationText(longest)}`;
   return [
     ...(open.length === 0 ? [] : [`No writes to ${listText(open)}: no leader.`]),
+    ...(unseen.length === 0
+      ? []
+      : [`No writes to ${listText(unseen)} on this side. Whether the other nodes continue is not known.`]),
     ...(waited.length === 0 ? [] : [`Writes to ${listText(waited)} waited for ${wait}.`]),
     ...(before.length === 0 ? [] : [`Writes to ${listText(before)} had stopped before.`]),
     ...(wentOn.length === 0 ? [] : [`Writes to ${listText(wentOn)} continued.`]),
   ];
 }
 
-const failureWords = { stopped: 'stopped', down: 'down', cut: 'cut off', away: 'down or cut off' } as const;
+const failureWords = {
+  stopped: 'stopped',
+  down: 'down',
+  frozen: 'frozen',
+  cut: 'cut off',
+  away: 'down or cut off',
+} as const;
 
 /** Returns a title such as "n3 was down" or "n1 is cut off from n2 and n3". */
 function titleOf(

@@ -6,12 +6,23 @@ import { groupBy } from '@grp/core/internal';
 /** A period in which something did not work. Times are in wall-clock milliseconds. */
 export interface Span {
   /**
-   * - For a service: `outage`, or `election` if it lasted less than a second.
+   * - For a service: `outage`, or `election` if it lasted less than a second. It is `unknown` while the node that was
+   *   asked sees no leader, but cannot reach a majority of the servers, which may have one.
    * - For a node, from its own history: `down`, `stopped`, `frozen` or `unready`.
    * - For a node, from the reports of others: `down`, `stopped`, `cut` (cut off) or `away` (either down or cut off).
    * - For a job: `failing`.
    */
-  readonly kind: 'outage' | 'election' | 'down' | 'stopped' | 'frozen' | 'cut' | 'away' | 'unready' | 'failing';
+  readonly kind:
+    | 'outage'
+    | 'election'
+    | 'down'
+    | 'stopped'
+    | 'frozen'
+    | 'cut'
+    | 'away'
+    | 'unready'
+    | 'failing'
+    | 'unknown';
   readonly from: number;
   /** Undefined while the span is ongoing. */
   readonly to: number | undefined;
