@@ -67,6 +67,7 @@ async function logIn(): Promise<{ readonly cookie: string; readonly attributes: 
     roomFiles: true,
     others: [],
     proof: expect.stringMatching(/^[\w-]{43}$/),
+    ticket: expect.any(String),
   });
   const [cookie = '', ...attributes] = (response.headers.get('set-cookie') ?? '').split('; ');
   return { cookie, attributes: attributes.join('; ') };
@@ -88,6 +89,28 @@ test('a session is in a cookie that scripts and other sites do not get, and ends
   expect(messages).toMatchObject([{ from: 'Ann', text: '<b>hi</b>', sequence: 1 }]);
   expect((await ask('/api/session', { headers, method: 'DELETE' })).status).toBe(200);
   await expect.poll(async () => (await ask('/api/messages?room=general', { headers })).status).toBe(403);
+});
+
+test('a ticket continues a session only with the password, and ends it from any origin', async () => {
+  const [{ cookie }, other] = [await logIn(), await logIn()];
+  const { ticket } = (await (await ask('/api/session', { headers: { cookie } })).json()) as { ticket: string };
+  const resume = async (secret: string): Promise<string | undefined> =>
+    (await ask('/api/session', { body: { name: 'ann', password: secret, ticket } })).headers
+      .get('set-cookie')
+      ?.split(';')[0];
+  const end = (body: string) =>
+    fetch(`${web}/api/logout`, {
+      method: 'POST',
+      headers: { 'sec-fetch-site': 'cross-site', cookie: other.cookie },
+      body,
+    });
+  expect(await resume('a wrong one')).toBeUndefined();
+  expect(await resume(password)).toBe(cookie);
+  expect([(await end('damaged')).status, (await end('x'.repeat(513))).status]).toEqual([400, 413]);
+  expect((await end(ticket)).status).toBe(200);
+  expect((await ask('/api/rooms', { headers: { cookie } })).status).toBe(403);
+  expect((await ask('/api/rooms', { headers: { cookie: other.cookie } })).status).toBe(200);
+  expect([cookie, undefined]).not.toContain(await resume(password));
 });
 
 test('nothing is there without a login, and nothing of the operator’s API with one', async () => {

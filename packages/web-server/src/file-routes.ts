@@ -213,6 +213,10 @@ async function checkFile(store: Store, visit: RoomVisit, request: FastifyRequest
     // A version without a blob is a deletion marker, which has no content to protect.
     if (isUsed && one.blob !== undefined && !(await isOpen(visit, one))) throw chatError('CHAT_FILE_DENIED');
   }
+
+  // The store keeps a deleted file's versions so that the deletion can be undone, but messages must no longer offer
+  // them. Asking for the newest version instead makes the store report that the file does not exist.
+  if (isRead && versions[0]?.blob === undefined) delete (request.query as { version?: number }).version;
 }
 
 /** Returns the versions of a file, newest first, or an empty list if the file does not exist. */

@@ -31,17 +31,17 @@ import { fileScope, type FileScopeParts } from './file-routes.ts';
 import { messageStream } from './message-stream.ts';
 import type { WebPageOptions } from './options.ts';
 import { roomRoutes } from './room-routes.ts';
-import { sessionRoutes } from './session-routes.ts';
+import { logoutPath, sessionRoutes } from './session-routes.ts';
+import { createTickets } from './tickets.ts';
 
 /**
- * Refuses requests from other origins, except for links to the page and liveness probes. Other ports of the same host
- * are refused too: browsers treat them as the same site, so the cookie's `SameSite` does not keep them out.
+ * Refuses requests from other origins, except for links to the page, liveness probes and logouts by ticket. Other ports
+ * of the same host are refused too: browsers treat them as the same site, so `SameSite` does not keep them out.
  */
 function guardPage(app: FastifyInstance): void {
   app.addHook('onRequest', async (request) => {
-    if (!isLivenessProbe(request) && !isLink(request) && !isFromOwnOrigin(request)) {
-      throw httpError('NODE_ORIGIN_REFUSED');
-    }
+    const isOpen = isLivenessProbe(request) || isLink(request) || request.routeOptions.url === logoutPath;
+    if (!isOpen && !isFromOwnOrigin(request)) throw httpError('NODE_ORIGIN_REFUSED');
   });
 }
 
@@ -95,8 +95,9 @@ export function openWebRole(context: InternalRoleContext, own: WebPageOptions): 
   const { app } = server;
   recordRefusals(app, listener);
   if (behindProxy) warnOfLongerChain(app, proxyHops, logger);
-  // The URLs of the page on other nodes. A browser moves to one of them if this node stops.
-  const others = () => othersWith(membership, 'web').slice(0, othersMax).map(urlOf);
+  // The URLs of the page on other nodes. A browser moves to one of them if this node stops. Behind a proxy, that
+  // would bypass the proxy and its TLS, so it is left to the proxy to choose another node.
+  const others = () => (behindProxy ? [] : othersWith(membership, 'web').slice(0, othersMax).map(urlOf));
   const chat = createChatAccess(chatAccessOptions(context));
   const files = [...host.roles.values()].find((role) => role.userRoutes !== undefined);
   const routes = files?.userRoutes?.bind(files);
@@ -105,6 +106,7 @@ export function openWebRole(context: InternalRoleContext, own: WebPageOptions): 
   pageRoutes(app, new PageFiles(own.page), { page: 'web.html', others });
   sessionRoutes(app, {
     chat,
+    tickets: createTickets(options.keyring),
     behindProxy,
     files: hasCommon,
     roomFiles: routes !== undefined,

@@ -48,9 +48,9 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
     client.describeRoom(neededRoom(query), { ...options, ...changeOptions, identity: true }),
   );
   app.post('/api/rooms/join', { room, invitation: { ...invitation, default: '' } }, (client, body) =>
-    client.join(body.room, { invitation: body.invitation }),
+    client.join(body.room, { invitation: body.invitation, ...changeOptions }),
   );
-  app.post('/api/rooms/leave', { room }, (client, body) => client.leave(body.room));
+  app.post('/api/rooms/leave', { room }, (client, body) => client.leave(body.room, changeOptions));
   app.post('/api/rooms/create', { room }, (client, body) => client.createRoom(body.room, changeOptions));
   app.post('/api/rooms/delete', { room }, (client, body) => client.deleteRoom(body.room, changeOptions));
   app.post('/api/rooms/read', { room, sequence }, (client, body) => client.markRead(body.room, body.sequence));
@@ -66,7 +66,7 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
     const fingerprints = await client.fingerprints(changeOptions);
     return { invitation: await client.invite(body.room, expiresAt, changeOptions), expiresAt, fingerprints };
   });
-  app.post('/api/invitations/end', { id: invitation }, (client, body) => client.uninvite(body.id));
+  app.post('/api/invitations/end', { id: invitation }, (client, body) => client.uninvite(body.id, changeOptions));
 
   app.get('/api/messages', ['room', 'from', 'limit'], async (client, query, options) => {
     const from = parseWhole(query, 'from', 1, sequenceMax);
@@ -88,7 +88,7 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
     return pageMessage(await client.send(body.room, body.text, options));
   });
   app.post('/api/messages/delete', { room, sequence }, (client, body) =>
-    client.deleteMessage(body.room, body.sequence),
+    client.deleteMessage(body.room, body.sequence, changeOptions),
   );
   app.get('/api/users', ['pattern'], async (client, { pattern = '*' }, options) => ({
     users: await client.users(pattern, options),

@@ -1,17 +1,21 @@
 // The web page's routes for sessions and accounts. The chat checks passwords and issues session tokens, and these
 // routes keep the token in a cookie (session.ts).
 // - `/api/session`: GET returns the logged-in user, POST logs in, and DELETE logs out.
+// - `/api/logout` ends the session of a ticket (tickets.ts), also for the page of another node.
 // - `/api/account` creates an account for an invited person, logs them in, and joins the invitation's room.
+// - `/api/account/delete` closes the user's account.
 // - `/api/invitations/find` looks up an invitation, and needs no session.
 // - `/api/password` changes the password.
-import { goneSignal } from '@grp/host/internal';
+import { goneSignal, invalid } from '@grp/host/internal';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { changeOptions, type ChatAccess } from './chat-access.ts';
 import { invitation, name, withBody, type BodyOf } from './fields.ts';
 import { proofOf, parseSession, requireSession, setSession, type PageSession } from './session.ts';
+import type { Tickets } from './tickets.ts';
 
 interface SessionRouteParts {
   readonly chat: ChatAccess;
+  readonly tickets: Tickets;
   /** Whether browsers connect to a proxy that provides TLS. */
   readonly behindProxy: boolean;
   /** Whether the page also shows the files that belong to everybody. */
@@ -24,16 +28,21 @@ interface SessionRouteParts {
 
 const password = { type: 'string', maxLength: 4_096 } as const;
 const login = { name, password };
+const ticketLengthMax = 512;
+const resumed = { ...login, ticket: { type: 'string', maxLength: ticketLengthMax, default: '' } } as const;
 const invited = { ...login, invitation };
 const findable = { invitation };
 const passwords = { old: password, new: password };
+const confirmed = { password };
+
+export const logoutPath = '/api/logout';
 
 export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): void {
-  const { chat, behindProxy, others, ...offers } = parts;
+  const { chat, tickets, behindProxy, others, ...offers } = parts;
   // One port can serve both TLS and, on loopback, plain requests, whose browsers may ignore a `Secure` cookie.
   const isSecure = ({ socket }: FastifyRequest): boolean => behindProxy || 'encrypted' in socket;
   const describe = ({ name: user, token }: PageSession) => {
-    return { name: user, ...offers, others: others(), proof: proofOf(token) };
+    return { name: user, ...offers, others: others(), proof: proofOf(token), ticket: tickets.issue(token) };
   };
 
   // When the chat rejects a session on any route, drop it from the cache. The page reacts by asking who is logged in,
@@ -46,6 +55,8 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
   app.get('/api/session', async (request, reply) => {
     const session = parseSession(request);
     if (session === undefined) return { name: null };
+    // The page shows the user's data after this response, so it must reflect a logout on another node.
+    chat.forget(session);
     try {
       return describe({ ...session, name: await chat.check(session) });
     } catch (cause) {
@@ -55,19 +66,35 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
     }
   });
 
-  const logIn = async (request: FastifyRequest<{ Body: BodyOf<typeof login> }>, reply: FastifyReply) => {
+  /** Returns the session of a ticket, if it is still valid and belongs to `user`. */
+  const sessionOf = async (ticket: string, user: string): Promise<PageSession | undefined> => {
+    const token = tickets.open(ticket);
+    if (token === undefined) return undefined;
+    const session = { token, name: user };
+    try {
+      return (await chat.as(session).whoAmI(changeOptions)) === user ? session : undefined;
+    } catch (cause) {
+      if ((cause as { readonly code?: unknown }).code !== 'CHAT_NOT_LOGGED_IN') throw cause;
+      return undefined;
+    }
+  };
+
+  const logIn = async (request: FastifyRequest<{ Body: BodyOf<typeof login> }>, reply: FastifyReply, ticket = '') => {
     const user = request.body.name.trim();
     const client = chat.as(undefined, request.ip);
     const signal = goneSignal(reply);
     const token = await client.login(user, request.body.password, { signal });
     // Look up the name as it was registered, because the user may have typed `ann` for `Ann`.
     const [registered = user] = await client.users(user, { signal });
-    const session = { token, name: registered };
+    const earlier = await sessionOf(ticket, registered);
+    // If the browser has a session already, the new one has only served to check the password.
+    if (earlier !== undefined) await client.logout({ signal });
+    const session = earlier ?? { token, name: registered };
     setSession(reply, session, isSecure(request));
-    return { client, response: describe(session) };
+    return { client: chat.as(session, request.ip), response: describe(session) };
   };
-  app.post<{ Body: BodyOf<typeof login> }>('/api/session', withBody(login), async (request, reply) => {
-    return (await logIn(request, reply)).response;
+  app.post<{ Body: BodyOf<typeof resumed> }>('/api/session', withBody(resumed), async (request, reply) => {
+    return (await logIn(request, reply, request.body.ticket)).response;
   });
 
   app.post<{ Body: BodyOf<typeof invited> }>('/api/account', withBody(invited), async (request, reply) => {
@@ -88,6 +115,29 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
     const { body, ip } = request;
     await chat.as(requireSession(request), ip).changePassword(body.old, body.new);
     return {};
+  });
+
+  app.post<{ Body: BodyOf<typeof confirmed> }>('/api/account/delete', withBody(confirmed), async (request, reply) => {
+    const session = requireSession(request);
+    await chat.as(session, request.ip).deleteAccount(request.body.password);
+    chat.forget(session);
+    setSession(reply, undefined, isSecure(request));
+    return {};
+  });
+
+  // Any origin may call this route, because it ignores the cookie. The ticket comes as plain text, which a browser sends
+  // to another origin without a preflight request.
+  app.register(async (scope) => {
+    scope.addContentTypeParser('text/plain', { parseAs: 'string' }, (_request, text, done) => done(null, text));
+    scope.post(logoutPath, { bodyLimit: ticketLengthMax }, async ({ body }, reply) => {
+      reply.header('access-control-allow-origin', '*');
+      const token = typeof body === 'string' ? tickets.open(body) : undefined;
+      if (token === undefined) throw invalid('send the ticket from GET /api/session as text/plain');
+      const session = { token, name: '' };
+      await chat.as(session).logout(changeOptions);
+      chat.forget(session);
+      return {};
+    });
   });
 
   app.delete('/api/session', async (request, reply) => {

@@ -12,13 +12,19 @@ export interface PageSession {
 }
 
 const cookieName = 'grp-session';
+/** The page sets this cookie from the start of a logout until a node has confirmed it. */
+const logoutCookieName = 'grp-logout';
 /** The cookie's lifetime, which equals the default of the chat's setting `sessionMs`. */
 const maxAgeS = 30 * 86_400;
 
-/** Reads the session from a request's cookie. Returns undefined if the cookie is missing or malformed. */
-export function parseSession({ headers }: FastifyRequest): PageSession | undefined {
+function cookieOf({ headers }: FastifyRequest, name: string): string | undefined {
   const cookies = (headers.cookie ?? '').split(';').map((cookie) => cookie.trim());
-  const value = cookies.find((cookie) => cookie.startsWith(`${cookieName}=`))?.slice(cookieName.length + 1);
+  return cookies.find((cookie) => cookie.startsWith(`${name}=`))?.slice(name.length + 1);
+}
+
+/** Reads the session from a request's cookie. Returns undefined if the cookie is missing or malformed. */
+export function parseSession(request: FastifyRequest): PageSession | undefined {
+  const value = cookieOf(request, cookieName);
   const [, token, name] = /^([\w-]{20,200})\.([A-Za-z0-9._-]{1,32})$/.exec(value ?? '') ?? [];
   return token === undefined || name === undefined ? undefined : { token, name };
 }
@@ -47,13 +53,15 @@ export function proofOf(token: string): string {
 
 /**
  * Returns the session in a request's cookie. If the request has the header `grp-session`, it must match the cookie.
- * This prevents a page from acting as a different user after a login in another tab has replaced the cookie.
+ * This prevents a page from acting as a different user after a login in another tab has replaced the cookie. A
+ * browser whose user has logged out is refused, even if no node was running at that moment.
  * @throws GrpError CHAT_NOT_LOGGED_IN
  */
 export function requireSession(request: FastifyRequest): PageSession {
   const session = parseSession(request);
   const meant = headerOf(request, 'grp-session');
-  if (session === undefined || (meant !== undefined && meant !== proofOf(session.token))) {
+  const isLoggedOut = cookieOf(request, logoutCookieName) !== undefined;
+  if (session === undefined || isLoggedOut || (meant !== undefined && meant !== proofOf(session.token))) {
     throw chatError('CHAT_NOT_LOGGED_IN');
   }
   return session;

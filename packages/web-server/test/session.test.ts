@@ -34,6 +34,7 @@ test.each([
   ['a cookie with a similar name', { cookie: `old-${cookie}` }],
   ['a short token', { cookie: 'grp-session=abc.ann' }],
   ['no name', { cookie: `grp-session=${ann.token}` }],
+  ['a logout that no node has confirmed yet', { cookie: `${cookie}; grp-logout=ticket` }],
   ['the page of another session', { cookie, 'grp-session': proofOf('b'.repeat(43)) }],
 ])('a request with %s is not logged in', async (_, headers) => {
   expect(await open().who(headers)).toMatchObject({ code: 'CHAT_NOT_LOGGED_IN' });

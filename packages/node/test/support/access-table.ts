@@ -1,7 +1,7 @@
 // Who may use each port and route of a node. A new port, route or method needs its row here.
 
 /** `open`: it needs no token. The others are the least right of a token. */
-export type Needed = 'open' | 'metrics' | 'read' | 'all';
+export type Needed = 'open' | 'metrics' | 'read' | 'write' | 'all';
 
 function rows<Need extends string>(table: Readonly<Record<Need, string>>): Readonly<Record<string, Need>> {
   const lists = Object.entries<string>(table) as [Need, string][];
@@ -28,6 +28,10 @@ export const apiRoutes = rows<Needed>({
     GET /v1/cluster/self/recording, GET /v1/dfs/ls, GET /v1/dfs/versions, GET /v1/dfs/stat, GET /v1/dfs/store,
     GET /v1/dfs/repair, GET /v1/dfs/buckets, GET /v1/dfs/files, GET /v1/dfs/files/*, GET /v1/jobs, GET /v1/jobs/:name,
     POST /v1/kv/range, POST /v1/kv/watch, POST /v1/kv/leases, POST /v1/kv/lease-time-to-live`,
+  write: `PUT /v1/dfs/files/*, DELETE /v1/dfs/files/*, POST /v1/dfs/restore-version,
+    POST /v1/kv/put, POST /v1/kv/delete, POST /v1/kv/txn, POST /v1/kv/batch, POST /v1/kv/compact,
+    POST /v1/kv/lease-grant, POST /v1/kv/lease-revoke, POST /v1/kv/lease-keep-alive,
+    POST /v1/jobs/:name/run, POST /v1/jobs/:name/pause, POST /v1/jobs/:name/resume`,
   all: `POST /v1/node/stop, POST /v1/node/retire, POST /v1/node/forget, POST /v1/node/faults,
     GET /v1/swim/keys, POST /v1/swim/keys, POST /v1/swim/leave, POST /v1/swim/reset, POST /v1/swim/join,
     POST /v1/swim/tags, POST /v1/swim/event, POST /v1/swim/query, POST /v1/gms/mcast, POST /v1/gms/kill,
@@ -42,10 +46,7 @@ export const apiRoutes = rows<Needed>({
     GET /v1/dfs/keys, GET /v1/dfs/inventory, POST /v1/dfs/key, POST /v1/dfs/revoke, POST /v1/dfs/bucket,
     GET /v1/dfs/backup, POST /v1/dfs/restore-lookup, POST /v1/dfs/restore-position, PUT /v1/dfs/restore-batch,
     POST /v1/dfs/restore-verify, PUT /v1/dfs/restore-replicas,
-    POST /v1/dfs/repair, POST /v1/dfs/setrep, POST /v1/dfs/restore-version, PUT /v1/dfs/files/*, DELETE /v1/dfs/files/*,
-    POST /v1/kv/put, POST /v1/kv/delete, POST /v1/kv/txn, POST /v1/kv/batch, POST /v1/kv/compact,
-    POST /v1/kv/lease-grant, POST /v1/kv/lease-revoke, POST /v1/kv/lease-keep-alive,
-    POST /v1/jobs/:name/run, POST /v1/jobs/:name/pause, POST /v1/jobs/:name/resume, GET /v1/listened/plain`,
+    POST /v1/dfs/repair, POST /v1/dfs/setrep, GET /v1/listened/plain`,
 });
 
 /** The methods of etcd's API. A service without a dot belongs to `etcdserverpb`. */
@@ -54,17 +55,18 @@ export const etcdMethods = rows<Needed>({
   metrics: 'Maintenance/Status, Maintenance/Alarm',
   read: `KV/Range, Watch/Watch, Lease/LeaseTimeToLive, Lease/LeaseLeases, Maintenance/HashKV,
     v3electionpb.Election/Leader, v3electionpb.Election/Observe`,
-  all: `KV/Put, KV/DeleteRange, KV/Txn, KV/Compact, Lease/LeaseGrant, Lease/LeaseRevoke, Lease/LeaseKeepAlive,
-    Maintenance/Defragment, Maintenance/MoveLeader, Maintenance/Snapshot, v3lockpb.Lock/Lock, v3lockpb.Lock/Unlock,
+  write: `KV/Put, KV/DeleteRange, KV/Txn, KV/Compact, Lease/LeaseGrant, Lease/LeaseRevoke, Lease/LeaseKeepAlive,
+    v3lockpb.Lock/Lock, v3lockpb.Lock/Unlock,
     v3electionpb.Election/Campaign, v3electionpb.Election/Proclaim, v3electionpb.Election/Resign`,
+  all: 'Maintenance/Defragment, Maintenance/MoveLeader, Maintenance/Snapshot',
 });
 
 /** The same API as JSON, below `/v3/`. */
-export const etcdRoutes = rows<Needed>({
+export const etcdRoutes = rows<Exclude<Needed, 'all'>>({
   open: 'auth/authenticate, cluster/member/list',
   metrics: 'maintenance/status',
   read: 'kv/range, watch, lease/timetolive, lease/leases',
-  all: 'kv/put, kv/deleterange, kv/txn, kv/compaction, lease/grant, lease/revoke, lease/keepalive',
+  write: 'kv/put, kv/deleterange, kv/txn, kv/compaction, lease/grant, lease/revoke, lease/keepalive',
 });
 
 /** `Logout` succeeds for a session that does not exist, so that it can be repeated. */
@@ -78,12 +80,13 @@ export const chatMethods = rows({
 /** `absent`: the page has the route of the file store, but offers it to nobody. */
 export const pageRoutes = rows({
   open: `GET /livez, GET /, GET /assets/*, GET /api/session, POST /api/session, DELETE /api/session, POST /api/account,
-    POST /api/invitations/find`,
+    POST /api/invitations/find, POST /api/logout`,
   session: `POST /api/password, GET /api/stream, GET /api/rooms, GET /api/rooms/people, POST /api/rooms/join,
     POST /api/rooms/leave, POST /api/rooms/create, POST /api/rooms/delete, POST /api/rooms/read, POST /api/rooms/add,
     POST /api/rooms/remove, POST /api/invitations, POST /api/invitations/end, GET /api/messages, POST /api/messages,
     POST /api/messages/delete, GET /api/search, GET /api/users, GET /v1/dfs/files, GET /v1/dfs/versions,
-    GET /v1/dfs/files/*, PUT /v1/dfs/files/*, DELETE /v1/dfs/files/*, POST /v1/dfs/restore-version`,
+    GET /v1/dfs/files/*, PUT /v1/dfs/files/*, DELETE /v1/dfs/files/*, POST /v1/dfs/restore-version,
+    POST /api/account/delete`,
   absent: `GET /v1/dfs/ls, GET /v1/dfs/stat, GET /v1/dfs/store, GET /v1/dfs/repair, POST /v1/dfs/repair, GET /v1/dfs/inventory,
     POST /v1/dfs/setrep`,
 });
