@@ -1,14 +1,15 @@
+import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 
 // Its types need those of a browser, which the other tests do not have.
 const file = '../page/web/session.ts';
 const { createSession } = (await import(file)) as {
-  readonly createSession: (page: { move(): void; isBound(): boolean; restart(): void }) => {
+  readonly createSession: (page: { restart(): void }) => {
     readonly session: { readonly value: unknown };
     readonly stalledSince: { readonly value: unknown };
     readonly ask: (path: string) => Promise<unknown>;
     readonly refresh: () => Promise<void>;
-    readonly logOut: () => Promise<void>;
+    readonly logOut: () => void;
   };
 };
 
@@ -23,17 +24,29 @@ function browser() {
     setItem: (key: string, value: string) => storage.set(key, value),
     removeItem: (key: string) => storage.delete(key),
   });
+  const cookies = new Map<string, string>();
+  vi.stubGlobal('document', {
+    get cookie() {
+      return [...cookies].map((pair) => pair.join('=')).join('; ');
+    },
+    set cookie(text: string) {
+      const [name = '', value = ''] = text.split(/[=;]/);
+      if (text.includes('Max-Age=0')) cookies.delete(name);
+      else cookies.set(name, value);
+    },
+  });
   const refusal = (status: number, code: string) => Response.json({ error: { code, message: code } }, { status });
   vi.stubGlobal('fetch', async (path: string, { method }: RequestInit) => {
     if (node.isAway) throw new TypeError('no connection');
-    if (method === 'DELETE') node.account = null;
     if (!node.hasMajority) return refusal(503, 'CHAT_UNREACHABLE');
-    if (path === '/api/session') return Response.json({ name: node.account, others: [] });
+    if (method === 'DELETE' || path === '/api/logout') node.account = null;
+    if (path === '/api/logout') return Response.json({});
+    if (path === '/api/session') return Response.json({ name: node.account, others: [], ticket: 'ticket' });
     return node.account === null ? refusal(401, 'CHAT_NOT_LOGGED_IN') : Response.json({});
   });
   const open = () => {
     const restart = vi.fn<() => void>();
-    return { ...createSession({ move: () => {}, isBound: () => false, restart }), restart };
+    return { ...createSession({ restart }), restart };
   };
   const openAsAnn = async () => {
     const page = open();
@@ -49,7 +62,7 @@ test('a page whose session has ended elsewhere shows nothing more, and loads aga
   node.account = null;
   await expect(page.ask('/api/rooms')).rejects.toMatchObject({ code: 'CHAT_NOT_LOGGED_IN' });
   expect(page.session.value).toBeUndefined();
-  expect(page.restart).toHaveBeenCalledOnce();
+  await expect.poll(() => page.restart).toHaveBeenCalledOnce();
 });
 
 test('a page never continues with the account that has logged in at another tab', async () => {
@@ -58,19 +71,25 @@ test('a page never continues with the account that has logged in at another tab'
   node.account = 'cleo';
   await page.refresh();
   expect(page.session.value).toBeUndefined();
-  expect(page.restart).toHaveBeenCalledOnce();
+  await expect.poll(() => page.restart).toHaveBeenCalledOnce();
 });
 
-test('a logout while the node is away is completed before the next page shows anything', async () => {
-  const { node, open, openAsAnn } = browser();
-  const page = await openAsAnn();
-  node.isAway = true;
-  await page.logOut();
-  node.isAway = false;
-  const next = open();
-  await expect.poll(() => next.session.value).toBeNull();
-  expect(node.account).toBeNull();
-});
+test.each([{ isAway: true }, { hasMajority: false }])(
+  'a logout during an outage (%o) is completed before the next page shows anything',
+  async (outage) => {
+    const { node, open, openAsAnn } = browser();
+    const page = await openAsAnn();
+    Object.assign(node, outage);
+    page.logOut();
+    await setImmediate();
+    expect(page.restart).not.toHaveBeenCalled();
+    Object.assign(node, { isAway: false, hasMajority: true });
+    const next = open();
+    await expect.poll(() => next.session.value).toBeNull();
+    expect(node.account).toBeNull();
+    await expect.poll(() => page.restart, { timeout: 5_000 }).toHaveBeenCalledOnce();
+  },
+);
 
 test('without a majority, the page does not take its reader for logged out', async () => {
   const { node, open } = browser();

@@ -111,6 +111,11 @@ describe('a draft', () => {
     },
   );
 
+  test('has a card for an attached file, but not for a path that is typed', () => {
+    const line = '.rooms/x/a.txt (version 3, 1 bytes)';
+    expect(splitDraft(`see\n.rooms/x/b.txt\n${line}`)).toEqual({ text: 'see\n.rooms/x/b.txt', files: [line] });
+  });
+
   test('completes the name at the caret', () => {
     expect(nameBefore('hi @bo', 6)).toEqual({ start: 4, typed: 'bo' });
     expect(nameBefore('@', 1)).toEqual({ start: 1, typed: '' });

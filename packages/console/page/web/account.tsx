@@ -1,11 +1,12 @@
 // The web page's forms for accounts: logging in (`Login`), accepting an invitation (`Invited`), and changing the
-// password (`Account`). main.tsx decides which of them to show. All three are built on the form `Credentials`, and make
-// their requests through the `SessionStore`.
+// password or deleting the account (`Account`). main.tsx decides which of them to show. All three are built on the form
+// `Credentials`, and make their requests through the `SessionStore`.
 import type { ComponentChildren, JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Invitation } from '../../src/web/messages.ts';
 import { hashOf } from '../../src/web/place.ts';
-import type { ApiError, SessionStore } from './session.ts';
+import { pause, type ApiError } from './requests.ts';
+import type { SessionStore } from './session.ts';
 import { Avatar } from './signs.tsx';
 
 interface FieldProps {
@@ -37,8 +38,9 @@ function Credentials({ fields, action, submit, children }: CredentialsProps): JS
     try {
       await submit(...values);
     } catch (cause) {
-      const { message, hint = '' } = cause as ApiError;
-      setProblem(`${message} ${hint}`);
+      const { code, message, hint = '' } = cause as ApiError;
+      const hasName = fields.some(({ name }) => name === 'username');
+      setProblem(code === 'CHAT_LOGIN_REFUSED' && !hasName ? 'The password is wrong.' : `${message} ${hint}`);
     }
     setBusy(false);
   };
@@ -92,9 +94,16 @@ export function Invited({ store, token }: { readonly store: SessionStore; readon
   const [found, setFound] = useState<Invitation | ApiError>();
   const [hasAccount, setHasAccount] = useState(false);
   useEffect(() => {
-    store
-      .ask<Invitation>('/api/invitations/find', { method: 'POST', body: { invitation: token } })
-      .then(setFound, setFound);
+    let isShown = true;
+    const find = async (): Promise<void> => {
+      const request = { method: 'POST', body: { invitation: token } } as const;
+      const result = await store.ask<Invitation>('/api/invitations/find', request).catch((cause: ApiError) => cause);
+      if (!isShown) return;
+      setFound(result);
+      if (result instanceof Error && result.isPassing) void pause().then(find);
+    };
+    void find();
+    return () => void (isShown = false);
   }, [token]);
   const session = store.session.value;
   if (found === undefined) return <p class="empty">One moment …</p>;
@@ -147,49 +156,73 @@ export function Invited({ store, token }: { readonly store: SessionStore; readon
 interface AccountProps {
   readonly name: string;
   readonly store: SessionStore;
+  /** Called once the account is deleted. */
+  readonly onDeleted: () => void;
   readonly children: ComponentChildren;
 }
 
-/** A button with the user's name. It opens a dialog that contains `children` and the form to change the password. */
-export function Account({ name, store, children }: AccountProps): JSX.Element {
-  const dialog = useRef<HTMLDialogElement>(null);
-  const [isDone, setDone] = useState(false);
-  const change = async (old = '', next = ''): Promise<void> => {
-    await store.ask('/api/password', { method: 'POST', body: { old, new: next } });
-    setDone(true);
-  };
-  const open = (): void => {
-    setDone(false);
-    dialog.current?.showModal();
-  };
+/** A button with the user's name, which opens the account's dialog. Closing that discards any typed passwords. */
+export function Account(props: AccountProps): JSX.Element {
+  const { name } = props;
+  const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <button class="account" onClick={open} aria-label={`Your account ${name}`}>
+      <button class="account" onClick={() => setOpen(true)} aria-label={`Your account ${name}`}>
         <Avatar name={name} />
         <span>{name}</span>
       </button>
-      <dialog ref={dialog} class="panel web" aria-label="Your account">
-        <div class="row">
-          <h2>{name}</h2>
-          <button onClick={() => dialog.current?.close()}>Close</button>
-        </div>
-        {children}
-        {isDone ? (
-          <p role="status">Your password is changed. Other devices have to log in again.</p>
-        ) : (
-          <Credentials
-            fields={[
-              { ...password, label: 'Old password' },
-              { ...newPassword, label: 'New password' },
-            ]}
-            action="Change password"
-            submit={change}
-          >
-            {/* This hidden field tells password managers which account the new password belongs to. */}
-            <input name="username" autocomplete="username" value={name} readOnly hidden />
-          </Credentials>
-        )}
-      </dialog>
+      {isOpen && <AccountDialog {...props} onClose={() => setOpen(false)} />}
     </>
+  );
+}
+
+/** Shows `children` and the form to change the password, or else the form to delete the account. */
+function AccountDialog(props: AccountProps & { readonly onClose: () => void }): JSX.Element {
+  const { name, store, onDeleted, onClose, children } = props;
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [step, setStep] = useState<'start' | 'changed' | 'deleting'>('start');
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  const change = async (old = '', next = ''): Promise<void> => {
+    await store.ask('/api/password', { method: 'POST', body: { old, new: next } });
+    setStep('changed');
+  };
+  const remove = async (secret = ''): Promise<void> => {
+    await store.ask('/api/account/delete', { method: 'POST', body: { password: secret } });
+    onDeleted();
+  };
+  return (
+    <dialog ref={dialog} class="panel web" aria-label="Your account" onClose={onClose}>
+      <div class="row">
+        <h2>{name}</h2>
+        <button onClick={() => dialog.current?.close()}>Close</button>
+      </div>
+      {step !== 'deleting' && children}
+      {step === 'changed' && <p role="status">Your password is changed. Other devices have to log in again.</p>}
+      {step === 'start' && (
+        <Credentials
+          fields={[
+            { ...password, label: 'Old password' },
+            { ...newPassword, label: 'New password' },
+          ]}
+          action="Change password"
+          submit={change}
+        >
+          {/* This hidden field tells password managers which account the new password belongs to. */}
+          <input name="username" autocomplete="username" value={name} readOnly hidden />
+        </Credentials>
+      )}
+      {step === 'deleting' ? (
+        <Credentials fields={[password]} action="Delete my account for good" submit={remove}>
+          <p>
+            This cannot be undone. You are logged out on all devices, and nobody can use your name again. Your messages
+            and files stay.
+          </p>
+        </Credentials>
+      ) : (
+        <button class="danger" onClick={() => setStep('deleting')}>
+          Delete account …
+        </button>
+      )}
+    </dialog>
   );
 }

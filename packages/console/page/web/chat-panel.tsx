@@ -13,7 +13,7 @@ import { PeoplePanel } from './people-panel.tsx';
 import { useDrop } from './file-panel.tsx';
 import { OneMessage, Waiting } from './message.tsx';
 import { newRoom, moveFocus, Rooms } from './rooms.tsx';
-import type { ApiError } from './session.ts';
+import { loadText, type ApiError } from './requests.ts';
 import { Icon, RoomName } from './signs.tsx';
 import type { ChatStore } from './chat-store.ts';
 
@@ -66,7 +66,12 @@ function Back(): JSX.Element {
 
 /** Runs a search and shows the matching messages, newest first. */
 function Results({ chat, searched, ...props }: ChatPanelProps & { readonly searched: string }): JSX.Element {
-  useEffect(() => void chat.search(searched), [searched]);
+  useLayoutEffect(() => {
+    const shown = new AbortController();
+    void chat.search(searched, shown.signal);
+    return () => shown.abort();
+  }, [searched]);
+  const error = chat.searchError.value;
   const results = chat.results.value;
   return (
     <section class="room" aria-label="Search results">
@@ -80,8 +85,8 @@ function Results({ chat, searched, ...props }: ChatPanelProps & { readonly searc
       </header>
       <div class="messages" tabIndex={0} role="group" aria-label="Messages" onKeyDown={moveInLog}>
         {results === undefined && (
-          <p class="empty" role={chat.problem.value === undefined ? undefined : 'alert'}>
-            {chat.problem.value ?? 'One moment …'}
+          <p class="empty" role={error === undefined ? undefined : 'alert'}>
+            {error === undefined ? 'One moment …' : loadText('The results', error)}
           </p>
         )}
         {results?.messages.length === 0 && <p class="empty">No message has these words.</p>}
@@ -149,11 +154,6 @@ function OpenRoom(props: ChatPanelProps & { readonly room: string }): JSX.Elemen
         <>
           {showsPeople && details !== undefined && <PeoplePanel {...{ chat, room, self, details }} />}
           <Log {...props} />
-          {chat.problem.value !== undefined && (
-            <p class="problem" role="alert">
-              {chat.problem.value}
-            </p>
-          )}
           {isWithClosedAccount(room, chat.rooms.value, chat.people.value) ? (
             <p class="problem" role="status">
               This account is closed, so you cannot write to it.

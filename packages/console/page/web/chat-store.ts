@@ -16,7 +16,7 @@
 // Requests go through `sessions.ask`, which throws an `ApiError`. Its `isPassing` is true if the error is transient.
 // The user can switch rooms while a request is in flight, which is why many methods check `#room` again after an
 // `await`.
-import { batch, effect, signal } from '@preact/signals';
+import { batch, effect, signal, untracked } from '@preact/signals';
 import {
   hasMessage,
   isSameRoom,
@@ -28,17 +28,18 @@ import {
   type Room,
   type RoomDetails,
 } from '../../src/web/messages.ts';
-import { hashOf, type Unsent } from '../../src/web/place.ts';
+import { hashOf } from '../../src/web/place.ts';
 import { mentions, type SharedFile } from '../../src/web/text.ts';
+import type { Unsent } from '../../src/web/written.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
 import { Notifier } from './notifier.ts';
 import { StreamTurn } from './stream-turn.ts';
-import { ApiError, fileUrl, requestId, type SessionStore } from './session.ts';
+import { ApiError, failureText, fileUrl, pause, requestId } from './requests.ts';
+import type { SessionStore } from './session.ts';
 import type { Outbox } from './outbox.ts';
 
 const pageSize = 100;
 const roomsEveryMs = 3_000;
-const retryDelayMs = 1_000;
 /** When the page holds more messages than this and is scrolled to the end, it keeps only the newest `pageSize`. */
 const messagesMax = 1_000;
 
@@ -69,15 +70,15 @@ export class ChatStore {
   /** The names of all accounts. */
   readonly people = signal<readonly string[]>([]);
   /**
-   * The members and invitations of the current room. Undefined until they are loaded, or if the last request for them
-   * failed.
+   * The members and invitations of the current room. Undefined until they are loaded, or if the servers refuse
+   * them.
    */
   readonly details = signal<RoomDetails | undefined>(undefined);
   readonly results = signal<SearchResults | undefined>(undefined);
   /** Whether the newest message is in view. */
   readonly isAtEnd = signal(true);
-  /** The error message of the last action, if it failed. */
-  readonly problem = signal<string | undefined>(undefined);
+  /** Why the search has no `results`, if its last attempt failed. */
+  readonly searchError = signal<ApiError | undefined>(undefined);
   /** The error that prevents the current room from being shown. */
   readonly refusal = signal<ApiError | undefined>(undefined);
   readonly outbox: Outbox;
@@ -111,6 +112,8 @@ export class ChatStore {
   /** Whether `#load` has a request in flight. */
   #isLoading = false;
   #isPolling = false;
+  /** Whether a request of the last `pollPeople` had a transient error, so that it must be repeated. */
+  #lacksPeople = false;
   /**
    * The counters from the list of rooms that `#followChanges` last acted on. `deleted` and `members` count the current
    * room's deleted messages and members. `deletedAnywhere` counts the deleted messages of all rooms.
@@ -124,7 +127,7 @@ export class ChatStore {
     let wasLoggedIn = false;
     effect(() => {
       const isLoggedIn = this.#isLoggedIn;
-      if (isLoggedIn && !wasLoggedIn) this.#begin();
+      if (isLoggedIn && !wasLoggedIn) untracked(() => this.#begin());
       wasLoggedIn = isLoggedIn;
     });
     setInterval(() => {
@@ -168,7 +171,6 @@ export class ChatStore {
     this.details.value = undefined;
     this.isInPast.value = at !== undefined;
     this.isAtEnd.value = at === undefined;
-    this.problem.value = undefined;
     this.refusal.value = undefined;
     if (room !== undefined && this.#isLoggedIn) this.#enter(room);
   }
@@ -207,18 +209,28 @@ export class ChatStore {
     const [room, at] = [this.#room ?? '', this.#at];
     if (this.#isLoading) return;
     this.#isLoading = true;
-    await this.#attempt(async () => {
+    try {
       const { messages } = await this.#fetchPage({ room, from: String(from), limit: String(limit) });
       if (room === this.#room && at === this.#at) take(room, messages);
-    });
+    } catch (cause) {
+      this.outbox.fail(`More messages could not be loaded: ${(cause as ApiError).message}`);
+    }
     this.#isLoading = false;
   }
 
-  /** Searches all rooms for `text`, and puts the matches into `results`. */
-  async search(text: string): Promise<void> {
-    this.results.value = undefined;
+  /** Searches all rooms for `text`, and puts the matches into `results`. Retries until `cancel` aborts. */
+  async search(text: string, cancel: AbortSignal): Promise<void> {
+    this.results.value = this.searchError.value = undefined;
     this.#searchText = text;
-    await this.#attempt(() => this.#runSearch());
+    while (!cancel.aborted) {
+      try {
+        return await this.#runSearch();
+      } catch (cause) {
+        if (!cancel.aborted) this.searchError.value = cause as ApiError;
+        if (!(cause as ApiError).isPassing) return;
+      }
+      await pause();
+    }
   }
 
   async #runSearch(): Promise<void> {
@@ -234,12 +246,14 @@ export class ChatStore {
   async pollPeople(): Promise<void> {
     const [room, opened] = [this.#room, this.#openedDetails];
     const { ask } = this.#sessions;
+    this.#lacksPeople = false;
+    const noteError = ({ isPassing }: ApiError): undefined => void (this.#lacksPeople ||= isPassing);
     const [people, details] = await Promise.all([
-      ask<{ readonly users: readonly string[] }>('/api/users').catch(() => undefined),
-      room === undefined ? undefined : ask<RoomDetails>(peopleUrl(room)).catch(() => undefined),
+      ask<{ readonly users: readonly string[] }>('/api/users').catch(noteError),
+      room === undefined ? undefined : ask<RoomDetails>(peopleUrl(room)).catch(noteError),
     ]);
     if (people !== undefined) this.people.value = people.users;
-    if (room !== this.#room) return;
+    if (room !== this.#room || (details === undefined && this.#lacksPeople)) return;
 
     if (details?.incarnation !== undefined && !room?.startsWith('@')) this.#openedDetails ??= details;
     const isDifferentRoom =
@@ -253,30 +267,36 @@ export class ChatStore {
 
   /**
    * Posts a change to a room, its members or its invitations, and then reloads the people and the list of rooms.
-   * Returns the response, or undefined if the request failed, in which case `problem` says why.
+   * @throws ApiError
    */
-  async change<Result extends object>(path: string, body: object): Promise<Result | undefined> {
-    let response: Result | undefined;
-    const work = async (): Promise<void> => {
-      response = await this.#post<Result>(path, body);
-      await Promise.all([this.pollPeople(), this.#pollRooms()]);
-    };
-    await this.#attempt(work, { showsTransient: true });
+  async change<Result extends object>(path: string, body: object): Promise<Result> {
+    const response = await this.#post<Result>(path, body);
+    await Promise.all([this.pollPeople(), this.#pollRooms()]);
     return response;
   }
 
-  /** Leaves a room. Returns false if that failed, in which case `problem` says why. */
+  /** Like `change`, but reports a failure as "`subject` is not `done`", and then returns undefined. */
+  tryChange<Result extends object>(
+    path: string,
+    body: object,
+    subject: string,
+    done: string,
+  ): Promise<Result | undefined> {
+    return this.change<Result>(path, body).catch((cause) => void this.outbox.fail(failureText(subject, done, cause)));
+  }
+
+  /** Leaves a room. Returns false if that failed. */
   async leave(room: string): Promise<boolean> {
     const known = this.rooms.value.find(({ name }) => isSameRoom(name, room));
     if (known !== undefined && known.invitedOnly !== true) {
       forgetOrRemember(this.#leftKey(known.name), String(known.lastSequence));
     }
-    return (await this.change('/api/rooms/leave', { room })) !== undefined;
+    return (await this.tryChange('/api/rooms/leave', { room }, `Your membership of ${room}`, 'ended')) !== undefined;
   }
 
-  /** Deletes a room. Returns false if that failed, in which case `problem` says why. */
+  /** Deletes a room. Returns false if that failed. */
   async deleteRoom(room: string): Promise<boolean> {
-    return (await this.change('/api/rooms/delete', { room })) !== undefined;
+    return (await this.tryChange('/api/rooms/delete', { room }, `The room ${room}`, 'deleted')) !== undefined;
   }
 
   /**
@@ -317,19 +337,25 @@ export class ChatStore {
    * still there and the user can try again.
    */
   async remove({ room, sequence }: Message, files: readonly SharedFile[]): Promise<void> {
-    await this.#attempt(async () => {
-      for (const { path, version } of files) {
-        const url = `${fileUrl(path)}${version === undefined ? '' : `?if-version=${version}`}`;
+    try {
+      for (const { path, name, version } of files) {
+        const url = `${fileUrl(path)}?if-version=${version}`;
         await this.#sessions.ask(url, { method: 'DELETE' }).catch((cause: ApiError) => {
-          // Skip a file that is already deleted, or that has been replaced by a newer version.
-          if (cause.code !== 'DFS_NOT_FOUND' && cause.code !== 'DFS_CONFLICT') throw cause;
+          if (cause.code === 'DFS_CONFLICT') {
+            this.outbox.fail(
+              `${name} is not deleted, because it has changed since your message. See the room's files.`,
+            );
+          } else if (cause.code !== 'DFS_NOT_FOUND') throw cause;
         });
       }
       await this.#post('/api/messages/delete', { room, sequence });
+      if (!isSameRoom(room, this.#room)) return;
       this.messages.value = this.messages.value.map((one) =>
         one.sequence === sequence ? { ...one, deleted: true, text: '' } : one,
       );
-    });
+    } catch (cause) {
+      this.outbox.fail(failureText(`Your message in ${room}`, 'deleted', cause));
+    }
   }
 
   get #isLoggedIn(): boolean {
@@ -338,8 +364,6 @@ export class ChatStore {
 
   /** Starts loading and sending once a user is logged in. */
   #begin(): void {
-    const session = this.#sessions.session.value;
-    if (session) this.outbox.open(session);
     void this.#pollRooms();
     if (this.#room === undefined) void this.pollPeople();
     else this.#enter(this.#room);
@@ -362,9 +386,9 @@ export class ChatStore {
     if (!this.#wantsToJoin || listed === undefined) return;
     this.#wantsToJoin = false;
     if (listed.joined) return;
-    await this.#attempt(async () => {
-      await this.#post('/api/rooms/join', { room: listed.name });
-      await Promise.all([this.pollPeople(), this.#pollRooms()]);
+    await this.change('/api/rooms/join', { room: listed.name }).catch((cause: ApiError) => {
+      if (!cause.isPassing) this.outbox.fail(`You could not join ${listed.name}: ${cause.message}`);
+      else if (isSameRoom(listed.name, this.#room)) this.#wantsToJoin = true;
     });
   }
 
@@ -456,7 +480,7 @@ export class ChatStore {
     if (room !== undefined && !this.isLoaded.value) return;
     try {
       if (room !== undefined && deleted !== seen.deleted) await this.#refreshDeleted(room);
-      if (members !== seen.members || deleted !== seen.deleted) await this.pollPeople();
+      if (this.#lacksPeople || members !== seen.members || deleted !== seen.deleted) await this.pollPeople();
       if (deletedAnywhere !== seen.deletedAnywhere && this.results.value !== undefined) await this.#runSearch();
       // If the user switched rooms during these requests, `#seen` has been reset and must not get the old counters.
       if (this.#seen === seen) this.#seen = { deleted, members, deletedAnywhere };
@@ -514,12 +538,17 @@ export class ChatStore {
   /** Loads the page of messages around the sequence number `at`. */
   async #loadHistoryAt(room: string, at: number): Promise<void> {
     this.refusal.value = undefined;
-    try {
-      const from = Math.max(1, at - pageSize / 2);
-      const { messages } = await this.#fetchPage({ room, from: String(from), limit: String(pageSize) });
-      if (at === this.#at) this.#addOldPage(room, messages);
-    } catch (cause) {
-      if (!(cause as ApiError).isPassing) this.refusal.value = cause as ApiError;
+    const { signal: visit } = this.#visit;
+    const from = Math.max(1, at - pageSize / 2);
+    while (!visit.aborted) {
+      try {
+        const { messages } = await this.#fetchPage({ room, from: String(from), limit: String(pageSize) });
+        if (!visit.aborted) this.#addOldPage(room, messages);
+        return;
+      } catch (cause) {
+        if (!visit.aborted && !(cause as ApiError).isPassing) return void (this.refusal.value = cause as ApiError);
+      }
+      await pause();
     }
   }
 
@@ -602,9 +631,10 @@ export class ChatStore {
    * `problem`, and does not block later ones.
    */
   async #deliver(): Promise<void> {
-    if (this.#isDelivering) return;
+    if (this.#isDelivering || !this.#isLoggedIn) return;
     this.#isDelivering = true;
-    const next = (): Unsent | undefined => this.outbox.unsent.find(({ problem }) => problem === undefined);
+    const next = (): Unsent | undefined =>
+      this.outbox.unsent.find(({ problem, proof }) => (problem ?? proof) === undefined);
     for (let one = next(); one !== undefined; one = next()) {
       const { id, room, text, incarnation } = one;
       try {
@@ -659,19 +689,6 @@ export class ChatStore {
     await this.#post('/api/rooms/read', { room, sequence }).catch(() => {});
   }
 
-  /**
-   * Runs `work`, and puts its error into `problem`. Transient errors are left out by default, because the page's banner
-   * already reports an outage.
-   */
-  async #attempt(work: () => Promise<unknown>, { showsTransient = false } = {}): Promise<void> {
-    this.problem.value = undefined;
-    try {
-      await work();
-    } catch (cause) {
-      if (showsTransient || !(cause as ApiError).isPassing) this.problem.value = (cause as ApiError).message;
-    }
-  }
-
   #fetchPage(query: Readonly<Record<string, string>>): Promise<MessagePage> {
     return this.#sessions.ask<MessagePage>(`/api/messages?${new URLSearchParams(query)}`);
   }
@@ -679,10 +696,6 @@ export class ChatStore {
   #post<Result>(path: string, body: object): Promise<Result> {
     return this.#sessions.ask<Result>(path, { method: 'POST', body });
   }
-}
-
-function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, retryDelayMs));
 }
 
 /**

@@ -5,13 +5,13 @@
 // `.rooms/general/a.png (version 8, 512 bytes, 80x60)`. `splitDraft` separates these lines from the text, so that the
 // form can show them as cards. Sending is blocked until all attachments have been uploaded.
 import type { JSX } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { folderOf } from '../../src/web/messages.ts';
 import { parseFile, fileLine, joinDraft, nameBefore, splitDraft, type SharedFile } from '../../src/web/text.ts';
 import type { ChatStore } from './chat-store.ts';
 import { Progress } from './file-panel.tsx';
 import type { FileStore } from './file-store.ts';
-import { fileUrl, type ApiError } from './session.ts';
+import { fileUrl } from './requests.ts';
 import { Avatar, FileFacts, Icon } from './signs.tsx';
 
 /** The maximum size of a message. It equals the default of the setting `chat.limits.textBytesMax`. */
@@ -28,28 +28,23 @@ export interface ComposerProps {
   readonly self: string;
 }
 
-/** Uploads files to the room's folder, and adds each to the draft once it is stored. Errors go to `chat.problem`. */
+/** Uploads files to the room's folder, and adds each to the draft once it is stored. */
 export async function attach(
   { chat, files, room }: Omit<ComposerProps, 'self'>,
   chosen: readonly File[],
 ): Promise<void> {
   const details = chat.details.value;
   if (files === undefined || details === undefined) {
-    chat.problem.value = 'This page cannot store files for this room.';
+    chat.outbox.fail(`Nothing is attached, because this page cannot store files for ${room} at the moment.`);
     return;
   }
   const add = async (file: File): Promise<void> => {
-    try {
-      const [size, stored] = await Promise.all([measureSize(file), files.attach(file, folderOf(details))]);
-      if (stored === undefined) return;
-      const draft = splitDraft(chat.outbox.draft(room));
-      chat.outbox.setDraft(
-        room,
-        joinDraft({ ...draft, files: [...draft.files, fileLine({ ...stored, bytes: file.size, size })] }),
-      );
-    } catch (cause) {
-      chat.problem.value = `${file.name} is not stored: ${(cause as ApiError).message}`;
-    }
+    const [size, stored] = await Promise.all([measureSize(file), files.attach(file, folderOf(details))]);
+    if (stored === undefined) return;
+    const line = fileLine({ ...stored, bytes: file.size, size });
+    const draft = splitDraft(chat.outbox.draft(room));
+    chat.outbox.setDraft(room, joinDraft({ ...draft, files: [...draft.files, line] }));
+    chat.outbox.noteUploaded(line);
   };
   await Promise.all(chosen.map(add));
 }
@@ -80,7 +75,7 @@ export function Composer(props: ComposerProps): JSX.Element {
     <form class="composer" onSubmit={submit}>
       <Attached {...props} />
       {uploads.map((upload) => (
-        <Progress key={upload.id} upload={upload} label={upload.name.split('/').at(-1) ?? ''} />
+        <Progress key={upload.id} upload={upload} />
       ))}
       <Field {...props} submit={submit} />
       {files !== undefined && (
@@ -112,24 +107,24 @@ export function Composer(props: ComposerProps): JSX.Element {
   );
 }
 
-/** Lists the draft's attachments. Removing one also deletes the uploaded file. */
+/** Lists the draft's attachments. Removing one also deletes its file, if that was uploaded for this draft. */
 function Attached({ chat, files, room }: ComposerProps): JSX.Element {
   const draft = splitDraft(chat.outbox.draft(room));
   // `parseFile` takes a folder only to strip it from `name`, which is not used here, so the folder is left empty.
   const drop = (line: string): void => {
+    if (chat.outbox.isUploaded(line)) void files?.discard(parseFile(line, ''));
     chat.outbox.setDraft(room, joinDraft({ ...draft, files: draft.files.filter((one) => one !== line) }));
-    void files?.discard(parseFile(line, '').path);
   };
   return (
     <ul class="attached" aria-label="Files of this message">
       {draft.files.map((line) => {
-        const { path, bytes, size } = parseFile(line, '');
+        const { path, version, bytes, size } = parseFile(line, '');
         return (
           <li key={line} class="file-card">
             <FileFacts
               name={path.split('/').at(-1) ?? ''}
               bytes={bytes}
-              picture={size && <img src={fileUrl(path)} alt="" />}
+              picture={size && <img src={fileUrl(path, version)} alt="" />}
             />
             <button type="button" class="quiet" onClick={() => drop(line)}>
               Remove
@@ -157,9 +152,11 @@ function Field({ submit, ...props }: ComposerProps & { readonly submit: (event: 
   // Assume that a device with a mouse or trackpad has a physical keyboard. An on-screen keyboard has no Shift+Enter and
   // covers the messages, so on other devices Enter does not send and the field is not focused automatically.
   const hasKeyboard = matchMedia('(any-pointer: fine)').matches;
-  useEffect(() => {
+  // This is a layout effect, so that no key is lost when this field replaces the one that is shown after a move.
+  useLayoutEffect(() => {
     // A room can open automatically, so do not steal the focus from another field or a dialog.
     if (hasKeyboard && !document.activeElement?.matches('input, dialog[open] *')) field.current?.focus();
+    field.current?.setSelectionRange(draft.text.length, draft.text.length);
   }, []);
 
   const setText = (text: string): void => chat.outbox.setDraft(room, joinDraft({ ...draft, text }));
@@ -272,9 +269,11 @@ function Names({ names, chosen, choose }: NamesProps): JSX.Element {
   );
 }
 
-/** Returns the other users whose names start with `typed`, with the room's members first. */
+/** Returns the other users whose names start with `typed`, with an exact match first, and then the members. */
 function namesFor({ details, people }: ChatStore, typed: string, self: string): readonly string[] {
   const all = new Set([...(details.value?.members ?? []), ...people.value]);
   all.delete(self);
-  return [...all].filter((name) => name.toLowerCase().startsWith(typed.toLowerCase())).slice(0, namesMax);
+  const names = [...all].filter((name) => name.toLowerCase().startsWith(typed.toLowerCase()));
+  const isExact = (name: string): number => Number(name.length === typed.length);
+  return names.toSorted((a, b) => isExact(b) - isExact(a)).slice(0, namesMax);
 }

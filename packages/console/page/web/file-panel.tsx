@@ -9,9 +9,10 @@ import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { timeText } from '../../src/web/messages.ts';
 import { hashOf } from '../../src/web/place.ts';
 import { sizeText } from '../../src/words.ts';
-import { fileUrl } from './session.ts';
+import { Download } from './download.tsx';
+import { loadText, pause, type ApiError } from './requests.ts';
 import { FileSign } from './signs.tsx';
-import type { FileStore, FileVersion, StoredFile, Taken, Upload } from './file-store.ts';
+import { baseName, type FileStore, type FileVersion, type StoredFile, type Taken, type Upload } from './file-store.ts';
 
 /**
  * The listing is refreshed at this interval, or after `pollMsPerFile` for each listed file if that is longer. For
@@ -37,17 +38,20 @@ interface FilePanelProps {
 
 /** Shows the files of one folder. Files that are dropped anywhere on the panel are uploaded to it. */
 export function FilePanel({ store, room }: FilePanelProps): JSX.Element {
-  const { notice } = store;
+  const { notice, listError } = store;
   // A layout effect runs before the user can pick files, so an upload cannot go to the previously opened folder.
   useLayoutEffect(() => {
-    let timer: ReturnType<typeof setTimeout>;
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    let isShown = true;
     const schedulePoll = (): void => {
-      const waitMs = Math.max(pollIntervalMs, store.files.peek().length * pollMsPerFile);
-      timer = setTimeout(() => void store.poll().finally(schedulePoll), waitMs);
+      const waitMs = Math.max(pollIntervalMs, (store.files.peek()?.length ?? 0) * pollMsPerFile);
+      if (isShown) timer = setTimeout(() => void store.poll().finally(schedulePoll), waitMs);
     };
-    void store.open(room);
-    schedulePoll();
-    return () => clearTimeout(timer);
+    void store.open(room).finally(schedulePoll);
+    return () => {
+      isShown = false;
+      clearTimeout(timer);
+    };
   }, [store, room]);
   return (
     <section class="files panel" aria-label="Files" {...useDrop(true, (dropped) => store.upload(dropped))}>
@@ -78,9 +82,15 @@ export function FilePanel({ store, room }: FilePanelProps): JSX.Element {
         )}
       </div>
       {store.uploads.value.map((upload) => (
-        <Progress key={upload.id} upload={upload} label={store.label(upload.name)} />
+        <Progress key={upload.id} upload={upload} />
       ))}
-      <FileList key={room} store={store} />
+      {listError.value !== undefined && (
+        <p class="empty" role="alert">
+          {loadText('The files', listError.value)}
+        </p>
+      )}
+      {store.files.value !== undefined && <FileList store={store} files={store.files.value} />}
+      {store.files.value === undefined && listError.value === undefined && <p class="empty">One moment …</p>}
     </section>
   );
 }
@@ -110,11 +120,10 @@ export function useDrop(isOn: boolean, take: (dropped: readonly File[]) => void)
  * The table of files, with a search field and a choice of order. Both apply only to the files that are loaded.
  * "Show more" first reveals the loaded rows that are still hidden, and then fetches more files.
  */
-function FileList({ store }: Pick<FilePanelProps, 'store'>): JSX.Element {
+function FileList({ store, files }: { readonly store: FileStore; readonly files: readonly StoredFile[] }): JSX.Element {
   const [words, setWords] = useState('');
   const [order, setOrder] = useState<keyof typeof orders>('name');
   const [rows, setRows] = useState(rowsPerPage);
-  const files = store.files.value;
   const matches = useMemo(() => {
     const searchWords = words.toLowerCase().split(/\s+/);
     const hits = files.filter(({ name }) =>
@@ -177,8 +186,9 @@ function FileList({ store }: Pick<FilePanelProps, 'store'>): JSX.Element {
  * Shows an upload's progress, with a button to cancel it. `setback` is the transient error that made it start again.
  * While `taken` is set, someone else's file has the same name, and the user is asked what to do instead.
  */
-export function Progress({ upload, label: name }: { readonly upload: Upload; readonly label: string }): JSX.Element {
-  const { bytes, sent, setback, taken, cancel } = upload;
+export function Progress({ upload }: { readonly upload: Upload }): JSX.Element {
+  const { bytes, sent, setback, taken, isCancelling, cancel } = upload;
+  const name = baseName(upload.name);
   return (
     <div class="upload">
       {taken === undefined ? (
@@ -195,8 +205,8 @@ export function Progress({ upload, label: name }: { readonly upload: Upload; rea
       ) : (
         <ConflictPrompt name={name} taken={taken} />
       )}
-      <button type="button" onClick={cancel} aria-label={`Cancel the upload of ${name}`}>
-        Cancel
+      <button type="button" onClick={cancel} disabled={isCancelling} aria-label={`Cancel the upload of ${name}`}>
+        {isCancelling ? 'Cancelling …' : 'Cancel'}
       </button>
     </div>
   );
@@ -229,23 +239,17 @@ function ConflictPrompt({
  * and `name` is the same without the folder that is shown.
  */
 function FileRow({ file, store }: { readonly file: StoredFile; readonly store: FileStore }): JSX.Element {
-  const { name: path, version, bytes, at } = file;
+  const { name: path, bytes, at } = file;
   const name = store.label(path);
-  // `versions` is undefined while the list of versions is collapsed.
-  const [versions, setVersions] = useState<readonly FileVersion[]>();
-  const load = async (): Promise<void> => setVersions(await store.versions(path).catch(() => []));
-  // Keep an expanded list current when the file gets a new version.
-  useEffect(() => {
-    if (versions !== undefined) void load();
-  }, [version]);
+  const [showsVersions, setShowsVersions] = useState(false);
   return (
     <>
       <tr>
         <td class="file-name">
-          <a href={fileUrl(path)} download={name.split('/').at(-1)}>
+          <Download path={path} fail={store.fail}>
             <FileSign name={name} />
             <span dir="auto">{name}</span>
-          </a>
+          </Download>
         </td>
         <td class="num">{sizeText(bytes)}</td>
         <td>
@@ -254,8 +258,8 @@ function FileRow({ file, store }: { readonly file: StoredFile; readonly store: F
         <td class="actions">
           <button
             class="action"
-            aria-expanded={versions !== undefined}
-            onClick={() => (versions === undefined ? void load() : setVersions(undefined))}
+            aria-expanded={showsVersions}
+            onClick={() => setShowsVersions(!showsVersions)}
             aria-label={`Versions of ${name}`}
           >
             Versions
@@ -265,38 +269,65 @@ function FileRow({ file, store }: { readonly file: StoredFile; readonly store: F
           </button>
         </td>
       </tr>
-      {versions !== undefined && (
+      {showsVersions && (
         <tr class="versions">
           <td colSpan={4}>
-            <ul aria-label={`Versions of ${name}`}>
-              {versions.map((one) => (
-                <li key={one.version}>
-                  <span>
-                    {one.version === version ? 'Newest version' : 'Earlier version'}
-                    {one.author !== undefined && ` from ${one.author}`}, {timeText('both', one.at)}
-                    {one.deleted === true ? ': deleted' : `, ${sizeText(one.bytes)}`}
-                  </span>
-                  {one.deleted !== true && (
-                    <a href={fileUrl(path, one.version)} download={name.split('/').at(-1)}>
-                      Download<span class="sr"> the version of {timeText('both', one.at)}</span>
-                    </a>
-                  )}
-                  {one.deleted !== true && one.version !== version && (
-                    <button
-                      onClick={() => {
-                        setVersions(undefined);
-                        void store.restore(path, one.version);
-                      }}
-                    >
-                      Restore<span class="sr"> the version of {timeText('both', one.at)}</span>
-                    </button>
-                  )}
-                </li>
-              ))}
-            </ul>
+            <Versions file={file} store={store} onRestore={() => setShowsVersions(false)} />
           </td>
         </tr>
       )}
     </>
+  );
+}
+
+interface VersionsProps {
+  readonly file: StoredFile;
+  readonly store: FileStore;
+  readonly onRestore: () => void;
+}
+
+/** Lists a file's versions, and reloads them when the file gets a new one. */
+function Versions({ file: { name: path, version }, store, onRestore }: VersionsProps): JSX.Element {
+  const [versions, setVersions] = useState<readonly FileVersion[] | ApiError>();
+  useEffect(() => {
+    let isCurrent = true;
+    const load = async (): Promise<void> => {
+      const result = await store.versions(path).catch((cause: ApiError) => cause);
+      if (!isCurrent) return;
+      setVersions(result);
+      if (result instanceof Error && result.isPassing) void pause().then(load);
+    };
+    void load();
+    return () => void (isCurrent = false);
+  }, [version]);
+  if (versions === undefined) return <p class="faint">One moment …</p>;
+  if (versions instanceof Error) return <p role="alert">{loadText('The versions', versions)}</p>;
+  return (
+    <ul aria-label={`Versions of ${store.label(path)}`}>
+      {versions.map((one) => (
+        <li key={one.version}>
+          <span>
+            {one.version === version ? 'Newest version' : 'Earlier version'}
+            {one.author !== undefined && ` from ${one.author}`}, {timeText('both', one.at)}
+            {one.deleted === true ? ': deleted' : `, ${sizeText(one.bytes)}`}
+          </span>
+          {one.deleted !== true && (
+            <Download path={path} version={one.version} fail={store.fail}>
+              Download<span class="sr"> the version of {timeText('both', one.at)}</span>
+            </Download>
+          )}
+          {one.deleted !== true && one.version !== version && (
+            <button
+              onClick={() => {
+                onRestore();
+                void store.restore(path, one.version, versions[0]?.version ?? version);
+              }}
+            >
+              Restore<span class="sr"> the version of {timeText('both', one.at)}</span>
+            </button>
+          )}
+        </li>
+      ))}
+    </ul>
   );
 }

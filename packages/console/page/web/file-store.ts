@@ -10,10 +10,15 @@
 // 3. Send the file, on the condition that step 1 still holds. If it does not, start again.
 //
 // After a transient error (`ApiError.isPassing`), such as the loss of a server, the step is retried until it succeeds
-// or the user cancels.
+// or the user cancels. Failures go to the outbox, which keeps them until the user dismisses them.
+import { withResolvers } from '@grp/core/internal';
 import { signal } from '@preact/signals';
 import { folderOf, peopleUrl, type RoomDetails } from '../../src/web/messages.ts';
-import { ApiError, noResponse, parseResponse, fileUrl, requestId, type SessionStore } from './session.ts';
+import type { SharedFile } from '../../src/web/text.ts';
+import type { Outbox } from './outbox.ts';
+import { put, revoke } from './put.ts';
+import { failureText, fileUrl, pause, requestId, ApiError } from './requests.ts';
+import type { SessionStore } from './session.ts';
 
 export interface StoredFile {
   readonly name: string;
@@ -35,7 +40,7 @@ export interface FileVersion {
 /** An upload in progress. */
 export interface Upload {
   readonly id: string;
-  /** The full name under which the file will be stored, including its folder. */
+  /** The full name under which the file will be stored, including its folder once that is known. */
   readonly name: string;
   /** Whether the file is an attachment of a message. An attachment never replaces an existing file. */
   readonly isAttached: boolean;
@@ -45,6 +50,8 @@ export interface Upload {
   readonly setback: string | undefined;
   /** Set while the upload waits for the user to decide about someone else's file of the same name. */
   readonly taken: Taken | undefined;
+  /** Whether the user has cancelled the upload, and the page is making sure that it is not stored. */
+  readonly isCancelling: boolean;
   readonly cancel: () => void;
 }
 
@@ -62,7 +69,6 @@ export interface Taken {
 
 /** The most files that the node returns in one response. */
 const pageSize = 10_000;
-const retryDelayMs = 1_000;
 /** A browser opens at most six connections to a node, and uploads must leave some for other requests. */
 const concurrentUploadsMax = 3;
 
@@ -70,43 +76,44 @@ const concurrentUploadsMax = 3;
 export class FileStore {
   /** The folder that is shown. Undefined while a room's folder is being looked up. */
   readonly folder = signal<string | undefined>('');
-  readonly files = signal<readonly StoredFile[]>([]);
+  /** Undefined until the listing has been loaded, and after the node has refused it. */
+  readonly files = signal<readonly StoredFile[] | undefined>(undefined);
+  /** Why the last attempt to load the listing failed. */
+  readonly listError = signal<ApiError | undefined>(undefined);
   readonly hasMore = signal(false);
   readonly uploads = signal<readonly Upload[]>([]);
-  /** The outcome of the last action, with a function to undo it if that is possible. */
+  /** The outcome of the last successful action, with a function to undo it if that is possible. */
   readonly notice = signal<{ readonly text: string; readonly undo?: () => Promise<void> } | undefined>(undefined);
   readonly #ask: SessionStore['ask'];
   readonly #session: SessionStore['session'];
+  /** Reports a failed action. */
+  readonly fail: Outbox['fail'];
   /** Callbacks that resume the uploads waiting in `#acquireSlot`. */
-  readonly #waiting: (() => void)[] = [];
-  /**
-   * Resolves to the folder that was opened last. `upload` awaits it, because users can pick files before it is known.
-   */
-  #openedFolder = Promise.resolve('');
+  readonly #waiting = new Set<() => void>();
+  /** The room whose files were opened last, or undefined for the team files. */
+  #room: string | undefined;
   /** The number of uploads that hold a slot. */
   #running = 0;
   /** Counts the calls of `#list`, so that only the latest one publishes its result. */
   #listRequests = 0;
 
-  constructor({ ask, session }: SessionStore) {
+  constructor({ ask, session }: SessionStore, outbox: Outbox) {
     this.#ask = ask;
     this.#session = session;
+    this.fail = (text) => outbox.fail(text);
   }
 
   /** Shows the files of a room, or the team files if `room` is undefined. */
   open(room: string | undefined): Promise<void> {
-    this.folder.value = undefined;
-    this.files.value = [];
-    this.notice.value = undefined;
-    // A room's folder is named after its id, which comes with the list of the room's people.
-    const opened = room === undefined ? Promise.resolve('') : this.#ask<RoomDetails>(peopleUrl(room)).then(folderOf);
-    this.#openedFolder = opened;
-    return this.#attempt(async () => {
-      const folder = await opened;
-      if (opened !== this.#openedFolder) return; // The user has opened another folder in the meantime.
-      this.folder.value = folder;
-      await this.#list();
-    });
+    this.#room = room;
+    this.folder.value = this.files.value = this.listError.value = this.notice.value = undefined;
+    this.hasMore.value = false;
+    return this.#list();
+  }
+
+  /** A room's folder is named after its id, which comes with the list of the room's people. @throws ApiError */
+  async #folderOf(room: string | undefined): Promise<string> {
+    return room === undefined ? '' : folderOf(await this.#ask<RoomDetails>(peopleUrl(room)));
   }
 
   /** Returns a file's name without the folder that is shown. */
@@ -114,61 +121,60 @@ export class FileStore {
     return name.slice(this.folder.value?.length);
   }
 
-  /** Refreshes the listing if the tab is visible. Ignores errors, because the page's banner already reports outages. */
+  /** Refreshes the listing if the tab is visible. */
   async poll(): Promise<void> {
-    if (!document.hidden) await this.#list().catch(() => {});
+    if (!document.hidden) await this.#list();
   }
 
   /** Appends the next page of files to the listing. */
   more(): Promise<void> {
-    return this.#attempt(() => this.#list(this.files.value.at(-1)?.name));
+    return this.#list(this.files.value?.at(-1)?.name);
   }
 
-  /** Uploads files to the folder that was opened last, and reports each outcome in `notice`. */
+  /** Uploads files to the folder that was opened last. Users can pick them before that folder is known. */
   upload(chosen: Iterable<File>): void {
-    const opened = this.#openedFolder;
-    const send = async (file: File, name: string): Promise<string> => {
-      const folder = await opened;
-      const stored = await this.#send(file, folder + name);
-      return stored === undefined
-        ? `The upload of ${name} is cancelled.`
-        : `${stored.path.slice(folder.length)} is stored.`;
+    const [room, folder] = [this.#room, this.folder.value];
+    const send = async (file: File): Promise<void> => {
+      const stored = await this.#send(file, file.name, async () => folder ?? this.#folderOf(room), false);
+      if (stored === undefined) return;
+      this.notice.value = { text: `${baseName(stored.path)} is stored.` };
+      await this.poll();
     };
-    for (const file of chosen) {
-      const name = file.name.normalize();
-      void send(file, name).then(
-        (text) => {
-          this.notice.value = { text };
-          return this.poll();
-        },
-        (cause: ApiError) => (this.notice.value = { text: `${name} is not stored: ${cause.message}` }),
-      );
-    }
+    for (const file of chosen) void send(file);
   }
 
-  /**
-   * Uploads an attachment for a message. Returns undefined if the user cancels the upload.
-   * @throws ApiError
-   */
+  /** Uploads an attachment for a message. Returns undefined if the upload fails or is cancelled. */
   attach(file: File, folder: string): Promise<Uploaded | undefined> {
     // Browsers call every pasted picture `image.png`, so name it after the time. The Swedish locale formats that as
     // `2025-01-31 14:05:00`.
     const name =
       file.name === 'image.png' ? `Picture ${new Date().toLocaleString('sv').replaceAll(':', '.')}.png` : file.name;
-    return this.#send(file, folder + name.normalize(), { isAttached: true });
+    return this.#send(file, name, async () => folder, true);
   }
 
-  /** Deletes an attachment that the user has removed from a draft. Ignores errors. */
-  async discard(name: string): Promise<void> {
-    await this.#ask(fileUrl(name), { method: 'DELETE' }).catch(() => {});
+  /** Gives up all uploads, because the page is about to be left. The next page reports them. */
+  abandon(): void {
+    const uploads = this.uploads.value;
+    this.uploads.value = [];
+    for (const { name, cancel } of uploads) {
+      this.fail(`The upload of ${baseName(name)} was interrupted, so it may not be stored.`);
+      cancel();
+    }
   }
 
-  /** Deletes a file. The notice offers to undo that by restoring the version that was listed. */
+  /** Deletes an attachment that the user has removed from a draft, unless somebody has replaced it since. */
+  async discard({ path, version }: SharedFile): Promise<void> {
+    await this.#ask(`${fileUrl(path)}?if-version=${version}`, { method: 'DELETE' }).catch((cause: ApiError) => {
+      if (cause.code === 'DFS_CONFLICT' || cause.code === 'DFS_NOT_FOUND') return;
+      this.fail(failureText(baseName(path), "deleted from the room's files", cause));
+    });
+  }
+
+  /** Deletes a file, provided that it still has the listed version. The notice offers to undo that. */
   remove({ name, version }: StoredFile): Promise<void> {
-    return this.#attempt(async () => {
-      await this.#ask(fileUrl(name), { method: 'DELETE' });
-      this.notice.value = { text: `${this.label(name)} is deleted.`, undo: () => this.restore(name, version) };
-      await this.#list();
+    return this.#change(name, 'deleted', async () => {
+      const marker = await this.#ask<FileVersion>(`${fileUrl(name)}?if-version=${version}`, { method: 'DELETE' });
+      return () => this.restore(name, version, marker.version);
     });
   }
 
@@ -178,37 +184,64 @@ export class FileStore {
     return (await this.#ask<{ readonly versions: readonly FileVersion[] }>(`/v1/dfs/versions?${query}`)).versions;
   }
 
-  /** Makes an earlier version the current content of a file. */
-  restore(name: string, version: number): Promise<void> {
-    return this.#attempt(async () => {
+  /** Makes an earlier version the current content of a file, unless its newest version is no longer `seen`. */
+  restore(name: string, version: number, seen: number): Promise<void> {
+    return this.#change(name, 'restored', async () => {
+      const [newest] = await this.versions(name, 1);
+      if (newest?.version !== seen) throw new ApiError('DFS_CONFLICT', 'The file has changed.', false);
       await this.#ask('/v1/dfs/restore-version', { method: 'POST', body: { name, version } });
-      this.notice.value = { text: `${this.label(name)} is restored.` };
-      await this.#list();
+      return undefined;
     });
   }
 
-  /**
-   * Uploads a file, and lists it in `uploads` while that lasts. Returns undefined if the user cancels it.
-   * @throws ApiError
-   */
-  async #send(file: File, name: string, { isAttached = false } = {}): Promise<Uploaded | undefined> {
-    const id = requestId();
-    const stop = new AbortController();
-    const finish = (): void => void (this.uploads.value = this.uploads.value.filter((one) => one.id !== id));
-    const cancel = (): void => {
-      stop.abort();
-      finish();
-    };
-    const upload = { id, name, isAttached, bytes: file.size, sent: 0, setback: undefined, taken: undefined, cancel };
-    this.uploads.value = [...this.uploads.value, upload];
-    // `#store` does not notice a cancellation while it waits for a slot or for the user, so race it against this.
-    const cancelled = new Promise<undefined>((resolve) => {
-      stop.signal.addEventListener('abort', () => resolve(undefined), { once: true });
-    });
+  /** Changes a file, and reports the outcome. `work` returns the function that undoes the change, if there is one. */
+  async #change(name: string, done: string, work: () => Promise<(() => Promise<void>) | undefined>): Promise<void> {
+    const label = this.label(name);
     try {
-      return await Promise.race([this.#store(file, upload, stop.signal), cancelled]);
+      const undo = await work();
+      this.notice.value = { text: `${label} is ${done}.`, ...(undo && { undo }) };
+    } catch (cause) {
+      const isChanged = (cause as ApiError).code === 'DFS_CONFLICT';
+      this.fail(isChanged ? `${label} is not ${done}: somebody has just changed it.` : failureText(label, done, cause));
+    }
+    await this.#list();
+  }
+
+  /**
+   * Uploads a file, and lists it in `uploads` while that lasts. If it fails or is cancelled, this reports that and
+   * returns undefined.
+   */
+  async #send(
+    file: File,
+    given: string,
+    findFolder: () => Promise<string>,
+    isAttached: boolean,
+  ): Promise<Uploaded | undefined> {
+    const [id, name] = [requestId(), given.normalize()];
+    const stop = new AbortController();
+    const { signal } = stop;
+    const cancel = (): void => {
+      this.#updateUpload(id, { isCancelling: true, taken: undefined });
+      stop.abort();
+    };
+    const start = { sent: 0, setback: undefined, taken: undefined, isCancelling: false };
+    const upload = { id, name, isAttached, bytes: file.size, cancel, ...start };
+    this.uploads.value = [...this.uploads.value, upload];
+    try {
+      const folder = await this.#retry(upload, signal, findFolder);
+      const stored =
+        folder === undefined ? undefined : await this.#store(file, { ...upload, name: folder + name }, signal);
+      if (stored === undefined) this.notice.value = { text: `The upload of ${name} is cancelled.` };
+      else if (signal.aborted) this.fail(`It was too late to cancel: ${baseName(stored.path)} is stored.`);
+      return stored;
+    } catch (cause) {
+      const isAbandoned = !this.uploads.value.some((one) => one.id === id);
+      if (isAbandoned) return undefined;
+      if (!signal.aborted) this.fail(failureText(name, 'stored', cause));
+      else this.fail(`${name} may be stored, although you cancelled it: ${(cause as ApiError).message}`);
+      return undefined;
     } finally {
-      finish();
+      this.uploads.value = this.uploads.value.filter((one) => one.id !== id);
     }
   }
 
@@ -219,6 +252,7 @@ export class FileStore {
   async #store(file: File, upload: Upload, signal: AbortSignal): Promise<Uploaded | undefined> {
     const { id, isAttached } = upload;
     let { name } = upload;
+    this.#updateUpload(id, { name });
     // `copy` is the number for the next alternative name, such as `plan (2).txt`.
     for (let copy = 2; !signal.aborted;) {
       // Step 1: look up the name.
@@ -233,7 +267,8 @@ export class FileStore {
       // renamed, in which case it moves on to the next name.
       const isOwn = newest?.author !== undefined && newest.author === this.#session.value?.name && !isAttached;
       const keepsBoth = isAttached || name !== upload.name;
-      if (newest !== undefined && !isOwn && (keepsBoth || (await this.#askAboutConflict(id, newest)) === 'keep both')) {
+      const isTaken = newest !== undefined && !isOwn;
+      if (isTaken && (keepsBoth || (await orAbort(this.#askAboutConflict(id, newest), signal)) === 'keep both')) {
         name = copyName(upload.name, copy++);
         continue;
       }
@@ -242,26 +277,43 @@ export class FileStore {
       // Step 3: send the file. If someone has changed it since step 1, this fails with DFS_CONFLICT and the loop starts
       // again. Retries after a transient error use the same request id, so that the node can recognize them.
       const condition = newest === undefined ? 'if-absent=true' : `if-version=${newest.version}`;
-      const url = `${fileUrl(name)}?${condition}&request-id=${requestId()}`;
+      const putId = requestId();
+      const url = `${fileUrl(name)}?${condition}&request-id=${putId}`;
       const onProgress = (sent: number): void => this.#updateUpload(id, { sent });
-      await this.#acquireSlot();
+      if (!(await this.#acquireSlot(signal))) return undefined;
       try {
         const version = await this.#retry(upload, signal, () => put(file, url, signal, onProgress));
-        return version === undefined ? undefined : { path: name, version };
+        if (version !== undefined) return { path: name, version };
+        return (await revoke(this.#ask, name, putId)) ? undefined : await this.#ownVersionAfter(name, newest);
       } catch (cause) {
         if ((cause as ApiError).code !== 'DFS_CONFLICT') throw cause;
       } finally {
         this.#running--;
-        this.#waiting.shift()?.();
+        for (const resume of this.#waiting) resume();
       }
     }
     return undefined;
   }
 
-  /** Waits for one of the `concurrentUploadsMax` slots. `#store` releases it. */
-  async #acquireSlot(): Promise<void> {
-    if (this.#running >= concurrentUploadsMax) await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    this.#running++;
+  /** Finds the version that an upload has stored, if its response was lost. @throws ApiError */
+  async #ownVersionAfter(name: string, before: FileVersion | undefined): Promise<Uploaded> {
+    const own = (await this.versions(name)).find(
+      ({ version, author }) => version > (before?.version ?? 0) && author === this.#session.value?.name,
+    );
+    if (own === undefined) throw new ApiError('DFS_NOT_FOUND', 'Check the list of files.', false);
+    return { path: name, version: own.version };
+  }
+
+  /** Waits for one of the `concurrentUploadsMax` slots, which `#store` releases. Returns false if `signal` aborts. */
+  async #acquireSlot(signal: AbortSignal): Promise<boolean> {
+    while (this.#running >= concurrentUploadsMax && !signal.aborted) {
+      const { promise, resolve } = withResolvers<void>();
+      this.#waiting.add(resolve);
+      await orAbort(promise, signal);
+      this.#waiting.delete(resolve);
+    }
+    if (!signal.aborted) this.#running++;
+    return !signal.aborted;
   }
 
   /**
@@ -271,13 +323,13 @@ export class FileStore {
   async #retry<Result>({ id }: Upload, signal: AbortSignal, work: () => Promise<Result>): Promise<Result | undefined> {
     while (!signal.aborted) {
       try {
-        return await work();
+        return await orAbort(work(), signal);
       } catch (cause) {
         const { isPassing, message } = cause as ApiError;
         if (!isPassing) throw cause;
         this.#updateUpload(id, { sent: 0, setback: message });
       }
-      await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
+      await pause();
     }
     return undefined;
   }
@@ -307,13 +359,29 @@ export class FileStore {
     this.uploads.value = this.uploads.value.map((one) => (one.id === id ? { ...one, ...changes } : one));
   }
 
-  /** Reloads the listing from its start or, with `after`, appends the files that follow that name. */
+  /**
+   * Reloads the listing from its start or, with `after`, appends the files that follow that name. An error goes to
+   * `listError`, until a later call succeeds.
+   */
   async #list(after?: string): Promise<void> {
-    const prefix = this.folder.value;
-    if (prefix === undefined) return;
     const request = ++this.#listRequests;
+    try {
+      const prefix = this.folder.value ?? (await this.#folderOf(this.#room));
+      if (request !== this.#listRequests) return;
+      this.folder.value = prefix;
+      await this.#fetchListing(request, prefix, after);
+    } catch (cause) {
+      if (request !== this.#listRequests) return;
+      this.listError.value = cause as ApiError;
+      if (!(cause as ApiError).isPassing) this.files.value = undefined;
+    }
+  }
+
+  /** @throws ApiError */
+  async #fetchListing(request: number, prefix: string, after: string | undefined): Promise<void> {
+    const shown = this.files.value ?? [];
     let next = after;
-    const listing: StoredFile[] = after === undefined ? [] : [...this.files.value];
+    const listing: StoredFile[] = after === undefined ? [] : [...shown];
     // A page can be short or empty, because the node filters out files that the user must not see. So keep fetching
     // until there is at least one file, and as many as are shown now (or more than that, when appending).
     do {
@@ -325,25 +393,28 @@ export class FileStore {
       const reply = await this.#ask<{ readonly files: readonly StoredFile[]; readonly next?: string }>(
         `/v1/dfs/files?${query}`,
       );
-      if (request !== this.#listRequests || prefix !== this.folder.value) return; // This response is stale.
+      if (request !== this.#listRequests) return; // This response is stale.
       listing.push(...reply.files);
       ({ next } = reply);
-    } while (
-      next !== undefined &&
-      listing.length < Math.max(1, this.files.value.length + (after === undefined ? 0 : 1))
-    );
+    } while (next !== undefined && listing.length < Math.max(1, shown.length + (after === undefined ? 0 : 1)));
     this.files.value = listing;
     this.hasMore.value = next !== undefined;
+    this.listError.value = undefined;
   }
+}
 
-  /** Runs `work`, and shows its error in `notice`. */
-  async #attempt(work: () => Promise<void>): Promise<void> {
-    try {
-      await work();
-    } catch (cause) {
-      this.notice.value = { text: (cause as ApiError).message };
-    }
-  }
+export function baseName(path: string): string {
+  return path.slice(path.lastIndexOf('/') + 1);
+}
+
+/** Waits for `promise`, but returns undefined as soon as `signal` aborts. */
+function orAbort<Result>(promise: Promise<Result>, signal: AbortSignal): Promise<Result | undefined> {
+  return new Promise((resolve, reject) => {
+    const onAbort = (): void => resolve(undefined);
+    if (signal.aborted) onAbort();
+    signal.addEventListener('abort', onAbort);
+    void promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
+  });
 }
 
 /**
@@ -352,44 +423,4 @@ export class FileStore {
  */
 export function copyName(name: string, copy: number): string {
   return name.replace(/(?=\.[^./]+$)|$/, ` (${copy})`);
-}
-
-/**
- * Sends the content of a file. Returns the new version, or undefined if `signal` aborts the request. This uses
- * XMLHttpRequest, because `fetch` does not report the progress of an upload.
- * @throws ApiError
- */
-function put(
-  file: File,
-  url: string,
-  signal: AbortSignal,
-  onProgress: (sent: number) => void,
-): Promise<number | undefined> {
-  return new Promise((resolve, reject) => {
-    const request = new XMLHttpRequest();
-    request.upload.addEventListener('progress', ({ loaded }) => onProgress(loaded));
-    request.addEventListener('load', () => {
-      try {
-        resolve((parseResponse(request.status, request.responseText) as FileVersion).version);
-      } catch (cause) {
-        reject(cause);
-      }
-    });
-    request.addEventListener('abort', () => resolve(undefined));
-    signal.addEventListener('abort', () => request.abort(), { once: true });
-    request.addEventListener('error', () => {
-      // A directory, or a file that has been moved, causes the same event as a network failure. Read one byte to tell
-      // them apart, because only a network failure is worth retrying.
-      file
-        .slice(0, 1)
-        .arrayBuffer()
-        .then(
-          () => reject(noResponse()),
-          () => reject(new ApiError('UNREADABLE', 'the browser cannot read it.', false)),
-        );
-    });
-    request.open('PUT', url);
-    request.setRequestHeader('content-type', 'application/octet-stream');
-    request.send(file);
-  });
 }

@@ -5,17 +5,25 @@
 // - `place` is the view that the URL's fragment selects: a room, files, a search or an invitation. The page navigates
 //   by changing `location.hash`.
 // - `sessions` (session.ts) knows who is logged in and whether the node responds. If the node stays unreachable, the
-//   page moves to another node, and carries the unsent messages along in the URL.
-// - `chat` (chat-store.ts) holds rooms and messages, and `outbox` (outbox.ts) holds drafts and unsent messages.
+//   page moves to another node (mover.ts), and carries the unsent messages along in the URL.
+// - `chat` (chat-store.ts) holds rooms and messages, and `outbox` (outbox.ts) holds drafts, unsent messages and the
+//   reports of failed actions.
 // - `files` (file-store.ts) holds the listing of files and the uploads.
 import { effect, signal } from '@preact/signals';
 import { type JSX, render } from 'preact';
 import { firstRoom } from '../../src/web/messages.ts';
-import { hashOf, parsePendingInput, parsePlace } from '../../src/web/place.ts';
-import { createTheme } from '../browser.ts';
+import { hashOf, parsePlace } from '../../src/web/place.ts';
+import { parsePendingInput, queryOf } from '../../src/web/written.ts';
+import { createTheme, firstThere } from '../browser.ts';
 import { Logo } from '../icons.tsx';
 import { Account, Invited, Login } from './account.tsx';
-import { createSession, logoutKey } from './session.ts';
+import { Banners } from './banners.tsx';
+import { Composer } from './composer.tsx';
+import { carryTicket, logoutKey } from './logout.ts';
+import { Waiting as WaitingMessage } from './message.tsx';
+import { createMover } from './mover.ts';
+import { pause } from './requests.ts';
+import { createSession } from './session.ts';
 import { ChatPanel } from './chat-panel.tsx';
 import { ChatStore } from './chat-store.ts';
 import { FilePanel } from './file-panel.tsx';
@@ -38,12 +46,9 @@ const notificationTexts = {
 /** The frame of the page: the header, the banners that report an outage, and the content. */
 function WebApp(): JSX.Element {
   const session = sessions.session.value;
-  // There are two kinds of outage. The node is "away" if it does not respond at all. The chat is "stalled" if requests
-  // fail for another reason, such as a lost majority. Only one banner is shown, and "away" takes precedence.
-  const awaySince = sessions.awaySince.value;
-  const stalledSince = awaySince === undefined ? sessions.stalledSince.value : undefined;
   const permission = chat.notifier.permission.value;
   const showsFiles = place.value.part === 'files';
+  const showsTeamFiles = place.value.part === 'files' && place.value.room === undefined;
   return (
     <>
       <a class="skip" href="#main">
@@ -55,17 +60,17 @@ function WebApp(): JSX.Element {
         </h1>
         {session?.files === true && (
           <nav aria-label="Pages">
-            <a href={hashOf({ part: 'chat', room: undefined })} aria-current={showsFiles ? undefined : 'page'}>
+            <a href={hashOf({ part: 'chat', room: undefined })} aria-current={showsTeamFiles ? undefined : 'page'}>
               Chat
             </a>
-            <a href={hashOf({ part: 'files' })} aria-current={showsFiles ? 'page' : undefined}>
+            <a href={hashOf({ part: 'files' })} aria-current={showsTeamFiles ? 'page' : undefined}>
               Team files
             </a>
           </nav>
         )}
         <span class="spring" />
         {session && (
-          <Account name={session.name} store={sessions}>
+          <Account name={session.name} store={sessions} onDeleted={logOut}>
             <p class="row">
               <button onClick={toggle}>{theme.value === 'dark' ? 'Light' : 'Dark'} colours</button>
               {permission === 'default' && (
@@ -77,27 +82,7 @@ function WebApp(): JSX.Element {
         )}
         {session && <button onClick={logOut}>Log out</button>}
       </header>
-      <div role="status">
-        {stalledSince !== undefined && (
-          <p class="away">
-            The chat has not responded since {new Date(stalledSince).toLocaleTimeString()}: this server is out of reach,
-            or too few servers run. You stay logged in, and your messages are sent when it is back.
-          </p>
-        )}
-        {awaySince !== undefined && (
-          <p class="away">
-            No connection since {new Date(awaySince).toLocaleTimeString()}.{' '}
-            {files.uploads.value.length === 0 ? (
-              'Your messages are sent when it is back.'
-            ) : (
-              <>
-                Your uploads wait for this server.{' '}
-                <button onClick={() => void sessions.moveOn()}>Give them up, continue elsewhere</button>
-              </>
-            )}
-          </p>
-        )}
-      </div>
+      <Banners {...{ sessions, outbox, files, showsFiles, moveNow }} />
       <main id="main" tabIndex={-1} class="web">
         <Content />
       </main>
@@ -110,7 +95,7 @@ function Content(): JSX.Element {
   const { value } = place;
   const session = sessions.session.value;
   // `session` is null if nobody is logged in. It is undefined until the node has responded, and after a session ends.
-  if (session === undefined) return <p class="empty">One moment …</p>;
+  if (session === undefined) return <Waiting />;
   if (value.part === 'invitation') return <Invited store={sessions} token={value.token} />;
   if (session === null) return <Login store={sessions} />;
   const hasRoomFiles = session.roomFiles;
@@ -124,36 +109,94 @@ function Content(): JSX.Element {
   return <ChatPanel {...{ chat, room, at, searched, self: session.name }} files={hasRoomFiles ? files : undefined} />;
 }
 
-// If the page has moved here from another node, the URL carries drafts and unsent messages. Remove them from the URL,
-// so that a reload does not import them again.
-const pendingInput = parsePendingInput(location.hash);
-const place = signal(parsePlace(location.hash));
-if (pendingInput !== undefined) history.replaceState(null, '', hashOf(place.value));
-
-const outbox = new Outbox(pendingInput);
-
-/** Goes to the same view on the node at `url`, and takes the drafts and unsent messages along. */
-function move(url: string): void {
-  location.href = `${url}/${hashOf(place.value, outbox.pack())}`;
+/** The content while the page does not know who is logged in. After a move, the user can go on writing meanwhile. */
+function Waiting(): JSX.Element {
+  const { value } = place;
+  if (sessions.isLoggingOut.value) {
+    return (
+      <p class="empty" role="status">
+        Logging out … Keep this tab open until a server has confirmed it and the login form appears.
+      </p>
+    );
+  }
+  const self = arrivedAs.value;
+  const room = value.part === 'chat' ? value.room : undefined;
+  return (
+    <>
+      <p class="empty">One moment …</p>
+      {self !== undefined && room !== undefined && (
+        <section aria-label="Your messages">
+          {outbox.unsent.map((one) => (
+            <WaitingMessage key={one.id} {...{ chat, one, self }} />
+          ))}
+          <Composer {...{ chat, room, self }} files={undefined} />
+        </section>
+      )}
+    </>
+  );
 }
 
-/** Reloads the page after a session has ended, so that nothing of that user remains in it. */
-function restart(): void {
+const place = signal(parsePlace(location.hash));
+const outbox = new Outbox();
+/** The account whose input has just come from another node, until this node has said who is logged in. */
+const arrivedAs = signal<string | undefined>(undefined);
+let pendingInput = parsePendingInput(location.hash);
+
+/** Stores the input that the URL has brought from another node, and only then removes it from the URL. */
+function receiveInput(name: string | undefined): void {
+  if (pendingInput === undefined || name === undefined) return;
+  const outcome = outbox.receive(pendingInput, name);
+  if (outcome !== 'known') arrivedAs.value = name;
+  if (outcome !== 'known' && pendingInput.ticket !== undefined) carryTicket(pendingInput.ticket);
+  if (outcome !== 'unstored') history.replaceState(null, '', hashOf(place.peek()));
+  pendingInput = undefined;
+}
+receiveInput(pendingInput?.name);
+
+/**
+ * Loads the page afresh after a session has ended, so that nothing of that user remains in it. It waits for a node that
+ * can serve the page, because the browser would otherwise show an error of its own.
+ */
+async function restart(others: readonly string[]): Promise<void> {
   chat.notifier.closeAll();
+  files.abandon();
   // Reset the URL, which would reveal the previous user's room or search to the next user.
   if (place.value.part !== 'invitation') history.replaceState(null, '', hashOf({ part: 'chat', room: undefined }));
-  location.reload();
+  for (;;) {
+    // A proxy responds even while the node behind it is down, so check the status.
+    const probe = await fetch('/livez', { signal: AbortSignal.timeout(3_000) }).catch(() => undefined);
+    if (probe?.ok === true) return location.reload();
+    const url = await firstThere(others);
+    if (url !== undefined) return location.replace(`${url}/${location.hash}`);
+    await pause();
+  }
 }
 
 function logOut(): void {
   outbox.clear();
-  void sessions.logOut();
+  files.abandon();
+  history.replaceState(null, '', hashOf({ part: 'chat', room: undefined }));
+  sessions.logOut();
 }
 
-// Uploads cannot move to another node, so the page does not move automatically while there are any.
-const sessions = createSession({ move, restart, isBound: () => files.uploads.value.length > 0 });
+const sessions = createSession({ restart: (others) => void restart(others) });
+// Open the user's outbox before the chat starts to send from it. Input that names no author goes to whoever logs in.
+sessions.session.subscribe((session) => {
+  if (session === undefined) return;
+  receiveInput(session?.name);
+  arrivedAs.value = undefined;
+  if (session !== null) outbox.open(session);
+});
 const chat = new ChatStore(sessions, outbox);
-const files = new FileStore(sessions);
+const files = new FileStore(sessions, outbox);
+const moveNow = createMover(sessions, {
+  pack() {
+    files.abandon();
+    return hashOf(place.value) + queryOf(outbox.pack());
+  },
+  // Uploads cannot move to another node, and neither can what the user has typed into a dialog or the search field.
+  isBound: () => files.uploads.value.length > 0 || document.querySelector('dialog[open], [data-unsaved]') !== null,
+});
 const { theme, toggle } = createTheme();
 
 // Notice when the session may have ended elsewhere: in another tab, while the page was in the browser's back/forward
@@ -167,6 +210,12 @@ addEventListener('pageshow', ({ persisted }) => {
 document.addEventListener('visibilitychange', () => {
   if (!document.hidden && sessions.session.value !== undefined) void sessions.refresh();
 });
+
+// An upload does not survive the page, so ask before leaving it, and report the upload on the next page.
+addEventListener('beforeunload', (event) => {
+  if (files.uploads.value.length > 0) event.preventDefault();
+});
+addEventListener('pagehide', () => files.abandon());
 
 // Keep `place` in step with the URL, and the chat's current room in step with `place`.
 addEventListener('hashchange', () => {

@@ -5,13 +5,15 @@
 // An attachment is a line of the text that names a file in the room's folder of the file store. `self` is the name of
 // the logged-in user, and the CSS class `sr` hides an element from everyone but screen readers.
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { folderOf, timeText, type Message } from '../../src/web/messages.ts';
-import { hashOf, type Unsent } from '../../src/web/place.ts';
+import { hashOf } from '../../src/web/place.ts';
 import { parseFolder, partsOf, plainText, type Part, type SharedFile } from '../../src/web/text.ts';
+import { handedOver, type Unsent } from '../../src/web/written.ts';
 import { sizeText } from '../../src/words.ts';
 import type { ChatStore } from './chat-store.ts';
-import { fileUrl } from './session.ts';
+import { Download } from './download.tsx';
+import { fileUrl } from './requests.ts';
 import { Avatar, FileFacts } from './signs.tsx';
 
 /** Shows a message that no server has confirmed. If it was refused, the user can send it again or edit it. */
@@ -36,7 +38,8 @@ export function Waiting({
         <span class="faint">sending …</span>
       ) : (
         <p role="alert">
-          Not sent: {problem} <button onClick={() => chat.sendAgain(one)}>Send again</button>{' '}
+          {problem === handedOver ? 'Not confirmed' : 'Not sent'}: {problem}{' '}
+          <button onClick={() => chat.sendAgain(one)}>Send again</button>{' '}
           <button onClick={() => chat.edit(one)}>Edit</button>
         </p>
       )}
@@ -79,7 +82,8 @@ export function OneMessage({ chat, message, before, self, isWanted, place }: One
     if (!confirm('Delete this message for everybody?')) return;
     // The Delete button is about to disappear, so move the focus to the message.
     (currentTarget as HTMLElement).closest('article')?.focus();
-    const files = parts.filter((part) => part.kind === 'file');
+    // A line without a version only mentions a file, whose content may be anybody's by now.
+    const files = parts.filter((part) => part.kind === 'file').filter(({ version }) => version !== undefined);
     const names = files.map(({ name }) => name).join(', ');
     void chat.remove(message, files.length > 0 && confirm(`Also delete ${names} from the room's files?`) ? files : []);
   };
@@ -109,7 +113,7 @@ export function OneMessage({ chat, message, before, self, isWanted, place }: One
         ) : (
           <div class="text" dir="auto">
             {parts.map((part, index) => (
-              <OnePart key={index} {...{ part, self, tabIndex }} />
+              <OnePart key={index} {...{ chat, part, self, tabIndex }} />
             ))}
           </div>
         )}
@@ -138,6 +142,7 @@ function withoutExtraBreaks(parts: readonly Part[]): readonly Part[] {
 }
 
 interface PartProps {
+  readonly chat: ChatStore;
   readonly part: Part;
   readonly self: string;
   readonly tabIndex: number;
@@ -147,7 +152,7 @@ interface PartProps {
  * Renders one part of a message. Code, links and mentions have their own `dir`, which makes the browser skip them when
  * it detects the direction of the message. That way, "@bob مرحبا" runs from right to left.
  */
-function OnePart({ part, self, tabIndex }: PartProps): JSX.Element {
+function OnePart({ chat, part, self, tabIndex }: PartProps): JSX.Element {
   switch (part.kind) {
     case 'code':
       return <code dir="auto">{part.text}</code>;
@@ -172,29 +177,41 @@ function OnePart({ part, self, tabIndex }: PartProps): JSX.Element {
         </a>
       );
     case 'file':
-      return <Attachment file={part} tabIndex={tabIndex} />;
+      return <Attachment chat={chat} file={part} tabIndex={tabIndex} />;
     default:
       return <>{part.text}</>;
   }
 }
 
 const pictureName = /\.(?:png|jpe?g|gif|webp|avif)$/i;
+const pictureRetryMs = 15_000;
 
 /**
  * Shows an attachment, as a picture if possible and otherwise as a download link. A picture gets its dimensions before
  * it has loaded, so that the layout does not jump.
  */
-function Attachment({ file, tabIndex }: { readonly file: SharedFile; readonly tabIndex: number }): JSX.Element {
+function Attachment({
+  chat,
+  file,
+  tabIndex,
+}: Pick<PartProps, 'chat' | 'tabIndex'> & { readonly file: SharedFile }): JSX.Element {
   const { path, name, version, bytes, size } = file;
   const [isLarge, setLarge] = useState(false);
   const [isMissing, setMissing] = useState(false);
   const url = fileUrl(path, version);
+  // The picture may have failed because of an outage, so try again while it is missing.
+  useEffect(() => {
+    if (!isMissing) return undefined;
+    const probe = Object.assign(new Image(), { onload: () => setMissing(false) });
+    const timer = setInterval(() => (probe.src = url), pictureRetryMs);
+    return () => clearInterval(timer);
+  }, [isMissing]);
   if (isMissing) return <span class="file-card faint">The picture {name} cannot be loaded.</span>;
   if (size === undefined || !pictureName.test(name)) {
     return (
-      <a class="file-card" href={url} download={name} tabIndex={tabIndex}>
+      <Download class="file-card" {...{ path, version, tabIndex }} fail={(text) => chat.outbox.fail(text)}>
         <FileFacts name={name} bytes={bytes} />
-      </a>
+      </Download>
     );
   }
   // Until the user enlarges the picture, shrink it to fit into 420 × 300 pixels.

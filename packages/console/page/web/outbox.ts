@@ -1,42 +1,81 @@
 import { signal } from '@preact/signals';
-import { draftIn, withDraft, parseWritten, type PendingInput, type Unsent, type Written } from '../../src/web/place.ts';
+import {
+  draftIn,
+  failuresMax,
+  handedOver,
+  nothing,
+  parseWritten,
+  verified,
+  withDraft,
+  withInput,
+  type Note,
+  type PendingInput,
+  type Unsent,
+  type Written,
+} from '../../src/web/written.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
+import { readCookie, writeCookie } from './cookies.ts';
+import { requestId } from './requests.ts';
 import type { Session } from './session.ts';
 
-const nothing: Written = { drafts: {}, unsent: [] };
-const keyOf = (name: string): string => `grp-written ${name}`;
+export const writtenPrefix = 'grp-written ';
+/** This cookie lists the latest moves whose input is known to be stored on the node that they led to. */
+const arrivedCookie = 'grp-arrived';
+const arrivedMax = 8;
 
 /**
- * Holds the user's drafts, and the messages that no server has confirmed yet. `ChatStore` does the sending.
+ * Holds the user's drafts, the messages that no server has confirmed yet, and the reports of failed actions.
+ * `ChatStore` does the sending.
  *
  * The contents are kept in localStorage until the user logs out, so they survive a reload and are shared between tabs.
  * Each account has its own key, so that the next user of the browser does not send them under a different name.
  *
- * When the page moves to another node, it gets a different origin and thus a different localStorage. The contents then
- * travel in the URL as a `PendingInput`: see `pack` and `unpack`.
+ * A move to another node takes a copy along (`pack` and `receive`). The original stays here, because the move may fail.
+ * It is discarded once this origin learns that the copy has arrived.
  */
 export class Outbox {
   readonly #written = signal(nothing);
+  /** The account whose contents are loaded. After a move, it is known before the session is. */
+  #name: string | undefined;
   #session: Session | undefined;
-  #pendingInput: PendingInput | undefined;
 
-  /** @param pendingInput the drafts and messages that the URL has brought from another node's page */
-  constructor(pendingInput: PendingInput | undefined) {
-    this.#pendingInput = pendingInput;
-    // Adopt changes from other tabs of the same account. Ignore a removal: a tab that moves to another node removes the
-    // key, and this tab must keep its copy.
+  constructor() {
+    // Adopt changes from other tabs of the same account.
     addEventListener('storage', ({ key, newValue }) => {
-      if (this.#session === undefined || key !== keyOf(this.#session.name) || newValue === null) return;
-      this.#written.value = parseWritten(newValue);
+      if (this.#name === undefined || key !== writtenPrefix + this.#name) return;
+      this.#written.value = parseWritten(newValue ?? undefined);
     });
   }
 
-  /** Loads the outbox of the user who has logged in, including anything that came from another node. */
+  /**
+   * Adds the input that has come from another node to the outbox of the account `name`. The result is `known` if it was
+   * added earlier, and `unstored` if the browser's storage has refused it, so that a reload would lose it.
+   */
+  receive(input: PendingInput, name: string): 'stored' | 'known' | 'unstored' {
+    if (input.move !== undefined && arrivedMoves().includes(input.move)) return 'known';
+    noteArrived(input.arrived);
+    this.#load(name);
+    this.#write(withInput(this.#written.peek(), input));
+    if (remembered(writtenPrefix + name) !== JSON.stringify(this.#written.peek())) return 'unstored';
+    if (input.move !== undefined) noteArrived([input.move]);
+    return 'stored';
+  }
+
+  /** Loads the outbox of the user who has logged in. */
   open(session: Session): void {
-    if (this.#pendingInput !== undefined) unpack(this.#pendingInput, session);
-    this.#pendingInput = undefined;
-    if (session.name !== this.#session?.name) this.#written.value = parseWritten(remembered(keyOf(session.name)));
+    this.#load(session.name);
     this.#session = session;
+    if (this.unsent.some(({ proof }) => proof !== undefined)) this.unsent = verified(this.unsent, session.proof);
+  }
+
+  #load(name: string): void {
+    if (name === this.#name) return;
+    this.#name = name;
+    const written = parseWritten(remembered(writtenPrefix + name));
+    if (written.move === undefined) this.#written.value = written;
+    else if (arrivedMoves().includes(written.move)) this.#write(nothing);
+    // The servers recognize a repeated message only for a limited time, so the user decides whether to send it again.
+    else this.#written.value = { ...written, unsent: written.unsent.map((one) => ({ problem: handedOver, ...one })) };
   }
 
   get unsent(): readonly Unsent[] {
@@ -55,40 +94,71 @@ export class Outbox {
     this.#write(withDraft(this.#written.peek(), room, draft));
   }
 
-  /**
-   * Returns the contents for a move to another node, and clears them here. A copy that was left behind would be stale
-   * when the user returns to this node.
-   */
-  pack(): PendingInput {
-    const pendingInput = { name: this.#session?.name, proof: this.#session?.proof, ...this.#written.peek() };
-    this.clear();
-    return pendingInput;
+  /** Records that the file in this line of a draft was uploaded for that draft. */
+  noteUploaded(line: string): void {
+    const written = this.#written.peek();
+    this.#write({ ...written, uploaded: [...written.uploaded, this.#note(line)] });
   }
 
-  /** Discards the contents. This also happens at logout, because other people may use this browser afterwards. */
+  isUploaded(line: string): boolean {
+    return this.#ownTexts(this.#written.peek().uploaded).includes(line);
+  }
+
+  get failures(): readonly string[] {
+    return this.#ownTexts(this.#written.value.failures);
+  }
+
+  /** Reports a failed action. The page shows the text until the user dismisses it. */
+  fail(text: string): void {
+    this.dismiss(text);
+    const written = this.#written.peek();
+    this.#write({ ...written, failures: [...written.failures, this.#note(text)].slice(-failuresMax) });
+  }
+
+  dismiss(text: string): void {
+    const written = this.#written.peek();
+    this.#write({ ...written, failures: written.failures.filter((one) => one.text !== text) });
+  }
+
+  /**
+   * Returns a copy of the contents for a move to another node. Unchanged contents keep their id, so that they arrive
+   * only once if several tabs move.
+   */
+  pack(): PendingInput {
+    const written = this.#written.peek();
+    this.#write(written, written.move ?? requestId());
+    const { name, proof, ticket } = this.#session ?? {};
+    return { ...this.#written.peek(), name, proof, ticket, arrived: arrivedMoves() };
+  }
+
+  /** Discards the contents. This happens at logout, because other people may use this browser afterwards. */
   clear(): void {
-    if (this.#session !== undefined) forgetOrRemember(keyOf(this.#session.name), undefined);
-    this.#session = undefined;
+    if (this.#name !== undefined) forgetOrRemember(writtenPrefix + this.#name, undefined);
+    this.#name = this.#session = undefined;
     this.#written.value = nothing;
   }
 
-  #write(written: Written): void {
+  #note(text: string): Note {
+    return { text, proof: this.#session?.proof ?? '' };
+  }
+
+  #ownTexts(notes: readonly Note[]): readonly string[] {
+    return [...new Set(notes.filter(({ proof }) => proof === this.#session?.proof).map(({ text }) => text))];
+  }
+
+  #write(contents: Written, move?: string): void {
+    const written = { ...contents, move };
     this.#written.value = written;
-    if (this.#session !== undefined) forgetOrRemember(keyOf(this.#session.name), JSON.stringify(written));
+    if (this.#name !== undefined) forgetOrRemember(writtenPrefix + this.#name, JSON.stringify(written));
   }
 }
 
-/** Merges the drafts and messages from another node into the stored outbox of their author. */
-function unpack({ name: author, proof, drafts, unsent }: PendingInput, session: Session): void {
-  const name = author ?? session.name;
-  const isProven = proof !== undefined && proof === session.proof;
-  // Anybody can craft a link that contains messages. Unless the link proves that it comes from this session, mark its
-  // messages as refused, so that they are sent only if the user asks for it.
-  const problem = 'this page has moved to another node.';
-  const kept = parseWritten(remembered(keyOf(name)));
-  const written: Written = {
-    drafts: { ...kept.drafts, ...drafts },
-    unsent: [...kept.unsent, ...(isProven ? unsent : unsent.map((one) => ({ problem, ...one })))],
-  };
-  forgetOrRemember(keyOf(name), JSON.stringify(written));
+function arrivedMoves(): readonly string[] {
+  return readCookie(arrivedCookie)?.split('.') ?? [];
+}
+
+function noteArrived(moves: readonly string[]): void {
+  if (moves.length > 0) {
+    writeCookie(arrivedCookie, [...new Set([...arrivedMoves(), ...moves])].slice(-arrivedMax).join('.'));
+  }
 }

@@ -4,7 +4,7 @@
 // A room is either public or private (`invitedOnly`), and its first member is its owner. The panel shows only the
 // controls that apply to the user, but it is the servers that enforce the permissions.
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { timeText, type RoomDetails } from '../../src/web/messages.ts';
 import { hashOf } from '../../src/web/place.ts';
 import type { ComposerProps } from './composer.tsx';
@@ -15,6 +15,8 @@ interface PeopleProps extends Omit<ComposerProps, 'files'> {
   readonly details: RoomDetails;
 }
 
+const pollIntervalMs = 3_000;
+
 /**
  * Lists a room's members. The owner of a private room can add, remove and invite people. Anyone can invite people to a
  * public room.
@@ -24,12 +26,31 @@ export function PeoplePanel({ chat, room, self, details }: PeopleProps): JSX.Ele
   const isOwner = invitedOnly && members[0] === self;
   const others = chat.people.value.filter((name) => !members.includes(name));
   const [chosen, setChosen] = useState('');
+  // Nothing in the list of rooms reveals a new account or a revoked invitation, so ask while the panel is open.
+  useEffect(() => {
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    let isOpen = true;
+    const poll = async (): Promise<void> => {
+      await chat.pollPeople();
+      if (isOpen) timer = setTimeout(() => void poll(), pollIntervalMs);
+    };
+    void poll();
+    return () => {
+      isOpen = false;
+      clearTimeout(timer);
+    };
+  }, []);
+  const remove = (name: string): void => {
+    const warning = `Removing ${name} also takes back all invitation links to ${room}. Continue?`;
+    if (details.invitations.length > 0 && !confirm(warning)) return;
+    void chat.tryChange('/api/rooms/remove', { room, name }, name, `removed from ${room}`);
+  };
   // Adding a member needs a separate button. The arrow keys change the value of a collapsed <select>, so adding on
   // change would let people in by accident.
   const add = (event: Event): void => {
     event.preventDefault();
     setChosen('');
-    void chat.change('/api/rooms/add', { room, name: chosen });
+    void chat.tryChange('/api/rooms/add', { room, name: chosen }, chosen, `added to ${room}`);
   };
   return (
     <section class="people" aria-label={`People in ${room}`}>
@@ -46,11 +67,7 @@ export function PeoplePanel({ chat, room, self, details }: PeopleProps): JSX.Ele
               {name}
             </a>
             {isOwner && name !== self && (
-              <button
-                class="action"
-                onClick={() => void chat.change('/api/rooms/remove', { room, name })}
-                aria-label={`Remove ${name} from ${room}`}
-              >
+              <button class="action" onClick={() => remove(name)} aria-label={`Remove ${name} from ${room}`}>
                 Remove
               </button>
             )}
@@ -83,8 +100,11 @@ function LeaveOrDelete({ chat, room, self, details: { members, invitedOnly } }: 
     if (isDone) location.hash = hashOf({ part: 'chat', room: undefined });
   };
   const leave = (): void => {
-    const warning = `You are the last member of ${room}. If you leave, you cannot come back, and the room is deleted with its messages as soon as it has no open invitation.`;
-    if (!invitedOnly || members.length > 1 || confirm(warning)) void chat.leave(room).then(close);
+    const warning =
+      members.length > 1
+        ? `Leave ${room}? You can only come back if its owner lets you in again.`
+        : `You are the last member of ${room}. If you leave, you cannot come back, and the room is deleted with its messages as soon as it has no open invitation.`;
+    if (!invitedOnly || confirm(warning)) void chat.leave(room).then(close);
   };
   const remove = (): void => {
     if (confirm(`Delete the room ${room} with all its messages, for everybody?`)) {
@@ -107,6 +127,7 @@ const validityDays = [1, 7, 30];
 
 interface MadeInvitation {
   readonly invitation: string;
+  readonly expiresAt: number;
   /** Those of the cluster's certificate authorities. */
   readonly fingerprints?: readonly string[];
 }
@@ -114,15 +135,16 @@ interface MadeInvitation {
 /** Creates and revokes invitation links, with which people can create an account and join the room. */
 function Invitations({ chat, room, self, details }: PeopleProps): JSX.Element {
   const [days, setDays] = useState(7);
-  const [link, setLink] = useState<string>();
+  const [link, setLink] = useState<{ readonly url: string; readonly expiresAt: number }>();
+  const isLinkOpen = details.invitations.some(({ from, expiresAt }) => from === self && expiresAt === link?.expiresAt);
   const invite = async (): Promise<void> => {
-    const made = await chat.change<MadeInvitation>('/api/invitations', { room, days });
+    const made = await chat.tryChange<MadeInvitation>('/api/invitations', { room, days }, 'The link', 'created');
     if (made === undefined) return;
     // With the fingerprints, `grp chat` can verify the nodes when it is given this link.
     const { invitation: token, fingerprints = [] } = made;
     const query = fingerprints.length === 0 ? '' : `?fingerprint=${fingerprints.join(',')}`;
     const url = new URL(query + hashOf({ part: 'invitation', token }), location.href).href;
-    setLink(url);
+    setLink({ url, expiresAt: made.expiresAt });
     await navigator.clipboard?.writeText(url).catch(() => {});
   };
   return (
@@ -144,10 +166,10 @@ function Invitations({ chat, room, self, details }: PeopleProps): JSX.Element {
           Create link
         </button>
       </p>
-      {link !== undefined && (
+      {isLinkOpen && (
         <label>
           Send this link to the people. You cannot see it again later.
-          <input readOnly value={link} onFocus={(event) => event.currentTarget.select()} />
+          <input readOnly value={link?.url} onFocus={(event) => event.currentTarget.select()} />
         </label>
       )}
       <ul aria-label="Open invitations">
@@ -157,12 +179,7 @@ function Invitations({ chat, room, self, details }: PeopleProps): JSX.Element {
               from {from}, until {timeText('date', expiresAt)}
             </span>
             {(details.invitedOnly || from === self) && (
-              <button
-                onClick={() => {
-                  setLink(undefined);
-                  void chat.change('/api/invitations/end', { id });
-                }}
-              >
+              <button onClick={() => void chat.tryChange('/api/invitations/end', { id }, 'The link', 'taken back')}>
                 Take back
               </button>
             )}

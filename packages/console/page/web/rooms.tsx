@@ -7,6 +7,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { isSameRoom, isWithClosedAccount, listsOf, nearestRoom, type Entry } from '../../src/web/messages.ts';
 import { hashOf } from '../../src/web/place.ts';
 import type { ChatStore } from './chat-store.ts';
+import type { ApiError } from './requests.ts';
 import { Icon, RoomName } from './signs.tsx';
 
 interface RoomsProps {
@@ -119,6 +120,7 @@ function SearchField({ room, searched = '' }: Pick<RoomsProps, 'room' | 'searche
         placeholder="Search all messages"
         enterkeyhint="search"
         value={words}
+        data-unsaved={(words.trim() !== '' && words.trim() !== searched) || undefined}
         onInput={(event) => setWords(event.currentTarget.value)}
       />
     </form>
@@ -154,28 +156,31 @@ function NewRoom({ chat }: Pick<RoomsProps, 'chat'>): JSX.Element {
   const [typed, setTyped] = useState(newRoom.value ?? '');
   // The route of the chosen entry of `audiences`. It is empty until the user has chosen one.
   const [path, setPath] = useState('');
-  const [state, setState] = useState<'open' | 'busy' | 'refused'>('open');
+  const [isBusy, setBusy] = useState(false);
+  const [problem, setProblem] = useState<string>();
   useLayoutEffect(() => dialog.current?.showModal(), []);
 
   // Turn what was typed into a valid name: `Team Büro` becomes `team-buro`. It is empty if nothing usable is left.
   const room = nearestRoom(typed);
   // While the request is in flight, the new room itself appears in the list, which must not be reported as a conflict.
-  const exists = state !== 'busy' && chat.rooms.value.some(({ name }) => name === room);
+  const exists = !isBusy && chat.rooms.value.some(({ name }) => name === room);
   const close = (): void => dialog.current?.close();
-  const onClosed = (): void => {
-    newRoom.value = undefined;
-    // The chat view shows `chat.problem` too, so do not leave this dialog's error behind.
-    if (state === 'refused') chat.problem.value = undefined;
-  };
   const create = async (event: Event): Promise<void> => {
     event.preventDefault();
-    setState('busy');
-    if ((await chat.change(path, { room })) === undefined) return setState('refused');
+    setBusy(true);
+    setProblem(undefined);
+    try {
+      await chat.change(path, { room });
+    } catch (cause) {
+      const { code, message } = cause as ApiError;
+      setProblem(code === 'CHAT_ROOM_DENIED' ? 'A private room has this name. Choose another one.' : message);
+      return setBusy(false);
+    }
     close();
     location.hash = hashOf({ part: 'chat', room });
   };
   return (
-    <dialog ref={dialog} class="panel" aria-labelledby="new-room" onClose={onClosed}>
+    <dialog ref={dialog} class="panel" aria-labelledby="new-room" onClose={() => (newRoom.value = undefined)}>
       <h2 id="new-room">New room</h2>
       <form class="credentials" onSubmit={(event) => void create(event)}>
         <label>
@@ -204,12 +209,12 @@ function NewRoom({ chat }: Pick<RoomsProps, 'chat'>): JSX.Element {
           )}
         </small>
         <Audience path={path} choose={setPath} />
-        {state === 'refused' && <p role="alert">{chat.problem.value}</p>}
+        {problem !== undefined && <p role="alert">{problem}</p>}
         <p class="row ends">
           <button type="button" onClick={close}>
             Cancel
           </button>
-          <button class="primary" type="submit" disabled={room === '' || exists || state === 'busy'}>
+          <button class="primary" type="submit" disabled={room === '' || exists || isBusy}>
             Create room
           </button>
         </p>

@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
 import { forgetOrRemember } from '../browser.ts';
-import { requestId } from './session.ts';
+import { requestId } from './requests.ts';
 
 /** A tab claims the stream by writing a new value to this localStorage key, which fires `storage` in the other tabs. */
 const turnKey = 'grp-stream';

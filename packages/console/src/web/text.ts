@@ -159,10 +159,10 @@ export interface Draft {
   readonly files: readonly string[];
 }
 
-/** Splits a stored draft into its text and its files. The files are the trailing lines that start with `.rooms/`. */
+/** Splits a stored draft into its text and its files. The files are the trailing lines that `fileLine` has formatted. */
 export function splitDraft(draft: string): Draft {
   const lines = draft.split('\n');
-  const last = lines.findLastIndex((line) => !line.startsWith('.rooms/'));
+  const last = lines.findLastIndex((line) => !line.startsWith('.rooms/') || parseFile(line, '').version === undefined);
   return { text: lines.slice(0, last + 1).join('\n'), files: lines.slice(last + 1) };
 }
 

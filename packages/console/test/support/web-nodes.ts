@@ -22,11 +22,13 @@ interface Start {
   readonly port: number;
   readonly join: string;
   readonly dir: string;
+  /** Further flags of `grp node start`. */
+  readonly flags?: readonly string[];
 }
 
 /** Starts a node with chat, files and the web page. */
 export async function startWebNode(options: Start): Promise<WebNode> {
-  const { name, port, join: seeds, dir } = options;
+  const { name, port, join: seeds, dir, flags = [] } = options;
   const args = [
     ...grpArgs,
     'node',
@@ -47,6 +49,7 @@ export async function startWebNode(options: Start): Promise<WebNode> {
     `127.0.0.1:${port + 10}`,
     '--web-files',
     '--json',
+    ...flags,
   ];
   const child = spawn(process.execPath, args, { cwd: root, stdio: ['ignore', 'pipe', 'ignore'] });
   const ready = await new Promise<{ web: string; ports: { chat: number } }>((resolve, reject) => {

@@ -1,0 +1,274 @@
+// The chat's web page when something fails, on three nodes with a cluster key. The last test kills a node. The others
+// cut only their own browser off, so that they can run concurrently.
+import { randomBytes } from 'node:crypto';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import type { Browser, Page, Route } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { noBrowser, openBrowser } from '@grp/testkit/browser';
+import { freePorts } from '@grp/testkit/free-ports';
+import { isLong } from '@grp/testkit/long';
+import { cutParts, findings } from './support/findings.ts';
+import { password, register, startWebNode, type WebNode } from './support/web-nodes.ts';
+import { logIn, loginForm, openAs, stored, textFile, write } from './support/web-pages.ts';
+
+const why = noBrowser === undefined ? '' : ` (skipped: ${noBrowser})`;
+const longName = 'W'.repeat(32);
+const octets = { 'content-type': 'application/octet-stream' };
+
+describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why}`, { timeout: 120_000 }, () => {
+  let dir: string;
+  let browser: Browser;
+  let nodes: readonly WebNode[];
+  let home: string;
+
+  beforeAll(async () => {
+    dir = await mkdtemp(join(tmpdir(), 'grp-web-'));
+    const keyFile = join(dir, 'cluster.key');
+    await writeFile(keyFile, randomBytes(32).toString('base64'), { mode: 0o600 });
+    const ports = await freePorts(3, 20);
+    const shared = { join: ports.map((port) => `127.0.0.1:${port}`).join(','), dir, flags: ['--key-file', keyFile] };
+    [browser, nodes] = await Promise.all([
+      openBrowser(),
+      Promise.all(ports.map((port, index) => startWebNode({ name: `n${index}`, port, ...shared }))),
+    ]);
+    home = nodes[0]?.url ?? '';
+    await Promise.all(['ann', longName].map((name) => register(name, nodes[0] as WebNode)));
+  }, 180_000);
+  afterAll(async () => {
+    await browser?.close();
+    for (const { child } of nodes ?? []) child.kill('SIGKILL');
+    await rm(dir, { recursive: true, force: true, maxRetries: 5 });
+  });
+
+  /** Opens a new room with one message. */
+  async function openRoom(url = home): Promise<{ readonly page: Page; readonly room: string }> {
+    const room = `r${randomBytes(4).toString('hex')}`;
+    const page = await openAs(browser, 'ann', `${url}/#/chat/${room}`);
+    await write(page, 'hello');
+    await page.getByRole('button', { name: 'People' }).waitFor();
+    return { page, room };
+  }
+
+  /** Makes the matching requests fail, and returns the function that ends this. */
+  async function fail(page: Page, urls: string | RegExp, how: 'away' | 'no majority'): Promise<() => Promise<void>> {
+    const json = { error: { code: 'CHAT_NO_QUORUM', message: 'The servers could not reach a majority.' } };
+    const handle = (route: Route): Promise<void> =>
+      how === 'away' ? route.abort() : route.fulfill({ status: 503, json });
+    await page.context().route(urls, handle);
+    return () => page.context().unroute(urls, handle);
+  }
+
+  const moved = (page: Page, from = home): Promise<void> => page.waitForURL(({ origin }) => origin !== from);
+
+  test.concurrent('a reload after a move loses nothing, and the old node does not bring it back', async () => {
+    const { page, room } = await openRoom();
+    const endOutage = await fail(page, /\/api\//, 'no majority');
+    const restart = await fail(page, `${home}/**`, 'away');
+    await write(page, 'unsent');
+    await page.locator('#text').fill('half a');
+    await moved(page);
+    await page.locator('#text:focus').waitFor();
+    await page.keyboard.type(' thought');
+    await page.reload();
+    await endOutage();
+    await stored(page, 'unsent').waitFor();
+    expect(await page.locator('#text').inputValue()).toBe('half a thought');
+
+    await restart();
+    await page.goto(`${home}/#/chat/${room}`);
+    await stored(page, 'unsent').waitFor();
+    expect([await page.getByRole('article').count(), await page.locator('#text').inputValue()]).toEqual([2, '']);
+    await page.context().close();
+  });
+
+  test.runIf(isLong).concurrent('a move that fails leaves everything on the old node', async () => {
+    const { page, room } = await openRoom();
+    await page.route(/:\d+\/$/, (route) => route.abort());
+    const restart = await fail(page, new RegExp(`^${home}/.`), 'away');
+    await write(page, 'unsent');
+    await page.locator('#text').fill('draft');
+    await page.waitForEvent('framenavigated');
+    await Promise.all([restart(), page.unrouteAll()]);
+    const next = await page.context().newPage();
+    await next.goto(`${home}/#/chat/${room}`);
+    await next.getByRole('button', { name: 'Send again' }).click();
+    await stored(next, 'unsent').waitFor();
+    expect(await next.locator('#text').inputValue()).toBe('draft');
+    await page.context().close();
+  });
+
+  test.concurrent.each(isLong ? ['new', 'old'] : ['new'])(
+    'a logout on the %s host name also holds on the other',
+    async (where) => {
+      const old = home.replace('127.0.0.1', 'localhost');
+      const [{ page }, phone] = await Promise.all([openRoom(old), openAs(browser, 'ann', home)]);
+      const restart = await fail(page, `${old}/**`, 'away');
+      await write(page, 'unsent');
+      await moved(page, old);
+      await logIn(page, 'ann');
+      await stored(page, 'unsent').waitFor();
+      await restart();
+      const [first, second] = where === 'new' ? [page.url(), old] : [old, page.url()];
+      await page.goto(first);
+      await page.getByRole('button', { name: 'Log out' }).click();
+      await loginForm(page).waitFor();
+      await page.goto(second);
+      await loginForm(page).waitFor();
+      expect((await phone.request.get('/api/rooms')).status()).toBe(200);
+      await Promise.all([page.context().close(), phone.context().close()]);
+    },
+  );
+
+  test.concurrent('a logout waits for any node that runs, and ends the session there', async () => {
+    const { page } = await openRoom();
+    const cookie = (await page.context().cookies()).map(({ name, value }) => `${name}=${value}`).join('; ');
+    const restartOthers = await fail(page, /./, 'away');
+    await fail(page, `${home}/**`, 'away');
+    await page.getByRole('button', { name: 'Log out' }).click();
+    await page.getByText('Keep this tab open').waitFor();
+    expect(await page.content()).not.toContain('hello');
+    expect((await page.request.get('/api/rooms')).status()).toBe(403);
+    await restartOthers();
+    await loginForm(page).waitFor();
+    expect((await fetch(`${home}/api/rooms`, { headers: { cookie } })).status).toBe(403);
+    await page.context().close();
+  });
+
+  test.concurrent('removing an attachment deletes only what was uploaded for the draft', async () => {
+    const { page, room } = await openRoom();
+    const url = (name: string): string => `/v1/dfs/files/.rooms/${room}/${name}`;
+    const put = async (name: string): Promise<{ readonly version: number }> =>
+      (await page.request.put(url(name), { data: 'other', headers: octets })).json();
+    const remove = page.getByRole('button', { name: 'Remove' });
+    const removeAndWait = () => Promise.all([page.waitForResponse(/if-version/), remove.click()]);
+
+    const { version } = await put('mentioned.txt');
+    await page.locator('#text').fill(`.rooms/${room}/mentioned.txt (version ${version})`);
+    await remove.click();
+    await page.getByLabel('Add files').setInputFiles(textFile('replaced.txt'));
+    await remove.waitFor();
+    await put('replaced.txt');
+    await removeAndWait();
+    await page.getByLabel('Add files').setInputFiles(textFile('own.txt'));
+    await remove.waitFor();
+    await page.reload();
+    await removeAndWait();
+    const responses = await Promise.all(
+      ['mentioned', 'replaced', 'own'].map((one) => page.request.get(url(`${one}.txt`))),
+    );
+    expect(responses.map((response) => response.status())).toEqual([200, 200, 404]);
+    await page.context().close();
+  });
+
+  test.concurrent('a cancelled upload is never stored, unless the page says that it was too late', async () => {
+    const page = await openAs(browser, 'ann', `${home}/#/files`);
+    const send = (url: string) => page.request.put(url, { data: 'content', headers: octets });
+    // The request is held back in the browser, and the test decides when its copy reaches the node.
+    await page.route(/if-absent/, () => {});
+    const begin = async (name: string): Promise<string> => {
+      const input = page.getByLabel('Upload files');
+      return (await Promise.all([page.waitForRequest(/if-absent/), input.setInputFiles(textFile(name))]))[0].url();
+    };
+
+    const late = await begin('wrong.txt');
+    await page.getByRole('button', { name: 'Cancel the upload' }).click();
+    await page.getByText('The upload of wrong.txt is cancelled.').waitFor();
+    expect((await send(late)).ok()).toBe(false);
+    expect((await page.request.get('/v1/dfs/files/wrong.txt')).status()).toBe(404);
+
+    expect((await send(await begin('quick.txt'))).ok()).toBe(true);
+    await page.getByRole('button', { name: 'Cancel the upload' }).click();
+    await page.getByText('It was too late to cancel: quick.txt is stored.').waitFor();
+    expect((await page.request.get('/v1/dfs/files/quick.txt')).status()).toBe(200);
+
+    await begin('slow.txt');
+    await page.getByRole('link', { name: 'Chat' }).click();
+    await page.getByRole('button', { name: 'Cancel the upload of slow.txt' }).waitFor();
+    page.on('dialog', (dialog) => void dialog.accept());
+    await page.reload();
+    await page.getByText('The upload of slow.txt was interrupted').waitFor();
+    await page.context().close();
+  });
+
+  test.concurrent('failures stay until they are dismissed, and views recover by themselves', async () => {
+    const { page, room } = await openRoom();
+    page.on('dialog', (dialog) => void dialog.accept());
+    await page.getByLabel('Add files').setInputFiles(textFile('a.txt'));
+    await page.getByRole('button', { name: 'Remove' }).waitFor();
+    await page.getByRole('button', { name: 'Send' }).click();
+    await stored(page, 'a.txt').waitFor();
+    let endOutage = await fail(page, /\/(?:api|v1)\//, 'no majority');
+    await page
+      .getByRole('button', { name: /^Delete your message/ })
+      .first()
+      .dispatchEvent('click');
+    const failure = page.getByText(`Your message in ${room} may not be deleted`);
+    await failure.waitFor();
+    await page.getByRole('link', { name: 'Room files' }).click();
+    await page.getByText('The files could not be loaded.').waitFor();
+    expect([await page.getByText('No files yet.').count(), await findings(page)]).toEqual([0, []]);
+    await page.getByLabel('Upload files').setInputFiles(textFile('late.txt'));
+    await endOutage();
+    await page.getByRole('link', { name: 'late.txt' }).waitFor();
+    await page.getByRole('button', { name: 'Delete a.txt' }).click();
+    await page.getByText('a.txt is deleted.').waitFor();
+
+    endOutage = await fail(page, /\/api\//, 'no majority');
+    await page.goto('/#/search/hello');
+    await page.getByText('The results could not be loaded.').waitFor();
+    await endOutage();
+    await page.getByRole('link', { name: `${room}, ` }).click();
+    await page.getByRole('link', { name: 'a.txt' }).click();
+    await page.getByText('a.txt cannot be downloaded. It was deleted.').waitFor();
+    await page.getByRole('button', { name: 'Dismiss' }).first().click();
+    await failure.waitFor({ state: 'detached' });
+    await page.context().close();
+  });
+
+  test.concurrent('people delete their account with their password, also on a phone', async () => {
+    const page = await openAs(browser, longName, `${home}/#/chat/farewell`);
+    await page.setViewportSize({ width: 390, height: 760 });
+    await page.locator('#text').fill('a secret draft');
+    await page.getByRole('button', { name: 'Your account' }).click();
+    expect(await cutParts(page)).toEqual([]);
+    await page.getByRole('button', { name: 'Delete account' }).click();
+    await page.getByLabel('Password').fill('a wrong one');
+    await page.keyboard.press('Enter');
+    await page.getByText('The password is wrong.').waitFor();
+    expect(await findings(page)).toEqual([]);
+    await page.getByLabel('Password').fill(password);
+    await page.keyboard.press('Enter');
+    await loginForm(page).waitFor();
+    expect(await page.evaluate('JSON.stringify(localStorage)')).not.toContain('secret');
+    expect((await page.request.post('/api/session', { data: { name: longName, password } })).status()).toBe(403);
+    await page.context().close();
+  });
+
+  test('when its node dies, the page moves in a pause and takes every key along, although the target is slow', async () => {
+    const { page } = await openRoom();
+    let moves = 0;
+    await page.route(/:\d+\/$/, async (route) => {
+      moves++;
+      await setTimeout(2_000);
+      await route.continue().catch(() => {});
+    });
+    nodes[0]?.child.kill('SIGKILL');
+    await write(page, 'unsent');
+    await page.getByText('No connection since').waitFor();
+    // This takes longer than the page waits for its node.
+    const sentence = 'the quick brown fox jumps over the lazy dog';
+    await page.keyboard.type(`${sentence}\nhalf`, { delay: 125 });
+    expect(moves).toBe(0);
+    // Typing calls off a move that has begun.
+    await page.waitForRequest(/:\d+\/$/);
+    await page.keyboard.type(' a thought', { delay: 125 });
+    await moved(page);
+    await stored(page, sentence).waitFor();
+    await page.locator('.waiting').waitFor({ state: 'detached' });
+    expect(await stored(page).allInnerTexts()).toEqual(['hello', 'unsent', sentence]);
+    expect([await page.locator('#text').inputValue(), moves]).toEqual(['half a thought', 2]);
+  });
+});
