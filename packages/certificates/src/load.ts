@@ -1,8 +1,7 @@
 // Loads the library for X.509 only when a process needs an authority, because that takes tens of milliseconds.
-import { checkValue, is, secret } from '@grp/core/internal';
+import { checkValue, is, keySizes, secret } from '@grp/core/internal';
 import type { Authority, Credentials } from './authority.ts';
 import { serverNameOf } from './fingerprint.ts';
-import { keySizes } from './key-file.ts';
 
 const isKey = is.such(
   'a Uint8Array or Buffer of 16, 24 or 32 bytes',

@@ -1,14 +1,11 @@
 // Reads the key file of a client: the option `keyFile`, or `--key-file` of a command.
 import { readFile, stat } from 'node:fs/promises';
-import { problemOf } from '@grp/core/internal';
+import { keyFileProblem, parseKeys, problemOf } from '@grp/core/internal';
 import { decodeText } from '@grp/core/internal/text';
-import { parseKeys } from './key-file.ts';
 import { keyHolderTls, type KeyHolderTls } from './load.ts';
 
 /** Creates the caller's error from a clause such as `line 2 is not a key`. The clause has no content of the file. */
 type Unusable = (problem: string) => Error;
-
-const bytesMax = 65_536;
 
 /** Caches key files that are pipes, by path. A pipe such as `--key-file <(pass grp)` can be read only once. */
 const pipeContents = new Map<string, Promise<Buffer>>();
@@ -19,10 +16,8 @@ export async function readKeys(file: string, unusable: Unusable): Promise<readon
     throw unusable(`it cannot be read (${problemOf(cause)})`);
   };
   const facts = await stat(file).catch(unreadable);
-  if (process.platform !== 'win32' && (facts.mode & 0o077) !== 0) {
-    throw unusable('other users have access to it, so give it the mode 600');
-  }
-  if (facts.size > bytesMax) throw unusable('it is too large for a key file');
+  const problem = keyFileProblem(facts, process.platform);
+  if (problem !== undefined) throw unusable(problem);
 
   const content = (facts.isFIFO() && pipeContents.get(file)) || readFile(file);
   if (facts.isFIFO()) pipeContents.set(file, content);

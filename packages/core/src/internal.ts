@@ -32,6 +32,7 @@ export { Ending, openChecks, opening, settlesWithin, stoppable, waitChecks, with
 export { evaluateConditions, ifRangeHolds, parseByteRange, parseHttpDate } from './edge/http-conditions.ts';
 export { wholeSeconds, type ByteRange, type ConditionalRequest, type Validators } from './edge/http-conditions.ts';
 export { bypassesProxy, httpModule } from './edge/http.ts';
+export { keyFileProblem, keySizes, parseKey, parseKeys } from './edge/key-file.ts';
 export { keyBytes, keyCheck } from './edge/keys.ts';
 export { PendingMap } from './edge/pending-map.ts';
 export { isInsecure, requireEncryption, requireProtection } from './edge/protection.ts';

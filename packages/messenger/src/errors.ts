@@ -31,7 +31,7 @@ export const messengerError = defineErrors({
   MESSENGER_KEY_NEEDED: {
     kind: 'usage',
     message: 'Anybody who reaches the tracker at $tracker could read and write in your channels.',
-    hint: 'Create a key with "grp keygen channel.key", give it to all members, and pass --key-file on the command line (in a program, the option keys). Do not use the cluster key. On a network that you trust, pass --insecure (insecure: true).',
+    hint: 'Create a key with "grp keygen channel.key", give it to all members, and pass --key-file on the command line (in a program, the option keyFile). Do not use the cluster key. On a network that you trust, pass --insecure (insecure: true).',
   },
   MESSENGER_CLUSTER_KEY: {
     kind: 'usage',

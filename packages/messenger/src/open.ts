@@ -25,7 +25,6 @@ import {
   is,
   isInsecure,
   keyBytes,
-  keyCheck,
   nextTurn,
   openChecks,
   opening,
@@ -35,7 +34,7 @@ import {
 import type { TlsClientOptions } from '@grp/tracker';
 import { announcePlain, followName, nodeCrypto, requireTls, storedSeed, tlsStreams } from '@grp/tracker/internal/node';
 import { nodeAead, resolveSeeds } from '@grp/transport-udp';
-import { chooseHostAddress, isWildcard, openDatagrams } from '@grp/transport-udp/internal';
+import { chooseHostAddress, isWildcard, keyOptionChecks, keysOf, openDatagrams } from '@grp/transport-udp/internal';
 import { isLoopbackAddress } from './addresses.ts';
 import type { Messenger, MessengerEvent, StopOptions } from './api.ts';
 import { commonChecks } from './checks.ts';
@@ -73,6 +72,8 @@ export interface OpenMessengerOptions extends PassedThroughOptions, OpenOptions 
    * use the cluster key, which would give every member all rights in the cluster.
    */
   readonly keys?: readonly (string | Uint8Array)[] | undefined;
+  /** Instead of `keys`: a file with one key on each line, as `grp keygen` writes it. It needs the mode 600. */
+  readonly keyFile?: string | URL | undefined;
   /**
    * Allows a tracker beyond loopback without `keys` or `tls`. New groups are then open even if there are `keys`.
    * Default: the variable `GRP_INSECURE`.
@@ -103,7 +104,7 @@ const checks: OptionChecks<OpenTypedMessengerOptions> = {
   seed: secret(is.bytes),
   dataDir: is.name,
   tls: secret(is.anything), // `tlsStreams` checks it
-  keys: secret(is.listOf(keyCheck)),
+  ...keyOptionChecks,
   insecure: is.boolean,
 };
 
@@ -138,9 +139,9 @@ export async function openMessenger<Message>(options: OpenTypedMessengerOptions)
 export async function openMessenger(
   options: OpenMessengerOptions & Partial<OpenTypedMessengerOptions>,
 ): Promise<OpenedMessenger> {
-  const { signal, ...checked } = checkOptions('openMessenger', options, checks);
+  const { signal, keyFile, ...checked } = checkOptions('openMessenger', options, checks);
   // If `signal` is aborted in the meantime, `opening` closes the messenger again and throws.
-  return opening(signal, () => open(checked));
+  return opening(signal, () => open({ ...checked, keys: keysOf('openMessenger', { keys: checked.keys, keyFile }) }));
 }
 
 async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {

@@ -5,7 +5,7 @@
 // All three kinds of streams (TCP, encrypted and fault-injecting) use these helpers. So do the "openers" of other
 // packages: functions such as `openSwim` and `openLinks`, which open a network and accept its options next to their
 // own.
-import { Keyring, systemRandom, type StreamHandlers, type Streams, type Check, type Report } from '@grp/core';
+import { type StreamHandlers, type Streams, type Check, type Report } from '@grp/core';
 import {
   InvariantError,
   callNow,
@@ -14,21 +14,15 @@ import {
   tagOf,
   guarded,
   is,
-  keyBytes,
-  keyCheck,
   openChecks,
   required,
   requireProtection,
-  secret,
   type OptionChecks,
 } from '@grp/core/internal';
-import { nodeAead } from './aead.ts';
 import { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';
 
 export const clockCheck: Check = is.objectWith('now', 'wakeAt');
 export const meterCheck: Check = is.objectWith('drop');
-/** Checks the option `keys` of an opener, without showing the keys in an error. */
-export const keysCheck: Check = secret(is.listOf(keyCheck));
 
 const networkChecks: OptionChecks<NetworkOptions> = {
   ...openChecks,
@@ -57,25 +51,18 @@ export function checkOpenOptions<Options extends NetworkOptions>(
 }
 
 /**
- * Creates the keyring for the option `keys`, or returns undefined if the option is not set.
- * @throws GrpError KEY_SIZE, KEY_LIMIT
- */
-export function keyringOf(keys: readonly (Uint8Array | string)[] | undefined): Keyring | undefined {
-  return keys && new Keyring({ aead: nodeAead(), random: systemRandom(), keys: keys.map(keyBytes) });
-}
-
-/**
- * Returns the check with which an opener refuses to listen beyond loopback without the option `keys`. The check takes
+ * Returns the check with which an opener refuses to listen beyond loopback without a key. The check takes
  * the resolved address, and throws PORT_UNPROTECTED.
  */
 export function keyRequirement(options: {
   readonly keys?: unknown;
+  readonly keyFile?: unknown;
   readonly insecure?: boolean | undefined;
 }): (address: string) => void {
-  const { keys, insecure } = options;
+  const { keys, keyFile, insecure } = options;
   const hint =
-    'Create a key with "grp keygen cluster.key", and give it to every member in the option keys. On a network that you trust, pass insecure: true.';
-  return (address) => requireProtection({ address, isProtected: keys !== undefined, insecure, hint });
+    'Create a key with "grp keygen cluster.key", and give it to every member in the option keyFile. On a network that you trust, pass insecure: true.';
+  return (address) => requireProtection({ address, isProtected: (keys ?? keyFile) !== undefined, insecure, hint });
 }
 
 /**

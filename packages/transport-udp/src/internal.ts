@@ -11,15 +11,8 @@ export {
 export { lookUp } from './lookup.ts';
 export { openChecked, openDatagrams } from './network.ts';
 export { pathBytes } from './options.ts';
-export {
-  acceptedBy,
-  checkDial,
-  checkOpenOptions,
-  guardedHandlers,
-  keyRequirement,
-  keyringOf,
-  keysCheck,
-} from './edge.ts';
+export { acceptedBy, checkDial, checkOpenOptions, guardedHandlers, keyRequirement } from './edge.ts';
+export { clientSealing, keyOptionChecks, keyringOf, keysOf, sealWithCurrentKey } from './key-options.ts';
 export { networkError } from './errors.ts';
 export type { SessionEvents } from './sealed/session.ts';
 export { SealedStream, type SealingPort } from './sealed/stream.ts';

@@ -33,10 +33,11 @@ import {
   within,
   utf8,
 } from '@grp/core/internal';
-import { checkOpenOptions, keyringOf, keysCheck } from './edge.ts';
+import { checkOpenOptions } from './edge.ts';
 import { canonicalHost, type Family } from './endpoints.ts';
 import { networkError } from './errors.ts';
 import { injectFaults, type Faults, type FaultSettings } from './faults.ts';
+import { keyOptionChecks, keyringOf, keysOf } from './key-options.ts';
 import { openDatagrams, resolveAddress, type Network } from './network.ts';
 import type { NetworkOptions } from './options.ts';
 
@@ -49,6 +50,8 @@ export interface OpenUdpOptions extends NetworkOptions {
    * all keys are tried for decryption.
    */
   readonly keys?: readonly (Uint8Array | string)[] | undefined;
+  /** Instead of `keys`: a file with one key on each line, as `grp keygen` writes it. It needs the mode 600. */
+  readonly keyFile?: string | URL | undefined;
   /** Network faults to simulate from the start, such as `{ loss: 0.2 }`. */
   readonly faults?: Partial<FaultSettings> | undefined;
 }
@@ -92,14 +95,15 @@ export async function openUdp<Message = unknown>(options: OpenUdpOptions): Promi
   const {
     codec = jsonCodec,
     keys,
+    keyFile,
     faults,
     ...networkOptions
   } = checkOpenOptions('openUdp', options, {
     codec: is.objectWith('encode', 'decode'),
-    keys: keysCheck,
+    ...keyOptionChecks,
     faults: is.recordOf(is.anything),
   });
-  const keyring = keyringOf(keys);
+  const keyring = keyringOf(keysOf('openUdp', { keys, keyFile }));
   const network = await openDatagrams(networkOptions);
   try {
     return createUdp(injectFaults(network, { ...faults, clock: networkOptions.clock }), {

@@ -14,7 +14,7 @@ export { transferConfig, type TransferConfig } from './net/config.ts';
 export { fileServerOrders } from './net/peer.ts';
 export { Peers, type PeersOptions } from './net/peer.ts';
 export { DfsClient } from './client/dfs-client.ts';
-export type { DfsClientEvent, DfsClientOptions, FileStream, GetFileOptions } from './client/options.ts';
+export type { DfsClientEvent, DfsClientOptions, FileStat, FileStream, GetFileOptions } from './client/options.ts';
 export type { ListFilesOptions, PutFileOptions, PutFileResult, ReadFileOptions } from './client/options.ts';
 export type { RemoveFileOptions, VersionsOptions } from './client/options.ts';
 export type { GetFound } from './client/get-run.ts';

@@ -8,6 +8,6 @@
  */
 export * from '../index.ts';
 export { DfsClient } from './index.ts';
-export type { DfsClientEvent, DfsClientOptions, FileStream, GetFileOptions, GetFound } from './index.ts';
+export type { DfsClientEvent, DfsClientOptions, FileStat, FileStream, GetFileOptions, GetFound } from './index.ts';
 export type { ListFilesOptions, PutFileOptions, PutFileResult, ReadFileOptions } from './index.ts';
 export type { RemoveFileOptions, VersionsOptions } from './index.ts';

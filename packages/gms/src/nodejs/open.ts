@@ -3,7 +3,7 @@ import { systemClock } from '@grp/core';
 import { guardedLogger, is, nextTurn } from '@grp/core/internal';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
 import { resolveSeeds } from '@grp/transport-udp';
-import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
+import { checkOpenOptions, keyOptionChecks } from '@grp/transport-udp/internal';
 import { memberChecks, newMemberId } from '../driver/checks.ts';
 import { groupOf } from '../group.ts';
 import { createHeartbeatDetector, heartbeatConfig, type HeartbeatConfig } from '../heartbeat.ts';
@@ -12,7 +12,7 @@ import type { GroupOptions, LocalGroup, TypedGroupOptions } from '../api.ts';
 /** The port for seeds that do not name one. It is the default port of a node with the role `gms`. */
 const defaultPort = 7_947;
 
-/** Options of `openGroup`. `bind` is required, and so is `keys` if other hosts can reach that address. */
+/** Options of `openGroup`. `bind` is required, and so is a key if other hosts can reach that address. */
 export interface OpenGroupOptions extends Omit<OpenLinksOptions, 'config' | 'streams'>, GroupOptions {
   /** Settings of the failure detector (`heartbeatConfig`), such as `suspectMs`. Use the same values on all members. */
   readonly heartbeat?: Partial<HeartbeatConfig> | undefined;
@@ -39,7 +39,7 @@ export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGro
   const checks = {
     ...memberChecks,
     heartbeat: is.recordOf(is.anything),
-    keys: keysCheck,
+    ...keyOptionChecks,
     insecure: is.boolean,
     oldHandshake: is.oneOf('refuse'),
   };

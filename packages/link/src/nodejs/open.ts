@@ -4,9 +4,10 @@ import { sealStreams, type NetworkOptions } from '@grp/transport-udp';
 import {
   checkOpenOptions,
   Endpoints,
+  keyOptionChecks,
   keyRequirement,
   keyringOf,
-  keysCheck,
+  keysOf,
   networkError,
   openChecked,
   openDatagrams,
@@ -16,13 +17,15 @@ import type { LinkSettings } from '../config.ts';
 import { LinkDriver, type OpenedLinks } from '../links.ts';
 import { sealTransport } from '../sealed.ts';
 
-/** Where the links listen, and how their traffic is protected. A `bind` that other hosts can reach needs `keys`. */
+/** Where the links listen, and how their traffic is protected. A `bind` that other hosts can reach needs a key. */
 export interface OpenLinksOptions extends NetworkOptions {
   /**
    * Keys that encrypt all messages. Each has 16, 24 or 32 bytes, and may be given as base64. All peers need the same
    * keys. The first key encrypts, and any of them can decrypt.
    */
   readonly keys?: readonly (Uint8Array | string)[] | undefined;
+  /** Instead of `keys`: a file with one key on each line, as `grp keygen` writes it. It needs the mode 600. */
+  readonly keyFile?: string | URL | undefined;
   /**
    * Allows a `bind` beyond loopback without `keys`, which lets anybody who can reach the port read and send messages.
    * The default is false, unless the environment variable `GRP_INSECURE` is 1. It has no effect if there are keys.
@@ -38,7 +41,7 @@ export interface OpenLinksOptions extends NetworkOptions {
 /**
  * Opens a UDP socket and returns reliable links that run on it. Call `close()` to release the socket, so that the
  * process can exit.
- * @throws GrpError PORT_UNPROTECTED, KEY_SIZE, and the errors of `openNetwork` and `createLinks`
+ * @throws GrpError PORT_UNPROTECTED, KEY_SIZE, KEY_FILE_UNUSABLE, and the errors of `openNetwork` and `createLinks`
  * @example
  * const links = await openLinks({ bind: '127.0.0.1:0' });
  * links.on('message', ({ from, message }) => links.send(from, message));
@@ -46,19 +49,19 @@ export interface OpenLinksOptions extends NetworkOptions {
  */
 export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks> {
   const checked = checkOpenOptions('openLinks', options, {
-    keys: keysCheck,
+    ...keyOptionChecks,
     insecure: is.boolean,
     config: is.recordOf(is.anything),
     streams: is.boolean,
     oldHandshake: is.oneOf('refuse'),
   });
-  const { keys, insecure, config, oldHandshake: _, streams: wantsStreams = false, ...given } = checked;
+  const { keys, keyFile, insecure, config, oldHandshake: _, streams: wantsStreams = false, ...given } = checked;
   const { onError } = given;
-  const keyring = keyringOf(keys);
+  const keyring = keyringOf(keysOf('openLinks', { keys, keyFile }));
   // Streams are only an optimization, so a runtime that cannot encrypt them (Bun, Deno) falls back to datagrams.
   const usesStreams = wantsStreams && (keyring === undefined || runtimeWithoutTls() === undefined);
   const open = usesStreams ? openChecked : openDatagrams;
-  const { transport, streams } = await open({ connect: true, ...given }, keyRequirement({ keys, insecure }));
+  const { transport, streams } = await open({ connect: true, ...given }, keyRequirement({ keys, keyFile, insecure }));
   try {
     return new LinkDriver({
       transport: keyring === undefined ? transport : sealTransport({ transport, keyring }),

@@ -39,7 +39,7 @@ import {
 } from '@grp/core/internal';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
 import { resolveAddress } from '@grp/transport-udp';
-import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
+import { checkOpenOptions, keyOptionChecks } from '@grp/transport-udp/internal';
 import type {
   Delivery,
   Order,
@@ -62,7 +62,7 @@ import { commonEvents, Listeners } from '../listeners.ts';
 /** A member of a view: its `host:port`, or an object with that address and the `id` that the member was opened with. */
 export type OpenedOrderingMember = string | OrderingMemberInput;
 
-/** The options of `openOrdering`. `bind` is required, and so is `keys` if other hosts can reach that address. */
+/** The options of `openOrdering`. `bind` is required, and so is a key if other hosts can reach that address. */
 export interface OpenOrderingOptions
   extends Omit<OpenLinksOptions, 'config' | 'streams'>, Pick<OrderingOptions, 'sequencer' | 'config'> {
   /** The order of delivery (default `total`). All members must use the same order. */
@@ -123,7 +123,7 @@ const membersCheck = is.listOf(
 );
 
 const checks = {
-  keys: keysCheck,
+  ...keyOptionChecks,
   insecure: is.boolean,
   oldHandshake: is.oneOf('refuse'),
   streams: is.boolean,

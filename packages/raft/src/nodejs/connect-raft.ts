@@ -7,7 +7,7 @@ import { dialStreams } from '@grp/transport-udp/internal';
 import { clientChecks, RaftClient, type RaftClientOptions } from '../client/client.ts';
 import { dialer } from '../network/dial.ts';
 import { PeerRequests } from '../network/peer-requests.ts';
-import { keyChecks, protection, type KeyOptions } from './keys.ts';
+import { clientProtection, keyChecks, protection, type KeyOptions } from './keys.ts';
 
 /** The port to use if an address doesn't name one. */
 const defaultPort = 7_950;
@@ -67,7 +67,7 @@ const connectChecks: OptionChecks<ConnectRaftOptions> = { ...clientChecks, ...ke
 /**
  * Creates a client that has its own connections to the servers. It connects when it gets its first request. Call
  * `close` to close all its connections.
- * @throws GrpError ADDRESS_INVALID, RAFT_SERVERS_MISSING, KEY_SIZE
+ * @throws GrpError ADDRESS_INVALID, RAFT_SERVERS_MISSING, KEY_SIZE, KEY_FILE_UNUSABLE
  * @example
  * const client = connectRaft<{ add: number }, number>({ servers: ['127.0.0.1:7950'] });
  * console.log(await client.propose({ add: 1 }));
@@ -77,8 +77,8 @@ export function connectRaft<Command = unknown, Answer = unknown, Query = Command
   options: ConnectRaftOptions,
 ): RaftClient<Command, Answer, Query, Result> {
   const checked = checkOptions('connectRaft', options, connectChecks, { meant: { key: 'keys' } });
-  const { signal, keys: _keys, oldHandshake: _oldHandshake, codec = jsonCodec, ...own } = checked;
+  const { signal, keys: _keys, keyFile: _keyFile, oldHandshake: _oldHandshake, codec = jsonCodec, ...own } = checked;
   signal?.throwIfAborted();
-  const streams = protection('connectRaft', checked)(dialStreams());
+  const streams = clientProtection('connectRaft', checked)(dialStreams());
   return new RaftClient({ streams, clock: systemClock(), resolve, ownsStreams: true }, { ...own, codec });
 }

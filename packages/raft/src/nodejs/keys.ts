@@ -1,7 +1,8 @@
 // The encryption options that Raft servers and clients share, and the code that applies them to connections.
-import { Keyring, systemRandom, type Streams } from '@grp/core';
-import { checkValue, is, keyBytes, keyCheck, secret, type OptionChecks } from '@grp/core/internal';
-import { nodeAead, sealStreams } from '@grp/transport-udp';
+import type { Streams } from '@grp/core';
+import { checkValue, is, keyCheck, secret, type OptionChecks } from '@grp/core/internal';
+import { sealStreams } from '@grp/transport-udp';
+import { clientSealing, keyOptionChecks, keyringOf, keysOf } from '@grp/transport-udp/internal';
 import { raftError } from '../errors.ts';
 
 /** How servers and clients encrypt their streams. */
@@ -11,6 +12,11 @@ export interface KeyOptions {
    * accepted for decryption. A server that other hosts can reach needs a key.
    */
   readonly keys?: readonly (string | Uint8Array)[];
+  /**
+   * Instead of `keys`: a file with one key on each line, as `grp keygen` writes it. It needs the mode 600. A client
+   * reads it again for each new connection, so it follows a rotation.
+   */
+  readonly keyFile?: string | URL | undefined;
   /** Has no effect, because encrypted streams always use TLS. */
   readonly oldHandshake?: 'refuse' | undefined;
 }
@@ -18,6 +24,7 @@ export interface KeyOptions {
 export const keyChecks: OptionChecks<KeyOptions> = {
   // `protection` validates the keys instead, so that `null` is rejected rather than treated as "no key".
   keys: secret(is.anything),
+  keyFile: keyOptionChecks.keyFile,
   oldHandshake: is.oneOf('refuse'),
 };
 
@@ -27,13 +34,23 @@ const keysCheck = secret(is.listOf(keyCheck, { min: 1 }));
  * Validates the key options, and returns a function that adds encryption to a `Streams`. Without a key, that function
  * returns the streams unchanged.
  * @param call the name of the calling function, for error messages
- * @throws GrpError ARGUMENT_INVALID, KEY_SIZE, RAFT_KEYS_UNSUPPORTED
+ * @throws GrpError ARGUMENT_INVALID, KEY_SIZE, KEY_FILE_UNUSABLE, RAFT_KEYS_UNSUPPORTED
  */
-export function protection(call: string, { keys }: KeyOptions): (streams: Streams) => Streams {
-  if (keys === undefined) return (streams) => streams;
-  checkValue(call, 'keys', keys, keysCheck);
-  const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: keys.map(keyBytes) });
+export function protection(call: string, options: KeyOptions): (streams: Streams) => Streams {
+  checkKeys(call, options);
+  const keyring = keyringOf(keysOf(call, options));
+  return (streams) => (keyring === undefined ? streams : sealStreams({ streams, keyring }));
+}
+
+/** Like `protection`, for a client, which follows the changes of its key file. */
+export function clientProtection(call: string, options: KeyOptions): (streams: Streams) => Streams {
+  checkKeys(call, options);
+  return clientSealing(call, options);
+}
+
+function checkKeys(call: string, { keys, keyFile }: KeyOptions): void {
+  if (keys === undefined && keyFile === undefined) return;
+  if (keys !== undefined) checkValue(call, 'keys', keys, keysCheck);
   const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions);
   if (runtime !== undefined) throw raftError('RAFT_KEYS_UNSUPPORTED', { context: { runtime } });
-  return (streams) => sealStreams({ streams, keyring });
 }

@@ -36,7 +36,7 @@ import {
 } from '@grp/core/internal';
 import { nodeDisk } from '@grp/storage/node';
 import { openNetwork, resolveAddress, type NetworkOptions } from '@grp/transport-udp';
-import { dialStreams, checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
+import { dialStreams, checkOpenOptions, keyOptionChecks, keysOf } from '@grp/transport-udp/internal';
 import { clientChecks, createTrackerClient, type RequestOptions, type TrackerClient } from '../client/client.ts';
 import { eventNames, type TrackerEvent } from '../client/groups.ts';
 import type { TrackerClientOptions } from '../client/machine.ts';
@@ -77,6 +77,8 @@ export interface OpenTrackerOptions
    * address beyond loopback needs `keys` or `tls`.
    */
   readonly keys?: readonly (string | Uint8Array)[] | undefined;
+  /** Instead of `keys`: a file with one key on each line, as `grp keygen` writes it. It needs the mode 600. */
+  readonly keyFile?: string | URL | undefined;
   /** Further host names for the derived certificate, for clients that trust the tracker by `tls.ca`. */
   readonly tlsNames?: readonly string[] | undefined;
   /** A certificate of your own, for clients that don't ask for the derived one by its fingerprint. */
@@ -98,7 +100,7 @@ export interface OpenedTracker extends Omit<Tracker, 'start'>, AsyncDisposable {
 const serverChecks = {
   ...trackerChecks,
   dataDir: is.name,
-  keys: keysCheck,
+  ...keyOptionChecks,
   tlsNames: is.listOf(is.such('a host name', (name) => typeof name === 'string' && /^[\w*.:-]{1,253}$/.test(name))),
   tls: tlsServerCheck,
   insecure: is.boolean,
@@ -109,12 +111,12 @@ const serverChecks = {
  * @throws GrpError PORT_UNPROTECTED, DISK_LOCKED if `dataDir` is already in use, and the errors of `openNetwork` and
  * `Tracker.start`
  * @example
- * const tracker = await openTracker({ bind: '0.0.0.0:7949', dataDir: 'tracker-data', keys: [key] });
+ * const tracker = await openTracker({ bind: '0.0.0.0:7949', dataDir: 'tracker-data', keyFile: 'cluster.key' });
  * await tracker.close();
  */
 export async function openTracker(options: OpenTrackerOptions): Promise<OpenedTracker> {
-  const { signal, ...checked } = checkOpenOptions('openTracker', options, serverChecks);
-  return opening(signal, () => serve(checked));
+  const { signal, keyFile, ...checked } = checkOpenOptions('openTracker', options, serverChecks);
+  return opening(signal, () => serve({ ...checked, keys: keysOf('openTracker', { keys: checked.keys, keyFile }) }));
 }
 
 /** Opens the network and the directory, and starts a tracker on them. Releases both again if that fails. */

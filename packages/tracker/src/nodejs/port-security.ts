@@ -14,7 +14,7 @@ interface PortOptions {
   readonly insecure?: boolean | undefined;
 }
 
-const hint = 'Pass the option keys or tls. On a network that you trust, pass insecure: true.';
+const hint = 'Pass the option keyFile or tls. On a network that you trust, pass insecure: true.';
 
 /**
  * `server` is undefined for a tracker with neither a key nor a certificate.

@@ -14,7 +14,7 @@ import {
   type Check,
 } from '@grp/core';
 import { checkOptions, is, notNull, openChecks, required, waitChecks, type OptionChecks } from '@grp/core/internal';
-import { keysCheck } from '@grp/transport-udp/internal';
+import { keyOptionChecks } from '@grp/transport-udp/internal';
 import type { PutOptions } from '../../client/put-machine.ts';
 import { attributesMax, authorMax, listLimitMax, replicasMax, requestIdMax } from '../../codec.ts';
 import type { ClientConfig } from '../../config.ts';
@@ -34,6 +34,11 @@ export interface DfsClientOptions extends OpenOptions {
   readonly servers: readonly string[];
   /** The cluster's keys, as base64 or bytes. The first one encrypts. Default: no encryption. */
   readonly keys?: readonly (string | Uint8Array)[] | undefined;
+  /**
+   * Instead of `keys`: the nodes' key file, with the mode 600. The client reads it again for each new connection, so it
+   * follows a rotation.
+   */
+  readonly keyFile?: string | URL | undefined;
   /** The transport. By default, the client opens its own TCP connections, which `close` ends. */
   readonly streams?: Streams;
   /** The nearest file server. The client prefers to read from it. */
@@ -115,6 +120,12 @@ export interface PutFileResult {
   readonly sha256: string;
   /** The servers that the commit has recorded as holders of the content. More may be added afterwards. */
   readonly replicas: readonly ServerId[];
+}
+
+/** The result of `stat`. `manifest` describes the version, and `holders` are the running servers that have it. */
+export interface FileStat extends FoundReply {
+  /** The number of the newest version, as `put` has returned it. */
+  readonly version: number;
 }
 
 /** Options of `get`. `signal` and `timeoutMs` apply until the stream has ended. */
@@ -205,7 +216,7 @@ export type DfsClientEvent = {
 export const clientChecks: OptionChecks<LocalClientOptions> = {
   ...openChecks,
   servers: required(is.listOf(is.string)),
-  keys: keysCheck,
+  ...keyOptionChecks,
   streams: isStreams,
   local: is.function,
   near: is.string,
