@@ -7,5 +7,6 @@
  */
 export { dfsServerConfig, type DfsServerConfig } from './config.ts';
 export { dfs } from './definition.ts';
+export type { Files } from './files.ts';
 export { openDfs, type Dfs, type OpenDfsOptions } from './open-dfs.ts';
 export type { DfsRoleOptions } from './options.ts';

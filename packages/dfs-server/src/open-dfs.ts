@@ -1,14 +1,13 @@
-// `openDfs`, the simplest way to embed a server of the file store in a program. It creates a host with the role dfs,
+// `openDfs` embeds a server of the file store in a program. It creates a host with the role dfs,
 // starts it, and waits until it is ready. It then returns the methods of the role's `DfsClient`, together with a
 // `close` that stops the host.
-import { setImmediate } from 'node:timers/promises';
 import { invariant, systemClock, type Closable } from '@grp/core';
-import { sleep, opening, RunningCalls } from '@grp/core/internal';
-import type { DfsClient } from '@grp/dfs/node';
+import { sleep, opening } from '@grp/core/internal';
 import { createHost, type Host, type HostOptions, type Role } from '@grp/host';
 import { nodeError, withOptionNames } from '@grp/host/api';
 import { isRoleList, isWaitMs, splitOptions } from '@grp/host/internal';
 import { dfs } from './definition.ts';
+import { trackFiles, type Files } from './files.ts';
 import type { DfsRoleOptions } from './options.ts';
 
 /** The options of `openDfs`. It also accepts those of `createHost` and of the role `dfs`. */
@@ -25,11 +24,7 @@ export interface OpenDfsOptions
 }
 
 /** A running server of the file store. Its methods work on the whole store, including files on other servers. */
-export interface Dfs
-  extends
-    AsyncDisposable,
-    Closable,
-    Pick<DfsClient, 'put' | 'get' | 'read' | 'list' | 'versions' | 'stat' | 'remove' | 'on' | 'events'> {
+export interface Dfs extends AsyncDisposable, Closable, Files {
   /** The node that runs this server. Use it to get the status and the ports. */
   readonly host: Host;
   /**
@@ -69,33 +64,12 @@ async function startServer(host: Host, timeoutMs: number, signal: AbortSignal | 
   const client = host.service(dfs);
   invariant(client !== undefined, 'the host has the role');
 
-  const calls = new RunningCalls();
-  let isClosing = false;
-  // Wraps a call so that `close` waits for it. While closing, each new call also yields to the event loop before it
-  // settles. Otherwise, a retry loop around a call that fails without I/O could run 100 times per turn of the event
-  // loop, and starve the calls in flight during their 3 seconds.
-  const counted = <Call extends (...args: never[]) => Promise<unknown>>(call: Call): Call =>
-    ((...args) => calls.run(() => (isClosing ? call(...args).finally(setImmediate) : call(...args)))) as Call;
+  const { files, finish } = trackFiles(client);
   const close = async (): Promise<void> => {
-    isClosing = true;
-    if (calls.count > 0) await calls.finished(systemClock());
+    await finish();
     await host.close();
   };
-  return {
-    host,
-    put: counted(client.put.bind(client)),
-    get: client.get.bind(client),
-    read: counted(client.read.bind(client)),
-    list: counted(client.list.bind(client)),
-    versions: counted(client.versions.bind(client)),
-    stat: counted(client.stat.bind(client)),
-    remove: counted(client.remove.bind(client)),
-    on: client.on.bind(client),
-    events: client.events.bind(client),
-    close,
-    closed: host.closed,
-    [Symbol.asyncDispose]: close,
-  };
+  return { host, ...files, close, closed: host.closed, [Symbol.asyncDispose]: close };
 }
 
 async function waitUntilReady(host: Host, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {

@@ -1,7 +1,8 @@
 import cluster from 'node:cluster';
-import type { GrpError } from '@grp/core';
+import type { Check, GrpError } from '@grp/core';
 import { guarded, guardedLogger, is, opening, reporterOf } from '@grp/core/internal';
 import type { Kv } from '@grp/kv';
+import type { Follower } from './feed.ts';
 import { checkServerOptions, openServer, type ServerOptions } from './open-server.ts';
 
 /** The options of `openKv`. They include the options of `createHost` and of the role `kv`. */
@@ -18,7 +19,7 @@ export interface OpenKvOptions extends ServerOptions {
   readonly onFault?: ((error: GrpError) => unknown) | undefined;
 }
 
-const isThread = is.either(
+export const isThread: Check = is.either(
   is.boolean,
   is.such('the URL of a file', (value) => value instanceof URL),
 );
@@ -33,13 +34,18 @@ const isThread = is.either(
  * await using kv = await openKv({ bind: '10.0.0.1:7946', join: seeds, expect: 3, dataDir: 'data', keyFile: 'cluster.key' });
  * await kv.put('colour', 'blue');
  */
-export async function openKv(given: OpenKvOptions): Promise<Kv> {
+export function openKv(given: OpenKvOptions): Promise<Kv> {
+  return openStore(given);
+}
+
+/** Does the work of `openKv`, and passes the values of a role's feed to `follower`. */
+export async function openStore(given: OpenKvOptions, follower?: Follower): Promise<Kv> {
   const { all } = await checkServerOptions(given, { thread: isThread, onFault: is.function });
   const { thread, onFault, share = cluster.isWorker, ...rest } = all;
   const options = { ...rest, share };
   const ownFile = thread instanceof URL ? thread : undefined;
-  const onThread = async (): Promise<Kv> => (await import('./open-thread.ts')).openThread(options, ownFile);
-  const store = await (thread ? opening(options.signal, onThread) : openServer(options));
+  const onThread = async (): Promise<Kv> => (await import('./open-thread.ts')).openThread(options, ownFile, follower);
+  const store = await (thread ? opening(options.signal, onThread) : openServer(options, follower));
   if (onFault !== undefined) {
     const report = reporterOf({ onError: options.onError, logger: guardedLogger(options.logger) });
     void store.closed.then((error) => error && guarded(report, 'onFault', onFault)(error as GrpError));

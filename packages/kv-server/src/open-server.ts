@@ -14,6 +14,7 @@ import type { Kv } from '@grp/kv';
 import type { KvService } from '@grp/kv/internal';
 import { swim } from '@grp/swim-server';
 import { kv } from './definition.ts';
+import type { Feed, Follower } from './feed.ts';
 import type { KvRoleOptions } from './options.ts';
 import type { OwnServer } from './shared-server.ts';
 
@@ -64,7 +65,7 @@ export const threadError = defineErrors({
   KV_THREAD_MISUSED: {
     kind: 'usage',
     message: 'The thread of the store is set up wrongly: $problem.',
-    hint: 'Call openKv in the program, and serveKvThread in the file that its option thread names.',
+    hint: 'Call openNode or openKv in the program, and serveKvThread in the file that its option thread names.',
   },
 });
 
@@ -106,7 +107,7 @@ export function checkServerOptions<Options extends ServerOptions>(
  * Starts the server on this thread, or connects to a shared server.
  * @throws GrpError the errors of `openKv`
  */
-export async function openServer(given: ServerOptions): Promise<Kv> {
+export async function openServer(given: ServerOptions, follower?: Follower): Promise<Kv> {
   const { all, host, role } = await checkServerOptions(given);
   const { share, roles = [], join, signal } = all;
   const clock = systemClock();
@@ -116,9 +117,9 @@ export async function openServer(given: ServerOptions): Promise<Kv> {
     join: Array.isArray(join) ? join.map(parseSeed) : join,
     roles: [...withDefault(roles, swim()), kv(role)],
   };
-  const build = (): Promise<OwnServer> => buildServer(options, timeoutMs, clock);
+  const build = (): Promise<OwnServer> => buildServer(options, { timeoutMs, clock, follower });
   const open = (): Promise<Kv> =>
-    share ? openWithOthers(all, { build, timeoutMs, clock }) : openAlone(all, build, clock);
+    share ? openWithOthers(all, { build, timeoutMs, clock, follower }) : openAlone(all, build, clock);
 
   // A stored log may lack the store's initial limits, in which case a new server may apply the log with the
   // wrong ones. When the server finds that out, it saves the leader's limits and stops with NODE_LIMITS_DIFFER. A
@@ -129,6 +130,12 @@ export async function openServer(given: ServerOptions): Promise<Kv> {
   // `signal` cancels only the opening. It must not affect a later call of `build`, when this process takes over.
   options = { ...options, signal: undefined };
   return store;
+}
+
+interface ServerParts {
+  readonly timeoutMs: number;
+  readonly clock: Clock;
+  readonly follower: Follower | undefined;
 }
 
 /** Starts a server that only this process uses. Closing the returned `Kv` stops it. */
@@ -152,7 +159,7 @@ async function openAlone(
 /** Opens the store with the option `share`: runs the server, or connects to the process that already does. */
 async function openWithOthers(
   options: ServerOptions,
-  parts: { readonly build: () => Promise<OwnServer>; readonly timeoutMs: number; readonly clock: Clock },
+  parts: ServerParts & { readonly build: () => Promise<OwnServer> },
 ): Promise<Kv> {
   // Load the server's code now rather than during a takeover, when all processes would be waiting for it.
   await Promise.all([import('./role.ts'), import('@grp/host/internal/raft'), import('@grp/swim/internal')]);
@@ -166,10 +173,13 @@ async function openWithOthers(
 }
 
 /** Creates a server without starting it. This locks the data directory and opens the ports. */
-async function buildServer(options: HostOptions, timeoutMs: number, clock: Clock): Promise<OwnServer> {
+async function buildServer(options: HostOptions, { timeoutMs, clock, follower }: ServerParts): Promise<OwnServer> {
   const { signal } = options;
   const host = await createHost(options);
   const service = host.service(kv)?.backend as KvService;
+  const feeder = options.roles.find(({ definition }) => definition.name === follower?.role);
+  const feed = feeder && (host.service(feeder) as Feed);
+  if (follower !== undefined) feed?.(follower.onValue);
   const warnOfWaiting = (): void => {
     const { notReady } = host.status();
     const problem = notReady.find(({ role }) => role === 'kv');
@@ -181,6 +191,7 @@ async function buildServer(options: HostOptions, timeoutMs: number, clock: Clock
   const stopCause = async () => (host.status().state.startsWith('stop') ? host.closed : undefined);
   return {
     service,
+    feed,
     async start() {
       const cancel = clock.wakeAt(clock.now() + warnAfterMs, warnOfWaiting);
       try {

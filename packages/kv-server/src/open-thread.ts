@@ -24,6 +24,7 @@ import type { Role } from '@grp/host';
 import { arrangeRoles } from '@grp/host/internal';
 import { Kv } from '@grp/kv';
 import { memoryLimits } from '@grp/storage/internal/node';
+import type { Follower } from './feed.ts';
 import { threadError, type ServerOptions } from './open-server.ts';
 import { ThreadBackend } from './thread-backend.ts';
 import { errorOfData, send, type News, type Reply, type RoleData, type ThreadData } from './thread-messages.ts';
@@ -52,7 +53,7 @@ const bootstrap = `import('node:worker_threads').then(async ({ workerData }) => 
  * @param ownFile the program's own file for the thread to run, or undefined for thread-entry.ts
  * @throws GrpError the errors of `openKv`
  */
-export async function openThread(given: ServerOptions, ownFile: URL | undefined): Promise<Kv> {
+export async function openThread(given: ServerOptions, ownFile: URL | undefined, follower?: Follower): Promise<Kv> {
   if ((workerData as Partial<ThreadData> | null)?.kvThread === true) {
     throw threadError('KV_THREAD_MISUSED', { context: { problem: 'its file must not call openKv with a thread' } });
   }
@@ -68,6 +69,7 @@ export async function openThread(given: ServerOptions, ownFile: URL | undefined)
     channel: `grp-kv-${randomUUID()}`,
     options: toPlainData(options, '') as object,
     roles: roles.map((role) => dataOfRole(role, ownFile !== undefined)),
+    feed: follower?.role,
     waitingLines: given.logger && new Int32Array(new SharedArrayBuffer(4)),
   };
   signal?.throwIfAborted();
@@ -86,6 +88,7 @@ export async function openThread(given: ServerOptions, ownFile: URL | undefined)
       isOpen = true;
       opened.resolve();
     } else if (message.type === 'reported') report(errorOfData(message.error) as GrpError);
+    else if (message.type === 'feed') follower?.onValue(message.value);
     else if (message.type === 'warning') process.emitWarning(message.message, message.options);
     else if (message.type === 'log') {
       Atomics.sub(data.waitingLines as Int32Array, 0, 1);

@@ -56,13 +56,15 @@ async function serve(data: ThreadData, known: readonly unknown[]): Promise<Error
   });
   const closing = new AbortController();
   port.on('message', ({ type }: Call) => type === 'close' && closing.abort());
-  const kv = await openServer({
+  const options: ServerOptions = {
     ...(data.options as ServerOptions),
     roles: await Promise.all(data.roles.map((role) => loadRole(role, known))),
     logger: waitingLines && loggerOn(port, waitingLines),
     onError: (error) => send(port, { type: 'reported', error: dataOfError(error) }),
     signal: closing.signal,
-  });
+  };
+  const onValue = (value: unknown): void => send(port, { type: 'feed', value });
+  const kv = await openServer(options, data.feed === undefined ? undefined : { role: data.feed, onValue });
   const leases = new BroadcastChannel(data.channel);
   const serveLease = callListener(kv.backend, leases);
   leases.addEventListener('message', (event) => serveLease((event as MessageEvent).data as Call));

@@ -25,6 +25,7 @@ import { readOwnText } from '@grp/host/internal';
 import { connectKv, Kv, type KvTransport, type LeaseRoute } from '@grp/kv';
 import { answerKvRequest, httpTransport, kvError, type KvService } from '@grp/kv/internal';
 import { replaceFile } from '@grp/storage/internal/node';
+import type { Feed, Follower } from './feed.ts';
 import type { SharedTarget } from './lease-shared.ts';
 import { positionOf } from './position-header.ts';
 import { serveWatches } from './watch-route.ts';
@@ -32,6 +33,8 @@ import { serveWatches } from './watch-route.ts';
 /** A server in this process that holds the data directory. */
 export interface OwnServer {
   readonly service: KvService;
+  /** The feed that this process follows. The owner also offers it to the other processes. */
+  readonly feed: Feed | undefined;
   /** Starts the server, and resolves when the store responds. */
   start(): Promise<void>;
   /** With `leave`, the server tells the other nodes that it is leaving. Otherwise, it stops as if it had crashed. */
@@ -53,6 +56,7 @@ interface SharedOptions extends OpenOptions {
   readonly settings: string;
   readonly timeoutMs: Millis;
   readonly clock: Clock;
+  readonly follower: Follower | undefined;
   readonly warn: (code: string, text: string) => void;
 }
 
@@ -67,6 +71,7 @@ interface Endpoint {
 
 const endpointFile = 'shared-server.json';
 const presencePath = '/presence';
+const feedPath = '/feed';
 const bodyBytesMax = 2_000_000;
 const requestMsMax: Millis = 60_000;
 /** How often a process retries while the directory is locked but no owner responds. */
@@ -151,7 +156,7 @@ class SharedServer {
    * - The error NODE_DATA_DIR_LOCKED, if the directory is locked but no owner responds yet.
    */
   async find(): Promise<{ readonly service: KvService } | { readonly ended: Promise<void> } | GrpError> {
-    const { build, settings, warn } = this.#options;
+    const { build, settings, warn, follower } = this.#options;
     const serverOrError = await build().catch((cause: unknown) => {
       if (cause instanceof GrpError && cause.code === 'NODE_DATA_DIR_LOCKED') return cause;
       throw cause;
@@ -172,6 +177,7 @@ class SharedServer {
       );
     }
     this.#endpoint = endpoint;
+    if (follower !== undefined) void followFeed(endpoint, follower, signal);
     return { ended: untilEnd(lines) };
   }
 
@@ -239,8 +245,8 @@ class SharedServer {
     const others = new Set<ServerResponse>();
     const streams = new HttpStreams(clock);
     const server = process.getBuiltinModule('node:http').createServer({ keepAliveTimeout: 0 }, (request, response) => {
-      respond({ service: own.service, clock, secret, others, streams }, request, response).catch((cause: unknown) =>
-        refuse(response, cause),
+      respond({ service: own.service, feed: own.feed, clock, secret, others, streams }, request, response).catch(
+        (cause: unknown) => refuse(response, cause),
       );
     });
     const stop = async (leave: boolean): Promise<void> => {
@@ -306,8 +312,17 @@ async function untilEnd(lines: AsyncIterable<string>): Promise<void> {
   }
 }
 
-interface ServingParts {
-  readonly service: KvService;
+/** Passes the values of the owner's feed to `follower`, until the connection ends. */
+async function followFeed({ port, secret }: Endpoint, follower: Follower, signal: AbortSignal): Promise<void> {
+  try {
+    const lines = await httpTransport({ token: secret }).get(`127.0.0.1:${port}`, feedPath, { signal });
+    for await (const line of lines) follower.onValue(JSON.parse(line));
+  } catch {
+    // The owner has no feed, or it is gone. The presence request notices the latter.
+  }
+}
+
+interface ServingParts extends Pick<OwnServer, 'service' | 'feed'> {
   readonly clock: Clock;
   readonly secret: string;
   /** The open presence requests, one for each other process that is connected. */
@@ -320,7 +335,7 @@ interface ServingParts {
  * for this, because it may require certificates that the processes do not have.
  */
 async function respond(
-  { service, clock, secret, others, streams }: ServingParts,
+  { service, feed, clock, secret, others, streams }: ServingParts,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
@@ -338,6 +353,12 @@ async function respond(
   if (url === presencePath) {
     others.add(response);
     return response.flushHeaders();
+  }
+
+  if (url === feedPath) {
+    if (feed === undefined) return void response.writeHead(404).end();
+    const cancel = feed((value) => void response.write(`${JSON.stringify(value)}\n`));
+    return void response.on('close', cancel);
   }
 
   const name = url.replace('/v1/kv/', '');

@@ -26,6 +26,8 @@ export interface ThreadData {
   /** The options of `openKv` that are plain data. */
   readonly options: object;
   readonly roles: readonly RoleData[];
+  /** The name of the role whose feed the program follows, if any (feed.ts). */
+  readonly feed: string | undefined;
   /** A shared counter of the log lines that the program has not received yet. Undefined if it has no logger. */
   readonly waitingLines: Int32Array | undefined;
   /** The thread sets this when `serveKvThread` is called. */
@@ -61,6 +63,7 @@ export type Reply =
  */
 export type News =
   | { readonly type: 'opened' }
+  | { readonly type: 'feed'; readonly value: unknown }
   | { readonly type: 'ended'; readonly error: ErrorData | undefined }
   | { readonly type: 'reported'; readonly error: ErrorData }
   | { readonly type: 'warning'; readonly message: string; readonly options: NodeJS.EmitWarningOptions }

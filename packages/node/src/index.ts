@@ -1,18 +1,22 @@
 /**
  * A node with all roles of grp, the HTTP API and metrics, as `grp node start` runs it.
  *
- * {@link createNode} returns a {@link Node}. {@link createLogger} makes its logger.
+ * {@link openNode} starts one in your program, and returns an {@link OpenedNode} with keys and files. {@link createNode}
+ * returns a {@link Node} that you start yourself. {@link createLogger} makes a logger for either.
  *
  * @module
  */
 export { chatLines, importChat, type ImportedChat } from '@grp/chat-server';
+export type { Files } from '@grp/dfs-server';
 export type { HostEvent, Role, RoleFactory, StopOptions } from '@grp/host';
 export type { NodeFaults, NodeState } from '@grp/host/internal';
 export type { RaftBackupFacts, RestoreOptions } from '@grp/host/internal/recovery';
 export { BackupEncoder } from '@grp/storage';
 export { nodeConfig, type NodeConfig } from './config.ts';
 export { createLogger, type CountingLogger, type LoggerOptions, type NodeLogger } from './logging.ts';
-export { createNode, openKv, serveKvThread, type Node, type OpenKvOptions } from './node.ts';
+export { createNode, type Node } from './node.ts';
+export { openKv, openNode, serveKvThread } from './open-node.ts';
+export type { OpenedNode, OpenKvOptions, OpenNodeOptions } from './open-node.ts';
 export type { NodeOptions, RoleName, RoleOptions } from './options.ts';
 export { roles, type RoleDefinition, type RoleTable } from './role-table.ts';
 export type { NodeStatus } from './status.ts';

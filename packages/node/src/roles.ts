@@ -59,7 +59,7 @@ const optional = (checks: Readonly<Record<string, Check>>, names = Object.keys(c
   Object.fromEntries(names.map((name) => [name, { ...(checks[name] ?? is.anything), isRequired: false }]));
 
 /**
- * The checks for the options that `createNode` and `openKv` share. Each alias that a role declares, such as
+ * The checks for the options that `createNode` and the openers share. Each alias that a role declares, such as
  * `dfsReplicas`, becomes a top-level option.
  */
 export const nodeChecks: Readonly<Record<string, Check>> = {

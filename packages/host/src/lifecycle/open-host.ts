@@ -316,6 +316,7 @@ export class OpenHost {
       raft,
       service: this.#service,
       network: () => networks.of(name) ?? throwInvalid('to use the network, its definition needs a port'),
+      networkOf: (other) => networks.of(other.definition.name),
       replicate(machine) {
         if (withGroup !== undefined) throwInvalid('it can replicate only one state');
         const { state, runWith } = raft().replicate(name, machine);

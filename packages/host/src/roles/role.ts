@@ -132,6 +132,8 @@ export interface InternalRoleContext extends RoleContext {
    * for a role whose state machine works on bytes and which runs its group itself.
    */
   readonly raft: () => RaftHost;
+  /** Returns what `network` returns for another role. */
+  readonly networkOf: (role: Pick<Role, 'definition'>) => Network | undefined;
   /** Access to the whole node, for front ends. It is complete only once all roles are open. */
   readonly host: HostControl;
 }

@@ -69,7 +69,7 @@ export async function lockFolder(folder: string, name: string = defaultName): Pr
 }
 
 const openedTwiceHint =
-  'That is this process, which opens the directory twice. Frameworks such as Next.js load a module more than once. Open it once and keep the promise in globalThis, or give openKv the option share: true.';
+  'That is this process, which opens the directory twice. Give each opener a directory of its own, or get keys and files from one call of openNode. If a single call runs twice, as it does under Next.js, keep its promise in globalThis.';
 
 /** Creates a DISK_LOCKED error. If the holder is this very process, `hint` is replaced by one that says so. */
 async function lockedError(
