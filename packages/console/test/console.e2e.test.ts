@@ -95,7 +95,7 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     await page.getByText('changed; the URL holds it').waitFor();
     await page.getByText('What comes next here:').waitFor();
     expect(await page.locator('canvas').count()).toBe(2);
-    await expect.poll(() => page.url()).toMatch(/#\/lab\/gms2-crash\?level=gms3&seed=1&t=[\d.]+&plan=.+&beside=/);
+    await expect.poll(() => page.url()).toMatch(/#\/lab\/gms2-crash\?begin&level=gms3&seed=1&t=[\d.]+&plan=.+&beside=/);
     const plan = parsePlanText(new URLSearchParams(page.url().split('?')[1]).get('plan') ?? undefined);
     // The process that broke the guarantee is still chosen.
     expect(plan?.steps.at(-1)).toMatchObject({ type: 'cut', node: 'n3', peer: 'n2' });

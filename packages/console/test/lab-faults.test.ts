@@ -84,7 +84,7 @@ test('the studies report what a crash or a cut has done', async () => {
   const total = await lesson('order', 'total');
   expect(behindOf(total.orders)).toEqual([]);
   expect(behindOf((await press(total, 'crash', 'ann', 20)).orders)).toEqual([]);
-  expect(behindOf((await press(total, 'cut it off', 'bob', 5)).orders)).toContain('bob');
+  expect(behindOf((await press(await lesson('order', 'fifo'), 'cut it off', 'bob', 0)).orders)).toContain('bob');
 });
 
 test.each(['gms2-crash', 'gms4-join'])('%s under full survives each button', async (scenario) => {

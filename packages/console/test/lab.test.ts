@@ -268,7 +268,8 @@ test('compared: one cut more, where the runs part, and what came of both', async
     broken: [...new Set(violations.map(({ checker }) => checker))],
     facts: [{ what: 'messages', value: count }],
   });
-  expect(outcomeRows(outcome(result, '7'), outcome(other, '7'))).toMatchObject([
+  const broken = await shown('gms2-crash', 'gms2');
+  expect(outcomeRows(outcome(other, '7'), outcome(broken.result, '7'))).toMatchObject([
     { what: 'guarantees violated', differs: true, values: ['none', expect.stringContaining('virtual synchrony')] },
     { what: 'messages', differs: false },
   ]);
