@@ -127,6 +127,30 @@ describe('a node with a key', () => {
     expect((await grp('kv', 'ls', '--node', url, '--token-file', tokenFile)).stderr).toContain('refuses the token in');
   });
 
+  test('lets commands and clients use keys and files with a token that may write', async () => {
+    const [writes, reads] = ['a-token-that-may-write right=write', 'a-token-that-only-reads right=read'];
+    const [writer, reader] = [secretFile(writes), secretFile(reads)];
+    const { url } = await startNode({
+      roles: ['swim', 'kv', 'dfs'],
+      roleOptions: { dfs: { replicas: 1 } },
+      keyFile: secretFile(),
+      tokenFile: secretFile(`${writes}\n${reads}`),
+    });
+    const as = (file: string, ...words: string[]) => grp(...words, '--node', url, '--token-file', file);
+
+    await using kv = connectKv({ servers: [url], tokenFile: writer });
+    await using lock = await kv.lock('report');
+    expect(await kv.txn({ if: [lock.condition], do: [{ put: 'a', value: '1' }] })).toMatchObject({ succeeded: true });
+
+    const copy = join(dir, 'copy');
+    expect(await as(writer, 'dfs', 'put', secretFile('hello'), 'notes/a')).toMatchObject({ code: 0 });
+    expect(await as(reader, 'dfs', 'get', 'notes/a', copy)).toMatchObject({ code: 0 });
+    expect(readFileSync(copy, 'utf8')).toBe('hello\n');
+    expect((await as(reader, 'dfs', 'rm', 'notes/a')).stderr).toContain('needs the right write');
+    expect(await as(writer, 'dfs', 'rm', 'notes/a')).toMatchObject({ code: 0 });
+    expect((await as(writer, 'dfs', 'keys')).stderr).toContain('needs the right all');
+  });
+
   test('that requires client certificates needs no flag either', async () => {
     const [tlsCert, tlsKey] = [secretFile(String(cert)), secretFile(String(certKey))];
     const { node } = await startNode({ keyFile: secretFile(), tlsCert, tlsKey, tlsClientCa: tlsCert });

@@ -2,7 +2,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
-import { parseTokens } from '../src/edge/access.ts';
+import { includesRight, tokenRights, parseTokens } from '../src/edge/access.ts';
 import { TokenFile } from '../src/edge/token-file.ts';
 
 const [first, second] = ['the-first-of-two-tokens', 'name=the-second-token'];
@@ -15,6 +15,16 @@ test('a file has one token in each line, with an optional name and right', () =>
       { secret: second, name: 'prometheus', right: 'metrics' },
     ],
   );
+});
+
+test('each right includes the weaker ones, and only `all` includes a misspelled one', () => {
+  const needed = [...tokenRights, 'wirte' as never];
+  expect(tokenRights.map((held) => needed.filter((right) => includesRight(held, right)).join(' '))).toEqual([
+    'metrics',
+    'metrics read',
+    'metrics read write',
+    'metrics read write all wirte',
+  ]);
 });
 
 test('the only word of a file is its token, whatever it starts with', () => {

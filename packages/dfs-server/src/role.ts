@@ -13,7 +13,7 @@ import { declareAllDown, dfsError, DfsMeta, serviceConfig, type RepairStatus } f
 import { openBlobStore, type DfsClient } from '@grp/dfs/node';
 import { serve, type Registry, type Router, type RunningRole } from '@grp/host';
 import { byLabel, httpError, nodeError } from '@grp/host/api';
-import { storeRecordName, type InternalRoleContext, type OfflineState } from '@grp/host/internal';
+import { servePerRequest, storeRecordName, type InternalRoleContext, type OfflineState } from '@grp/host/internal';
 import { LimitedState } from '@grp/host/internal/raft';
 import type { Access } from '@grp/s3';
 import { hasRight } from '@grp/s3/internal';
@@ -24,7 +24,7 @@ import { dfsServerConfig } from './config.ts';
 import { forget, obstaclesTo, retire } from './servers/departure.ts';
 import { DfsPart, type DfsContext } from './dfs-part.ts';
 import { DfsRequests, type ListDocument } from './http/dfs-requests.ts';
-import { fileIn, fileRoutes, Transfers } from './http/file-routes.ts';
+import { fileIn, fileRoutes, namesRoomFile, Transfers } from './http/file-routes.ts';
 import { inventoryRoute } from './http/inventory.ts';
 import { checkContent } from './servers/lost-names.ts';
 import { markNewDisk } from './servers/new-disk.ts';
@@ -223,7 +223,10 @@ interface RouteContext extends Pick<DfsContext, 'name' | 'config' | 'clock' | 'l
 /** Registers the routes under `/v1/dfs/`. Those for backup and restore are only for operators. */
 export function dfsRoutes(app: FastifyInstance, part: DfsPart, context: RouteContext): void {
   const { config, clock, logger, recorder, userOf } = context;
-  serve(app, { ...dfsApi, filesRoute }, new DfsRequests(part, context), clock);
+  const requests = new DfsRequests(part, context);
+  const { restoreVersion, ...others } = dfsApi;
+  serve(app, { ...others, filesRoute }, requests, clock);
+  servePerRequest(app, { restoreVersion }, () => requests, { clock, config: { isConfidential: namesRoomFile } });
   inventoryRoute(app, part, clock);
   const transfers = new Transfers(config);
   fileRoutes(app, { part, transfers, clock, logger, recorder, userOf });

@@ -7,9 +7,9 @@
 //    foreign page points its own domain at 127.0.0.1 and thereby becomes same-origin with the node.
 // 3. The request must not come from a page of another origin, judging by `Origin` and `Sec-Fetch-Site`.
 // 4. If the node has tokens or a cluster key, the client must have proved in its TLS handshake that it has the key, or
-//    send a token with the route's "right": `metrics`, `read` or `all`, in increasing order. This applies on loopback
-//    too, where the caller may be another user, a proxy, or a web service that was tricked into the request. If the node
-//    has neither, programs may do anything, but pages in a browser may only read.
+//    send a token with the route's "right": `metrics`, `read`, `write` or `all`, in increasing order. This applies on
+//    loopback too, where the caller may be another user, a proxy, or a web service that was tricked into the request.
+//    If the node has neither, programs may do anything, but pages in a browser may only read.
 //
 // The exceptions are explained at `cannotBeRebinding`, `isLink` and `isLivenessProbe`. A route declares what it
 // requires in its Fastify `config`.
@@ -25,7 +25,10 @@ declare module 'fastify' {
   interface FastifyContextConfig {
     /** The minimum right that a token needs for this route (default `all`). */
     readonly right?: TokenRight;
-    /** Returns true for individual requests that need the right `all`, although the route normally needs less. */
+    /**
+     * Returns true for individual requests that need the right `all`, although the route normally needs less. It is
+     * called before the body is read, and for a POST again with the validated body.
+     */
     readonly isConfidential?: (request: FastifyRequest) => boolean;
     /** The route needs no token. */
     readonly isOpen?: boolean;
@@ -74,6 +77,14 @@ export function guardApi(app: FastifyInstance, host: string, gate: Gate, logger:
     if (refusal === undefined) return;
     if (refusal !== 'right') reply.header('www-authenticate', 'Bearer realm="grp"');
     throw refuse(request, gate, refusal);
+  });
+  app.addHook('onRoute', (route) => {
+    if (route.method !== 'POST' || route.config?.isConfidential === undefined) return;
+    const checkWithBody = async (request: FastifyRequest): Promise<void> => {
+      const refusal = refusalOf(request, gate);
+      if (refusal !== undefined) throw refuse(request, gate, refusal);
+    };
+    route.preHandler = [checkWithBody, route.preHandler ?? []].flat();
   });
   // Add the audit hook only to routes with `logs`, so that the other routes pay nothing for it.
   app.addHook('onRoute', (route) => {

@@ -35,7 +35,9 @@ type OfJob = { Params: { readonly name: string } };
  */
 export function jobRoutes(app: Router, kv: Kv, clock: Clock): void {
   for (const [action, summary] of actions) {
-    app.post<OfJob>(`/v1/jobs/:name/${action}`, { config: { summary } }, async ({ params: { name } }, reply) => {
+    // An action only changes the job's key, which a token that may write can also do directly.
+    const config = { summary, right: 'write' } as const;
+    app.post<OfJob>(`/v1/jobs/:name/${action}`, { config }, async ({ params: { name } }, reply) => {
       await changeJob(kv, name, action, { now: clock.wallMs(), signal: goneSignal(reply) });
       return asDocument('job.change', { name, action });
     });

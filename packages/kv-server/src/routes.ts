@@ -37,7 +37,7 @@ const fullHint = 'Free some space on its disk, or enlarge it. An unanswered writ
 const diskCheckMs = 1_000;
 /** The maximum size of a request body. It allows for the overhead of base64 in keys and values. */
 const bodyLimit = 2_000_000;
-/** The requests in `kvRequestNames` that need only the `read` right. */
+/** The requests in `kvRequestNames` that need only the `read` right. The others need `write`. */
 const readRequests: readonly string[] = ['range', 'lease-time-to-live', 'leases'];
 const summaries: Readonly<Record<string, string>> = {
   range: 'Read a key or a range of keys',
@@ -126,7 +126,7 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
   const hasLeader = (): boolean => log.leaderTerm() !== undefined;
   const { onRequest, advances } = watchAttempts(clock, (since) => log.reachesLeader(since));
   for (const name of kvRequestNames) {
-    const right = readRequests.includes(name) ? 'read' : 'all';
+    const right = readRequests.includes(name) ? 'read' : 'write';
     const config = { summary: summaries[name] ?? '', right, objectsMax } as const;
     app.post<{ Body: JsonObject | null }>(
       `/v1/kv/${name}`,

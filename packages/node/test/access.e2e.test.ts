@@ -24,13 +24,16 @@ const secrets = {
   stays: 'the-token-that-stays',
   removed: 'token-that-is-removed',
   lowered: 'token-that-is-lowered',
+  demoted: 'token-that-is-demoted',
+  writer: 'token-of-the-writer',
   reader: 'token-of-the-reader',
   scraper: 'token-of-the-scraper',
   added: 'token-that-is-added',
 };
 type Rights = Readonly<Partial<Record<keyof typeof secrets, table.Needed>>>;
-const before: Rights = { stays: 'all', removed: 'all', lowered: 'read', reader: 'read', scraper: 'metrics' };
-const after: Rights = { stays: 'all', added: 'all', lowered: 'metrics', reader: 'read', scraper: 'metrics' };
+const unchanged: Rights = { stays: 'all', writer: 'write', reader: 'read', scraper: 'metrics' };
+const before: Rights = { ...unchanged, removed: 'all', lowered: 'read', demoted: 'all' };
+const after: Rights = { ...unchanged, added: 'all', lowered: 'metrics', demoted: 'write' };
 
 let folder: string;
 let logger: ReturnType<typeof recordingLogger>;
@@ -207,7 +210,7 @@ function comeFrom(address: string): void {
   onTestFinished(() => spy.mockRestore());
 }
 
-const order: readonly table.Needed[] = ['open', 'metrics', 'read', 'all'];
+const order: readonly table.Needed[] = ['open', 'metrics', 'read', 'write', 'all'];
 
 /** Asks for each row with each token, with none and with an unknown one. */
 async function checkTokens(
@@ -349,6 +352,27 @@ function tables(rights: Rights, closed: readonly string[]): void {
       return verdictIn((await ask(ports.http, `GET /v1/dfs/files/${name}`, { token, headers })).text);
     });
   });
+
+  test.for(['PUT', 'DELETE'])('%s needs all rights for files of rooms and for stored objects', (method) => {
+    const rows = {
+      '.rooms/general/a': 'all',
+      '%2Erooms%2Fgeneral%2Fa': 'all',
+      '%2Fs3%2Fkey%2Fa': 'all',
+      object: 'all',
+      'rooms/a': 'write',
+      '.roomsa': 'write',
+    } as const;
+    return checkTokens(rows, rights, async (name, token) => {
+      const headers = name === 'object' ? { 'grp-objects': 'true' } : {};
+      return verdictIn((await ask(ports.http, `${method} /v1/dfs/files/${name}?invalid`, { token, headers })).text);
+    });
+  });
+
+  test('going back to an earlier version needs all rights for the file of a room', () =>
+    checkTokens({ '.rooms/general/a': 'all', 'rooms/a': 'write' }, rights, async (name, token) => {
+      const body = { name, version: 1 };
+      return verdictIn((await ask(ports.http, 'POST /v1/dfs/restore-version', { token, body })).text);
+    }));
 
   test("each method of etcd's API needs its right, also as JSON", async () => {
     const session = grpcSession(ports.kv);
@@ -529,6 +553,23 @@ describe('on a new node', () => {
     expect(JSON.stringify(responses)).not.toContain(secret);
   });
 
+  test('a token that may write changes files, but not the record of an S3 key', async () => {
+    const token = secrets.writer;
+    const status = async (route: string, body?: object | string) =>
+      (await ask(ports.http, route, { token, body })).status;
+    const put = await ask(ports.http, 'PUT /v1/dfs/files/plan', { token, body: 'the plan' });
+    const { version } = JSON.parse(put.text) as { version: number };
+    expect(await status('DELETE /v1/dfs/files/plan')).toBe(200);
+    expect(await status('POST /v1/dfs/restore-version', { name: 'plan', version })).toBe(200);
+    expect(await ask(ports.http, 'GET /v1/dfs/files/plan', { token })).toMatchObject({ text: 'the plan' });
+    const invalid = { status: 400, text: expect.stringContaining('DFS_NAME_INVALID') };
+    expect(await ask(ports.http, 'PUT /v1/dfs/files/a%2F..%2Fb', { token, body: 'a' })).toMatchObject(invalid);
+
+    const { id } = await operate<Key>('dfs/key', { user: 'backup' });
+    const body = { name: `/s3/key/${id}`, version: 1 };
+    expect(await ask(ports.http, 'POST /v1/dfs/restore-version', { token, body })).toMatchObject(invalid);
+  });
+
   test("a client that offers HTTP/2 and HTTP/1.1, as proxies do, gets HTTP/2 on etcd's port", async () => {
     const socket = connectTls({ port: ports.kv, host: 'localhost', ...trusted, ALPNProtocols: ['h2', 'http/1.1'] });
     onTestFinished(() => void socket.destroy());
@@ -575,7 +616,7 @@ describe('on a new node', () => {
     expect(logger.lines).toEqual(
       expect.arrayContaining([
         expect.objectContaining({ event: 'client.refused', port: 'http', reason: 'certificate', address: '127.0.0.1' }),
-        expect.objectContaining({ event: 'node.reloaded', withdrawn: 'removed,lowered' }),
+        expect.objectContaining({ event: 'node.reloaded', withdrawn: 'removed,lowered,demoted' }),
         expect.objectContaining({
           event: 'client.changed',
           request: 'POST /v1/chat/close-account',

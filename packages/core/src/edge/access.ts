@@ -9,12 +9,13 @@ import type { HostPort } from '../address.ts';
 import type { Cancel } from '../ports.ts';
 
 /** The rights that a token can have, from weakest to strongest. Each includes the rights before it. */
-export const tokenRights = ['metrics', 'read', 'all'] as const;
+export const tokenRights = ['metrics', 'read', 'write', 'all'] as const;
 
 /**
  * What the holder of a token may do:
  * - `metrics`: read metrics and status.
  * - `read`: also read data, except for backups, secrets and private messages.
+ * - `write`: also change the keys of the key-value store, and files other than those of chat rooms.
  * - `all`: everything.
  */
 export type TokenRight = (typeof tokenRights)[number];
@@ -27,9 +28,12 @@ export interface Token {
   readonly right: TokenRight;
 }
 
-/** Whether a token with the right `held` may do what needs the right `needed`. */
+/**
+ * Whether a token with the right `held` may do what needs the right `needed`. A misspelled right, which
+ * a route in JavaScript can have, is treated as `all`.
+ */
 export function includesRight(held: TokenRight, needed: TokenRight): boolean {
-  return held === 'all' || held === needed || needed === 'metrics';
+  return held === 'all' || (isRight(needed) && tokenRights.indexOf(held) >= tokenRights.indexOf(needed));
 }
 
 const tokensMax = 100;

@@ -23,12 +23,21 @@ import {
   causeText,
   defined,
   diskFullText,
+  fromUtf8,
   withResolvers,
   type ByteRange,
   type ConditionalRequest,
   type Validators,
 } from '@grp/core/internal';
-import { dfsError, type Manifest, inlineBytesMax, keepsAll, nameFromBytes, type FoundReply } from '@grp/dfs/internal';
+import {
+  dfsError,
+  type Manifest,
+  inlineBytesMax,
+  keepsAll,
+  nameFromBytes,
+  ownPrefix,
+  type FoundReply,
+} from '@grp/dfs/internal';
 import { asDocument, bytesText, type Input } from '@grp/host/api';
 import {
   headerOf,
@@ -186,16 +195,20 @@ export function takesObjects(request: FastifyRequest, userOf?: unknown): boolean
 export const roomsFolder = '.rooms/';
 
 /**
- * Whether a download needs a token with all rights, instead of just the right to read. The files of chat rooms are
- * private messages, and `takesObjects` gives access to the secrets of S3 keys. To be safe, a request with an invalid
- * name is treated as confidential too.
+ * Whether a request for `/v1/dfs/files/NAME` needs a token with all rights, instead of the right to read or write. The
+ * files of chat rooms are private messages. The store's internal files have the secrets of S3 keys, and `takesObjects`
+ * gives access to them, and to the headers of a restore.
  */
 function isConfidential(request: FastifyRequest): boolean {
-  try {
-    return takesObjects(request) || nameInUrl(request.url).startsWith(roomsFolder);
-  } catch {
-    return true;
-  }
+  // The handler refuses a name that is not valid UTF-8.
+  const name = fromUtf8(nameBytesInUrl(request.url)) ?? '';
+  return takesObjects(request) || name.startsWith(roomsFolder) || name.startsWith(ownPrefix);
+}
+
+/** Like `isConfidential`, for a route that has the file's name in its body, and refuses the names of internal files. */
+export function namesRoomFile({ body }: FastifyRequest): boolean {
+  const name = (body as { readonly name?: unknown } | null | undefined)?.name;
+  return typeof name === 'string' && name.startsWith(roomsFolder);
 }
 
 /** Registers the routes for `/v1/dfs/files/NAME`. */
@@ -227,9 +240,12 @@ export function fileRoutes(app: FastifyInstance, dependencies: FileDependencies)
     const reads = { ...inQuery({ flags: fileQuery.get }), config: { summary, right: 'read', isConfidential } as const };
     const puts = {
       ...inQuery({ flags: fileQuery.put }),
-      config: { summary: 'Upload a new version of a file', streams: true },
+      config: { summary: 'Upload a new version of a file', right: 'write', isConfidential, streams: true } as const,
     };
-    const deletes = { ...inQuery({ flags: fileQuery.delete }), config: { summary: 'Delete a file' } };
+    const deletes = {
+      ...inQuery({ flags: fileQuery.delete }),
+      config: { summary: 'Delete a file', right: 'write', isConfidential } as const,
+    };
 
     scope.put<WithQuery<'put'>>(path, puts, async (request, reply) => {
       transfers.begin(request, reply, clock);
@@ -736,10 +752,14 @@ export const filesPath = '/v1/dfs/files/';
  * @throws GrpError DFS_NAME_INVALID
  */
 export function nameInUrl(url: string, isObject = false): string {
+  return nameFromBytes(nameBytesInUrl(url), isObject);
+}
+
+function nameBytesInUrl(url: string): Uint8Array {
   // Skip `filesPath` by segments and not by length, because the router also accepts percent-escapes in that part.
   const segments = (url.split('?', 1)[0] ?? '').split('/');
   const text = segments.slice(filesPath.split('/').length - 1).join('/');
-  return nameFromBytes(percentDecoded(text), isObject);
+  return percentDecoded(text);
 }
 
 /** Returns the file name or the prefix that a request refers to, or '' if it has neither. Access checks use this. */

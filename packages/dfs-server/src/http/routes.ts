@@ -190,6 +190,7 @@ Removing a file also creates a version. To download several versions, run: grp d
   }),
   restoreVersion: post('/v1/dfs/restore-version', {
     summary: 'Make an earlier version of a file the newest one, also after the file was deleted',
+    right: 'write',
     args: { name, version: whole('', 1, Number.MAX_SAFE_INTEGER) },
     answer: (dfs: DfsRequests, input) => dfs.restoreVersion(input),
   }),

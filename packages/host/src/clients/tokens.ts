@@ -1,6 +1,6 @@
 import { hash, randomBytes } from 'node:crypto';
 import type { Cancel, Token, TokenCheck, TokenRefusal, TokenRight } from '@grp/core';
-import { includesRight } from '@grp/core/internal';
+import { includesRight, tokenRights } from '@grp/core/internal';
 
 /**
  * The access tokens that a node currently accepts from clients. A reload replaces them, but a node that was started
@@ -46,7 +46,7 @@ export class Tokens implements TokenCheck {
 
   /** Returns the secret that the node sends in its own requests: that of the first token with the strongest right. */
   own(): string | undefined {
-    return this.secretsWith('all')[0] ?? this.secretsWith('read')[0] ?? this.secretsWith('metrics')[0];
+    return tokenRights.toReversed().flatMap((right) => this.secretsWith(right))[0];
   }
 
   onWithdrawn(listener: () => void): Cancel {

@@ -121,7 +121,7 @@ export interface CommonOptions extends OpenOptions {
   readonly startCommand?: string | undefined;
   /**
    * A file with the tokens that clients of the HTTP API and of `kv` must send. Each line has the form
-   * `TOKEN [name=NAME] [right=all|read|metrics]`. If the HTTP API does not listen on loopback, the node needs a
+   * `TOKEN [name=NAME] [right=all|write|read|metrics]`. If the HTTP API does not listen on loopback, the node needs a
    * cluster key, this option or `tlsClientCa`.
    */
   readonly tokenFile?: string | undefined;

@@ -1,7 +1,7 @@
 // Authorization for etcd's API: decides whether the token sent with a call allows that call. server.ts asks before it
 // serves a call, and again for all open calls when a token is withdrawn.
 //
-// The tokens are those of the node, and each has one of the rights `metrics`, `read` and `all`.
+// The tokens are those of the node, and each has one of the rights `metrics`, `read`, `write` and `all`.
 import { hash, timingSafeEqual } from 'node:crypto';
 import type { ClientListener, TokenCheck, TokenRefusal, TokenRight } from '@grp/core';
 import { StatusError, type GrpcStatus } from '@grp/grpc';
@@ -46,6 +46,18 @@ const rights = new Map<string, TokenRight | null>([
   ['/etcdserverpb.Lease/LeaseLeases', 'read'],
   ['/v3electionpb.Election/Leader', 'read'],
   ['/v3electionpb.Election/Observe', 'read'],
+  ['/etcdserverpb.KV/Put', 'write'],
+  ['/etcdserverpb.KV/DeleteRange', 'write'],
+  ['/etcdserverpb.KV/Txn', 'write'],
+  ['/etcdserverpb.KV/Compact', 'write'],
+  ['/etcdserverpb.Lease/LeaseGrant', 'write'],
+  ['/etcdserverpb.Lease/LeaseRevoke', 'write'],
+  ['/etcdserverpb.Lease/LeaseKeepAlive', 'write'],
+  ['/v3lockpb.Lock/Lock', 'write'],
+  ['/v3lockpb.Lock/Unlock', 'write'],
+  ['/v3electionpb.Election/Campaign', 'write'],
+  ['/v3electionpb.Election/Proclaim', 'write'],
+  ['/v3electionpb.Election/Resign', 'write'],
 ]);
 
 /** The status that the client gets for each kind of refusal. */

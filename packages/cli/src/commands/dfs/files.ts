@@ -43,6 +43,15 @@ export async function checkName(name: string): Promise<string> {
  */
 export const objectHeaders = { 'grp-objects': 'true' };
 
+/** Returns `objectHeaders` only if the name is not a valid path, because they need a token with all rights. */
+export async function headersForName(name: string): Promise<Readonly<Record<string, string>>> {
+  const isPath = await checkName(name).then(
+    () => true,
+    () => false,
+  );
+  return isPath ? {} : objectHeaders;
+}
+
 /** Returns the path of a file in the HTTP API. Undefined values are left out of the query. */
 export function filePath(name: string, query: Readonly<Record<string, unknown>> = {}): string {
   return withQuery(`/v1/dfs/files/${encodeURIComponent(name)}`, query);
@@ -355,7 +364,7 @@ async function fetchRest(client: NodeClient, download: Download, options: FetchO
     headers: {
       // This client verifies the SHA-256, so the node only has to check the CRC of each block ("frame") that it reads.
       'grp-verify': 'frames',
-      ...objectHeaders,
+      ...(await headersForName(options.name)),
       ...rangeHeader(options, download),
     },
     ...(options.signal && { signal: options.signal }),

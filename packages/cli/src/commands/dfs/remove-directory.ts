@@ -12,7 +12,7 @@ import type { ListDocument } from '@grp/dfs-server/api';
 import { bytesText } from '@grp/host/api';
 import { reworded } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
-import { checkName, filePath, objectHeaders } from './files.ts';
+import { filePath, headersForName } from './files.ts';
 
 /** How many files are removed concurrently. A removal spends most of its time waiting for the disks. */
 const filesAtOnce = 8;
@@ -83,11 +83,10 @@ async function removeFile(
     erase: erase || undefined,
     'request-id': crypto.randomUUID(),
   });
-  // S3 clients can store names that are not valid paths. The node accepts those only with `objectHeaders`.
-  const isPath = await checkName(name).then(Boolean, () => false);
+  const headers = await headersForName(name);
 
   try {
-    await send((client) => client.delete(path, isPath ? {} : objectHeaders));
+    await send((client) => client.delete(path, headers));
   } catch (cause) {
     if (!(cause instanceof GrpError) || !['DFS_CONFLICT', 'DFS_NOT_FOUND'].includes(cause.code)) throw cause;
     // If somebody else has removed the file, treat that as success. With `--erase`, report the file as changed instead,
