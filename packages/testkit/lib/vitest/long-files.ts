@@ -22,6 +22,8 @@ export const longFiles: readonly string[] = [
   'packages/dfs/test/nodejs/{badfs,processes}.e2e.test.ts',
   'packages/node/test/{dfs-departure,jobs-blocking,raft-rolling}.e2e.test.ts',
   'packages/storage/test/folder-lock.e2e.test.ts',
+  // The console's history of a crash during a real network cut
+  'packages/cli/test/console-history.e2e.test.ts',
   // Each command that changes data, while a server is down
   'packages/cli/test/one-server-down.e2e.test.ts',
   // Five processes of one system, and three servers with planted faults or changing members
