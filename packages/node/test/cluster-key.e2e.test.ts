@@ -24,7 +24,7 @@ import { appPair, serverPair, teamCa } from '@grp/testkit/team-certificates';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { nodeAead } from '@grp/transport-udp';
 import { expect, onTestFinished, test } from 'vitest';
-import { openKv, type Node } from '../src/node.ts';
+import { openKv, type Node } from '../src/index.ts';
 import type { NodeOptions } from '../src/options.ts';
 import { openNode, seedOf, untilAllSee } from './support/real-nodes.ts';
 import { grpcAsk } from './support/secure-clients.ts';

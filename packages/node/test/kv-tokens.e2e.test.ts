@@ -5,7 +5,7 @@ import type { Kv } from '@grp/kv';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
-import { openKv, type OpenKvOptions } from '../src/node.ts';
+import { openKv, type OpenKvOptions } from '../src/index.ts';
 import { goOnFromSurvivor, readRaftLog, restoreGroup } from '../src/recovery.ts';
 
 async function open(port: number | undefined, dataDir: string, options: Partial<OpenKvOptions> = {}): Promise<Kv> {

@@ -2,7 +2,7 @@
 import { Socket } from 'node:dgram';
 import type { GrpError } from '@grp/core';
 import { expect, onTestFinished, test } from 'vitest';
-import { keyringOf } from '../src/edge.ts';
+import { keyringOf } from '../src/key-options.ts';
 import { openNetwork, openUdp, resolveSeeds, sealStreams } from '../src/index.ts';
 
 const bind = '127.0.0.1:0';

@@ -5,7 +5,7 @@ import type { Worker } from 'node:worker_threads';
 import { withResolvers } from '@grp/core/internal';
 import { openJobs, type JobContext } from '@grp/jobs';
 import { connectKv } from '@grp/kv';
-import { openKv } from '../../src/node.ts';
+import { openKv } from '../../src/index.ts';
 
 /** What the test tells the host. */
 export interface BlockingHostPlan {
