@@ -155,7 +155,8 @@ function Field({ submit, ...props }: ComposerProps & { readonly submit: (event: 
   // This is a layout effect, so that no key is lost when this field replaces the one that is shown after a move.
   useLayoutEffect(() => {
     // A room can open automatically, so do not steal the focus from another field or a dialog.
-    if (hasKeyboard && !document.activeElement?.matches('input, dialog[open] *')) field.current?.focus();
+    if (!hasKeyboard || document.activeElement?.matches('input, dialog[open] *')) return;
+    field.current?.focus();
     field.current?.setSelectionRange(draft.text.length, draft.text.length);
   }, []);
 
