@@ -3,6 +3,7 @@
 // Both translate their options as `createNode` does (roles.ts), and let `@grp/kv-server` run the host: beside the
 // program, on a thread, or in one of the processes that share a data directory. `openNode` adds a hidden role
 // (program-feed.ts), from whose news it learns when all roles are ready and how to reach the files.
+import cluster from 'node:cluster';
 import { systemClock, type Closable, type GrpError } from '@grp/core';
 import { webConsole } from '@grp/console-server';
 import { checkOptions, checkValue, is, sleep, warnThrough, opening, type OptionChecks } from '@grp/core/internal';
@@ -79,14 +80,15 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
   const { roles = ['kv', 'dfs'], ...given } = checkOptions<OpenNodeOptions>('openNode', options, checks, commonRules);
   checkValue('openNode', 'dataDir', given.dataDir, is.string);
   const ofStore = storeOptions(given, roles);
-  if (!roles.includes('kv'))
+  if (!roles.includes('kv')) {
     throw invalidOption('roles', 'they must include kv; for a node without it, use createNode');
-  const { default: cluster } = await import('node:cluster');
+  }
   const { share = cluster.isWorker, thread = false, onFault } = ofStore;
 
   let news: NodeNews | undefined;
   let isOpen = false;
-  const deadline = systemClock().now() + Number(given.timeoutMs ?? timeoutMsDefault);
+  const timeoutMs = (given.timeoutMs ?? timeoutMsDefault) as number | string; // a string if it comes from a variable
+  const deadline = systemClock().now() + Number(timeoutMs);
   const store = await openStore(
     {
       ...ofStore,
@@ -228,9 +230,9 @@ function nodeOf(store: Kv, opened: OpenedFiles | undefined): OpenedNode {
   if (opened !== undefined) return { ...node, files: opened.files };
 
   // The property is not enumerable, so that the program can still log or copy the handle.
-  return Object.defineProperty(node as OpenedNode, 'files', {
+  return Object.defineProperty<Partial<OpenedNode>>(node, 'files', {
     get() {
       throw invalidOption('roles', 'only a node with the role dfs has files');
     },
-  });
+  }) as OpenedNode;
 }

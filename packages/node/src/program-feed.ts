@@ -54,11 +54,11 @@ export const programFeed = defineRole<{ readonly isBesideProgram?: boolean }, Fe
         listener(news());
         return () => void listeners.delete(listener);
       },
-      start() {
+      async start() {
         cancelKeys = options.keyring?.onChange(publish);
         poll();
       },
-      stop() {
+      async stop() {
         cancelKeys?.();
         cancelPoll?.();
       },

@@ -6,6 +6,7 @@ const { folder, run } = examples('node');
 
 const printed: Readonly<Record<string, string>> = {
   'embed.ts': 'bob is alive, ann is alive\n',
+  'service.ts': 'Hello\n',
 };
 
 test.each(readdirSync(folder))('%s prints what its reader expects, and ends by itself', async (file) => {

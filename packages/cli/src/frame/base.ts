@@ -301,7 +301,12 @@ export abstract class GrpCommand extends Command {
     for (const flag of droppedFlags(unset, flags, taken)) {
       this.#warnOnce(`grp: ${flag} in ${config.file} is a setting of a node. This command takes only --${flag}.`);
     }
-    return taken;
+
+    // The CA by which a node verifies the other nodes also verifies the node itself. A command with `--fingerprint` does
+    // not take it, because a CA would replace the fingerprint from its flag, its invitation or its saved login.
+    const { 'tls-trust': trust } = flags;
+    const hasFingerprint = Object.hasOwn(this.ctor.flags ?? {}, 'fingerprint');
+    return trust === undefined || hasFingerprint ? taken : { 'tls-ca': trust, ...taken };
   }
 
   get #startsNodes(): boolean {
