@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { openJobs } from '@grp/jobs';
-import { openKv } from '@grp/node';
+import { openNode } from '@grp/node';
 
 const { PORT = '8080', BIND = '127.0.0.1:7946', DATA_DIR = 'data', PEERS, CLUSTER_KEY } = process.env;
 if (PEERS && !CLUSTER_KEY) {
@@ -58,7 +58,8 @@ for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, stop);
 const keyFile = CLUSTER_KEY && join(tmpdir(), 'cluster.key');
 if (keyFile) writeFileSync(keyFile, CLUSTER_KEY, { mode: 0o600 });
 
-kv = await openKv({
+const node = await openNode({
+  roles: ['kv'],
   name: hostname(),
   bind: BIND,
   dataDir: DATA_DIR,
@@ -71,6 +72,7 @@ kv = await openKv({
   },
   clockRevisions: true, // tokens grow even if all processes lose their directories
 });
+kv = node.kv;
 
 jobs = openJobs(kv);
 jobs.schedule('count', { cron: 'every 2 seconds' }, async ({ run, signal }) => {

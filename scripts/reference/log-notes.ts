@@ -246,6 +246,10 @@ export const logNotes: Readonly<Record<string, Note>> = {
   'node.bind-needed': [
     'Nothing if the node is now meant to run alone. Otherwise, restart it with [`--bind`](../operations.md#addresses).',
   ],
+  'node.catching-up': [
+    '`openNode` has waited for a minute, because the node is still receiving data from the others.',
+    'Wait. A node with a new disk is ready once it has its replicas of the files.',
+  ],
   'node.connections-refused': [
     'Look for clients that leave connections open, or raise the [limit](../limits.md#limits-and-capacity).',
   ],
