@@ -23,6 +23,7 @@ async function runProgram(code: string): Promise<string> {
 
 test.each([
   ['service.md', /services\/api|openSwim/, ["[ '10.0.0.1:8080' ]\n", "[ 'http://10.0.0.1:8080' ]\n"]],
+  ['service.md', /Dear Ann/, ['Dear Ann\n']],
   ['roles.md', /./, ['blue\n', '', '']],
   ['systems/files.md', /range/, ['text/plain bytes 2-5/10\n2345\n']],
 ])('the programs of %s with %s print their result, and end', { timeout: 300_000 }, async (page, wanted, expected) => {

@@ -42,7 +42,7 @@ test('each function and class that applications use has a table, or a reason in 
 /** These open servers or wait for peers in each call. Only the long run sweeps them whole. */
 const slow = `
   openUdp, openLinks, openSwim, swim.keys, Keyring, openGroup, openTrackerClient, createMessenger, openRaft, connectRaft,
-  createRaft, openKv, openKv of node, openDfs, DfsClient, createHost, createNode, ChatClient
+  createRaft, openKv, openKv of node, openNode, openDfs, DfsClient, createHost, createNode, ChatClient
 `
   .trim()
   .split(/,\s+/);

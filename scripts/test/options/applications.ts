@@ -20,6 +20,7 @@ import {
   called,
   clock,
   dataDir,
+  keyEffects,
   keys,
   lifts,
   random,
@@ -67,7 +68,7 @@ const ofMessenger: Effects<OpenedMessenger> = {
   dataDir,
   bind: ownAddress,
   advertise: ownAddress,
-  keys: sealedBy(({ address }) => address),
+  ...keyEffects(sealedBy(({ address }) => address)),
   async insecure(use) {
     const tracker = (await trackerAddress(use.scene)).replace('127.0.0.1', anyHost);
     await lifts('MESSENGER_KEY_NEEDED', { tracker })(use);

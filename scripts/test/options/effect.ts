@@ -1,7 +1,8 @@
 // How a table says what an option does, and the effects that several openers share.
 import { createSocket } from 'node:dgram';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
+import { join } from 'node:path';
 import { expect, vi } from 'vitest';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { parseAddress } from '../../../packages/core/src/address.ts';
@@ -28,6 +29,26 @@ export type Effects<Handle> = Readonly<Record<string, Effect<Handle>>>;
 export const keys = [new Uint8Array(32).fill(7)];
 export const soon = <Value>(observe: () => Value): ReturnType<typeof expect.poll<Value>> =>
   expect.poll(observe, { interval: 10, timeout: 20_000 });
+
+/** The effect of `keys`, which must also arise from a file with these keys. */
+function throughKeyFile<Handle>(ofKeys: Effect<Handle>): Effect<Handle> {
+  return ({ scene, open, work }) => {
+    const keyFile = join(scene.folder(), 'cluster.key');
+    writeFileSync(keyFile, keys.map((key) => Buffer.from(key).toString('base64')).join('\n'), { mode: 0o600 });
+    const withFile = ({ keys: _, ...rest }: Options): Options => ({ ...rest, keyFile });
+    return ofKeys({
+      scene,
+      name: 'keys',
+      open: (given) => open(withFile(given)),
+      work: (given) => work(withFile(given)),
+    });
+  };
+}
+
+/** The effects of `keys` and `keyFile`. */
+export function keyEffects<Handle>(ofKeys: Effect<Handle>): Effects<Handle> {
+  return { keys: ofKeys, keyFile: throughKeyFile(ofKeys) };
+}
 
 /** The open handle shows the value. */
 export function shown<Handle>(value: unknown, observe: (handle: Handle) => unknown, expected = value): Effect<Handle> {

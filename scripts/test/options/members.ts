@@ -33,6 +33,7 @@ import {
   called,
   clock,
   insecure,
+  keyEffects,
   keys,
   poke,
   reporting,
@@ -115,7 +116,7 @@ const ofUdp: Effects<Opened<typeof openUdp>> = {
   ...ofNetwork(({ self }) => self),
   ...reportingOf(udpSubject),
   codec,
-  keys: sealedBy(({ self }) => self),
+  ...keyEffects(sealedBy(({ self }) => self)),
   faults: settings(faultConfig),
 };
 
@@ -137,7 +138,7 @@ const ofLinks: Effects<OpenedLinks> = {
   ...reportingOf(linksSubject),
   insecure,
   config: settings(linkConfig),
-  keys: sealedBy(({ self }) => self),
+  ...keyEffects(sealedBy(({ self }) => self)),
   oldHandshake,
   streams,
 };
@@ -150,8 +151,9 @@ const ofSwim: Effects<Opened<typeof openSwim>> = {
   tags: shown({ zone: 'a' }, ({ self }) => self.tags),
   preset: arrives(swimConfig, { preset: 'wan', config: {} }, swimPresets.wan),
   config: settings(swimConfig),
-  keys: async ({ open }) =>
+  ...keyEffects(async ({ open }) =>
     expect((await (await open({ keys })).keys.list()).keys).toEqual({ [btoa('\x07'.repeat(32))]: 1 }),
+  ),
   async label({ open, scene }) {
     const seeds = [ownAddress(await open({ label: 'tea' }))];
     await scene.own(await openSwim({ bind, label: 'tea' })).join(seeds);
@@ -195,7 +197,7 @@ const ofGroup: Effects<Group> = {
   },
   config: settings(gmsConfig),
   heartbeat: settings(heartbeatConfig),
-  keys: sealedBy(ownAddress),
+  ...keyEffects(sealedBy(ownAddress)),
   oldHandshake,
   async codec({ open }) {
     const group = await open({ codec: jsonCodec });
@@ -233,7 +235,7 @@ const ofOrdering: Effects<Opened<typeof openOrdering>> = {
   id: shown('eve#1', ({ self }) => self.id),
   order: shown('causal', ({ order }) => order),
   config: settings(orderingConfig),
-  keys: sealedBy(ownAddress),
+  ...keyEffects(sealedBy(ownAddress)),
   oldHandshake,
   streams,
   async members({ open }) {

@@ -36,6 +36,7 @@ import {
   clock,
   dataDir,
   insecure,
+  keyEffects,
   keys,
   lifts,
   random,
@@ -85,10 +86,10 @@ const ofTracker: Effects<Tracker> = {
   config: settings(trackerConfig),
   tls: async ({ open, scene }) => openClient(scene, await open({ tls: { cert, key } }), { tls: { ca: cert } }),
   insecure,
-  async keys({ open, scene }) {
+  ...keyEffects(async ({ open, scene }) => {
     const tracker = await open({ keys });
     await openClient(scene, tracker, { tls: { fingerprints: tracker.fingerprints } });
-  },
+  }),
   async tlsNames({ open }) {
     const { address } = await open({ keys, tlsNames: ['tea.test'] });
     const { ca } = await keyHolderTls(keys[0] as Uint8Array);
@@ -214,7 +215,7 @@ const ofRaft: Effects<RaftServer> = {
       expect(server.propose('add', longWait)).rejects.toMatchObject({ code: 'RAFT_FULL' }),
     ),
   group: servesClient('tea'),
-  keys: servesClient(keys),
+  ...keyEffects(servesClient(keys)),
   insecure: lifts('PORT_UNPROTECTED', { bind: `${anyHost}:0` }),
   oldHandshake,
   autopilot: shownIn('raft/test/operations.e2e.test.ts', { autopilot: true }),
@@ -260,7 +261,7 @@ const ofRaftClient: Effects<RaftClient> = {
   codec: called(() => jsonCodec),
   servers: async (use) => reaches(undefined, {})({ ...use, name: 'group' }),
   group: reaches('tea'),
-  keys: reaches(keys),
+  ...keyEffects(reaches(keys)),
   oldHandshake,
   timeoutMs: async ({ open, scene }) =>
     givesUp((await open({ servers: [await silentServer(scene)], timeoutMs: 50 })).propose('add')),
@@ -363,10 +364,10 @@ const ofDfsClient: Effects<DfsClient> = {
   transfer: besideServer(settings(transferConfig)),
   servers: async ({ open, scene }) =>
     givesUp((await open({ servers: [await silentServer(scene)] })).stat('a', { timeoutMs: 50 })),
-  async keys({ open, scene }) {
+  ...keyEffects(async ({ open, scene }) => {
     const { host } = scene.own(await openDfs({ bind, dataDir: scene.folder(), replicas: 1, keys }));
     await (await open({ servers: [`127.0.0.1:${host.status().ports['dfs']}`], keys })).put('a', bytes);
-  },
+  }),
   async streams({ work, scene }) {
     const streams = scene.own(dialStreams());
     const dial = vi.spyOn(streams, 'dial');

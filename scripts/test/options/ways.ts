@@ -82,6 +82,11 @@ export const ways: Readonly<Record<string, Way>> = {
     const options = { ...place(scene), ...wish.ofHost, ...ofRole, roleOptions: { kv: { config } } };
     return isRole(wish, 'kv') ? node.openKv({ ...options, extraRoles: wish.extra } as never) : undefined;
   },
+  openNode({ role, ofRole, ofHost, extra }, scene) {
+    const { name } = role.definition;
+    const options = { ...place(scene), ...ofHost, roles: ['kv', name], roleOptions: { [name]: ofRole } };
+    return ['kv', 'dfs'].includes(name) ? node.openNode({ ...options, extraRoles: extra } as never) : undefined;
+  },
   'the config file'(wish, scene) {
     const { name, flags = {}, settings = {} } = wish.role.definition;
     const { page, ...ofRole } = wish.ofRole; // the command knows where its page is

@@ -117,6 +117,13 @@ export const dfsSubject = subject<Files, void>({
   methods: fileMethods,
 });
 
+export const openedNodeSubject = subject<node.OpenedNode>({
+  entry: node.openNode,
+  args: (scene) => [{ bind, dataDir: scene.folder(), dfsReplicas: 1 }],
+  works: (own) => stores(own.kv),
+  methods: { members: [wait], close: [] },
+});
+
 export const dfsClientSubject = subject<Files, void>({
   entry: DfsClient,
   async args(scene) {
@@ -237,6 +244,7 @@ export const hostSubjects: readonly Subject[] = [
   dfsClientSubject,
   hostSubject,
   nodeSubject,
+  openedNodeSubject,
   {
     entry: defineRole,
     args: () => [{ name: 'own', summary: 'A role of a program', open: () => ({}) }],
