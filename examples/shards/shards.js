@@ -133,14 +133,14 @@ class Session {
   /** Ends the session because of an error, unless the error only reports that one of our signals has aborted. */
   #fail(error) {
     const { signal, lease } = this.#options;
-    if (error?.name === 'AbortError' || [signal, lease.signal].some((one) => one.aborted && one.reason === error))
-      return;
+    const isReason = [signal, lease.signal].some(({ aborted, reason }) => aborted && reason === error);
+    if (isReason || error?.name === 'AbortError') return;
     this.#errors.push(error);
     this.#ending.abort();
   }
 }
 
-/** Rendezvous hashing: the member with the highest hash wins. So a member that comes or goes moves only its own shards. */
+/** Rendezvous hashing: the highest hash wins, so a member that comes or goes moves only its own shards. */
 function wantedOwner(shard, members) {
   const scored = members.map((member) => ({
     member,

@@ -14,6 +14,12 @@ import type { KvService } from './service.ts';
 export type LinkState = 'connected' | 'responses-cut' | 'cut';
 type Direction = 'request' | 'response';
 
+const cutDirections: Readonly<Record<LinkState, readonly Direction[]>> = {
+  connected: [],
+  'responses-cut': ['response'],
+  cut: ['request', 'response'],
+};
+
 export class MemoryLink implements KvBackend {
   /** Aborts when this link or the store is closed. */
   readonly closed: AbortSignal;
@@ -78,7 +84,7 @@ export class MemoryLink implements KvBackend {
   /** Waits until a message may pass in this direction. @throws the reason of `signal` */
   async #pass(direction: Direction, signal: AbortSignal | undefined): Promise<void> {
     signal?.throwIfAborted();
-    while (this.#state === 'cut' || (this.#state === 'responses-cut' && direction === 'response')) {
+    while (cutDirections[this.#state].includes(direction)) {
       await settlesWithin(this.#clock, this.#changed.promise, { signal });
       signal?.throwIfAborted();
     }

@@ -32,7 +32,7 @@ export interface MemoryKv extends Kv {
    * await client.lock('report');
    * client.crash(); // the lock stays taken until its lease expires
    */
-  connect(options?: MemoryKvClientOptions): MemoryKvClient;
+  readonly connect: (options?: MemoryKvClientOptions) => MemoryKvClient;
 }
 
 /** The options of `MemoryKv.connect`. */
@@ -48,14 +48,14 @@ export interface MemoryKvClient extends Kv {
    * and the client loses its locks and leases when their time runs out.
    * @param what with `'responses'`, requests still reach the store, so a write takes effect even if its call fails
    */
-  cut(what?: 'responses'): void;
-  /** Restores the connection. Calls that are still waiting go ahead, and watches deliver the changes that they missed. */
-  heal(): void;
+  readonly cut: (what?: 'responses') => void;
+  /** Restores the connection. Calls that are still waiting go ahead, and watches catch up. */
+  readonly heal: () => void;
   /**
    * Ends the client without telling the store, so its locks stay taken until their leases expire. Your own code keeps
    * running, but its calls fail with KV_CLOSED, its watches end, and the signals of its locks and leases abort.
    */
-  crash(): void;
+  readonly crash: () => void;
 }
 
 const checks: OptionChecks<MemoryKvOptions> = { clock: clockCheck };

@@ -26,6 +26,7 @@ import {
   fresh,
   nothing,
   opaque,
+  part,
   plain,
   subject,
   wait,
@@ -97,6 +98,16 @@ const kvSubjects: readonly Subject[] = [
     lenient: { '1.ended': 'It is a promise.' },
   },
   { entry: memoryKv, args: () => [{ clock }], methods: 'As openKv.' },
+  // The other methods of the store and of its client are those of `openKv`.
+  part('MemoryKv', (scene) => ({ connect: scene.own(memoryKv()).connect }), { methods: { connect: [{}] } }),
+  part(
+    'MemoryKvClient',
+    (scene) => {
+      const { cut, heal, crash } = scene.own(memoryKv()).connect();
+      return { cut, heal, crash };
+    },
+    { methods: { cut: ['responses'], ...without('heal', 'crash') } },
+  ),
 ];
 
 const grpcSubjects: readonly Subject[] = [
