@@ -200,6 +200,13 @@ test('without a token a page is read-only: what a browser sends changes nothing'
   expect((await api.post('/v1/node/stop', {})).statusCode).toBe(202); // a program may, as before
 });
 
+test('on a node without a token, a page may post to a route that only reads', async () => {
+  const api = await consoleApi();
+  api.server.app.post('/v1/some/range', { config: { summary: 'Read', right: 'read' } }, async () => ({}));
+  const headers = { 'sec-fetch-site': 'same-origin' };
+  expect((await api.ask({ method: 'POST', url: '/v1/some/range', headers, payload: {} })).statusCode).toBe(200);
+});
+
 test('names and messages with markup leave as JSON that no browser takes for a page', async () => {
   const api = await consoleApi();
   api.swim.others = [member('<script>alert(1)</script>')];

@@ -228,8 +228,11 @@ export function isLivenessProbe({ method, routeOptions }: FastifyRequest): boole
   return method === 'GET' && routeOptions.url === '/livez';
 }
 
-/** Whether a page in a browser has sent the request, with a method that can change something. */
-function isChangeByPage({ method, headers }: FastifyRequest): boolean {
+/**
+ * Whether a page in a browser has sent a request that can change something. A POST cannot if its route needs only the
+ * right `read`, as `/v1/kv/range` does.
+ */
+function isChangeByPage({ method, headers, routeOptions }: FastifyRequest): boolean {
   const isPage = headers.origin !== undefined || headers['sec-fetch-site'] === 'same-origin';
-  return isPage && method !== 'GET' && method !== 'HEAD';
+  return isPage && method !== 'GET' && method !== 'HEAD' && routeOptions.config.right !== 'read';
 }

@@ -152,8 +152,12 @@ export class DfsRequests {
     });
   }
 
-  /** Lists a page of a file's versions, newest first, including deletion markers. */
-  async versions({ name, limit = versionsMax, before, ...options }: QueryOptions & Page & Named) {
+  /**
+   * Lists a page of a file's versions, newest first, including deletion markers. With `unnumbered`, the versions have no
+   * `order`, and the time does not depend on how many older versions there are.
+   */
+  async versions(input: QueryOptions & Page & Named & { readonly unnumbered?: boolean }) {
+    const { name, limit = versionsMax, before, unnumbered = false, ...options } = input;
     assertStoredName(name);
     const { versions } = await this.#ask({ kind: 'versions', name, limit, before }, 'versions-listed', options);
     // `order` numbers the versions that have content, starting at 1 for the oldest. If this page is full, there may be
@@ -164,20 +168,22 @@ export class DfsRequests {
     if (versions.length === limit) {
       for (const { blob } of this.#part.meta.state.files.history(name, versions.at(-1)?.version)) {
         next = versions.at(-1)?.version;
+        if (unnumbered) break;
         if (blob !== undefined) order++;
       }
     }
     return asDocument('dfs.versions', {
       name,
-      versions: versions.map(({ version, bytes, sha256, at, blob, author }) => {
+      versions: versions.map(({ version, bytes, sha256, at, blob, author, holders }) => {
         const isDeleted = blob === undefined && { deleted: true };
         return {
           version,
           bytes,
           sha256,
           at: isoTime(at),
+          replicas: holders,
           ...isDeleted,
-          ...defined({ order: isDeleted ? undefined : order--, author }),
+          ...defined({ order: isDeleted || unnumbered ? undefined : order--, author }),
         };
       }),
       ...defined({ next }),

@@ -103,6 +103,7 @@ Removing a file also creates a version. To download several versions, run: grp d
       local,
       limit: { ...whole('maximum number of entries to list (default: all)', 1, 1_000), typedAs: 'count', char: 'n' },
       before: whole('list only the versions with a lower number than this', 1, Number.MAX_SAFE_INTEGER),
+      unnumbered: toggle(''),
     },
     answer: (dfs: DfsRequests, input, { signal }) => dfs.versions({ ...input, signal }),
     text: ({ versions }, { table }) =>
