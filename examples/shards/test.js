@@ -66,7 +66,7 @@ class Service {
   /** Stops all instances, which must leave no key and no lease behind. */
   async close() {
     for (const { stop } of this.#instances) stop.abort();
-    await advance(3_000);
+    await advance(5_000);
     await Promise.all(this.#instances.map(({ done }) => done));
     assert.deepEqual([await this.store.list({ prefix: 'shards/' }), await this.store.leases()], [[], []]);
     await this.store.close();
@@ -124,6 +124,21 @@ async function newMemberMovesOnlyItsOwnShards() {
   assert.deepEqual([service.problems, service.refusedWrites], [[], 0]);
 }
 
+/** During a restart, two processes can have the same name, and then both claim the same shards. */
+async function namesakesDoNotShareAShard() {
+  const service = new Service(1);
+  const [first, second] = [service.start('ann'), service.start('ann')];
+  // The second sees that the shards are free, but its claims arrive only after the first has taken them.
+  const { txn } = second.kv;
+  second.kv.txn = (...given) => sleep(500).then(() => txn.apply(second.kv, given));
+  await advance(3_000);
+  first.stop.abort();
+  await advance(4_000);
+  assert.deepEqual(new Set(service.owners()), new Set(['ann']));
+  await service.close();
+  assert.deepEqual(service.problems, []);
+}
+
 async function failingWorkGivesUpItsShards() {
   const service = new Service(1);
   const bug = new Error('a bug');
@@ -169,6 +184,7 @@ async function survivesFaults(seed) {
 }
 
 await newMemberMovesOnlyItsOwnShards();
+await namesakesDoNotShareAShard();
 await failingWorkGivesUpItsShards();
 const seeds = process.argv[2] ? [Number(process.argv[2])] : Array.from({ length: 20 }, (_, index) => index + 1);
 let refusedWrites = 0;

@@ -125,7 +125,8 @@ test.each([undefined, 'responses'] as const)('a watch is silent during cut(%s), 
   const seen: unknown[] = [];
   const watch = follow(
     (async () => {
-      for await (const { changes } of a.watch('k')) seen.push(...changes.map(({ entry }) => entry?.value));
+      for await (const { changes } of a.watch('k'))
+        seen.push(...changes.map((one) => 'entry' in one && one.entry.value));
     })(),
   );
   await advance(1);
