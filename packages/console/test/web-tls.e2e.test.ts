@@ -25,16 +25,17 @@ async function startNode(flagsIn: (dir: string) => readonly string[]): Promise<{
   const addresses = ['--bind', `127.0.0.1:${port}`, '--web', `127.0.0.1:${port + 10}`];
   const { document, stop } = await start('node', 'start', ...roles, ...addresses, ...flagsIn(dir));
   onTestFinished(stop);
-  await register('ann', { chat: `127.0.0.1:${(document['ports'] as { readonly chat: number }).chat}` });
+  const chat = `127.0.0.1:${(document['ports'] as { readonly chat: number }).chat}`;
+  await register('ann', { chat }, flagsIn(dir).includes('--tls-cert') ? ['--tls-ca', join(dir, 'cert.pem')] : []);
   return { dir, port };
 }
 
 /** Logs in, gets a message from another browser, shares a file, makes an invitation, and logs out. */
-async function usePage(url: string): Promise<void> {
+async function expectWorkingPage(url: string): Promise<void> {
   const browser = await openBrowser();
   onTestFinished(() => browser.close());
-  const [page, other] = await Promise.all([1, 2].map(() => openAs(browser, 'ann', `${url}/#/chat/general`)));
-  if (page === undefined || other === undefined) return expect.unreachable();
+  const open = () => openAs(browser, 'ann', `${url}/#/chat/general`);
+  const [page, other] = await Promise.all([open(), open()]);
   const cookies = await page.context().cookies();
   expect(cookies).toMatchObject([{ name: 'grp-session', secure: true, httpOnly: true }]);
   await write(other, 'hello');
@@ -61,7 +62,7 @@ async function usePage(url: string): Promise<void> {
 
 test.skipIf(noBrowser !== undefined)('the page works with a certificate of its own', { timeout: 120_000 }, async () => {
   const { port } = await startNode((dir) => ['--tls-cert', join(dir, 'cert.pem'), '--tls-key', join(dir, 'key.pem')]);
-  await usePage(`https://localhost:${port + 10}`);
+  await expectWorkingPage(`https://localhost:${port + 10}`);
 });
 
 test.skipIf(noBrowser !== undefined || !existsSync(nginx))(
@@ -90,6 +91,6 @@ test.skipIf(noBrowser !== undefined || !existsSync(nginx))(
     onTestFinished(async () => void (proxy.kill('SIGKILL'), await closed));
     // nginx writes this file after it has opened its port.
     await expect.poll(() => existsSync(join(dir, 'nginx.pid'))).toBe(true);
-    await usePage(`https://localhost:${port + 15}`);
+    await expectWorkingPage(`https://localhost:${port + 15}`);
   },
 );

@@ -66,19 +66,6 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
     }
   });
 
-  /** Returns the session of a ticket, if it is still valid and belongs to `user`. */
-  const sessionOf = async (ticket: string, user: string): Promise<PageSession | undefined> => {
-    const token = tickets.open(ticket);
-    if (token === undefined) return undefined;
-    const session = { token, name: user };
-    try {
-      return (await chat.as(session).whoAmI(changeOptions)) === user ? session : undefined;
-    } catch (cause) {
-      if ((cause as { readonly code?: unknown }).code !== 'CHAT_NOT_LOGGED_IN') throw cause;
-      return undefined;
-    }
-  };
-
   const logIn = async (request: FastifyRequest<{ Body: BodyOf<typeof login> }>, reply: FastifyReply, ticket = '') => {
     const user = request.body.name.trim();
     const client = chat.as(undefined, request.ip);
@@ -86,7 +73,7 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
     const token = await client.login(user, request.body.password, { signal });
     // Look up the name as it was registered, because the user may have typed `ann` for `Ann`.
     const [registered = user] = await client.users(user, { signal });
-    const earlier = await sessionOf(ticket, registered);
+    const earlier = await sessionOf(parts, ticket, registered);
     // If the browser has a session already, the new one has only served to check the password.
     if (earlier !== undefined) await client.logout({ signal });
     const session = earlier ?? { token, name: registered };
@@ -125,8 +112,39 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
     return {};
   });
 
-  // Any origin may call this route, because it ignores the cookie. The ticket comes as plain text, which a browser sends
-  // to another origin without a preflight request.
+  logoutByTicket(app, parts);
+  app.delete('/api/session', async (request, reply) => {
+    const session = parseSession(request);
+    setSession(reply, undefined, isSecure(request));
+    if (session === undefined) return {};
+    chat.forget(session);
+    await chat.as(session).logout(changeOptions);
+    return {};
+  });
+}
+
+/** Returns the session of a ticket, if it is still valid and belongs to `user`. */
+async function sessionOf(
+  { chat, tickets }: SessionRouteParts,
+  ticket: string,
+  user: string,
+): Promise<PageSession | undefined> {
+  const token = tickets.open(ticket);
+  if (token === undefined) return undefined;
+  const session = { token, name: user };
+  try {
+    return (await chat.as(session).whoAmI(changeOptions)) === user ? session : undefined;
+  } catch (cause) {
+    if ((cause as { readonly code?: unknown }).code !== 'CHAT_NOT_LOGGED_IN') throw cause;
+    return undefined;
+  }
+}
+
+/**
+ * Registers `/api/logout`. Any origin may call it, because it ignores the cookie. The ticket comes as plain text, which
+ * a browser sends to another origin without a preflight request.
+ */
+function logoutByTicket(app: FastifyInstance, { chat, tickets }: SessionRouteParts): void {
   app.register(async (scope) => {
     scope.addContentTypeParser('text/plain', { parseAs: 'string' }, (_request, text, done) => done(null, text));
     scope.post(logoutPath, { bodyLimit: ticketLengthMax }, async ({ body }, reply) => {
@@ -138,14 +156,5 @@ export function sessionRoutes(app: FastifyInstance, parts: SessionRouteParts): v
       chat.forget(session);
       return {};
     });
-  });
-
-  app.delete('/api/session', async (request, reply) => {
-    const session = parseSession(request);
-    setSession(reply, undefined, isSecure(request));
-    if (session === undefined) return {};
-    chat.forget(session);
-    await chat.as(session).logout(changeOptions);
-    return {};
   });
 }

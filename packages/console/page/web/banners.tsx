@@ -3,6 +3,7 @@
 import type { JSX } from 'preact';
 import { Progress } from './file-panel.tsx';
 import type { FileStore } from './file-store.ts';
+import { isLoggingOut } from './logout.ts';
 import type { Outbox } from './outbox.ts';
 import type { SessionStore } from './session.ts';
 
@@ -42,7 +43,7 @@ export function Banners(props: BannersProps): JSX.Element {
 /** Reports one of the two kinds of outage that session.ts describes. "Away" takes precedence. */
 function Outage({ sessions, files, moveNow }: BannersProps): JSX.Element | null {
   const [awaySince, stalledSince] = [sessions.awaySince.value, sessions.stalledSince.value];
-  if (sessions.isLoggingOut.value) return null;
+  if (isLoggingOut.value) return null;
   if (awaySince !== undefined) {
     const hasUploads = files.uploads.value.length > 0;
     return (

@@ -282,7 +282,10 @@ export class ChatStore {
     subject: string,
     done: string,
   ): Promise<Result | undefined> {
-    return this.change<Result>(path, body).catch((cause) => void this.outbox.fail(failureText(subject, done, cause)));
+    return this.change<Result>(path, body).catch((cause: unknown) => {
+      this.outbox.fail(failureText(subject, done, cause));
+      return undefined;
+    });
   }
 
   /** Leaves a room. Returns false if that failed. */

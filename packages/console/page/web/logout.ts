@@ -3,9 +3,10 @@
 // The chat knows a session on every node, so one confirmed request is enough. The page sends the session's ticket (see
 // tickets.ts in @grp/web-server) to its own node and to the others. Until one confirms, a cookie marks the logout as
 // pending. The nodes of this host refuse a browser with that cookie, and any of their pages completes the logout first.
+import { signal } from '@preact/signals';
 import { forgetOrRemember, remembered } from '../browser.ts';
 import { readCookie, writeCookie } from './cookies.ts';
-import { ask, requestId, type ApiError } from './requests.ts';
+import { ask, pause, requestId, type ApiError } from './requests.ts';
 
 /** A tab that logs out writes a new value to this localStorage key, which fires `storage` in the other tabs. */
 export const logoutKey = 'grp-logged-out';
@@ -33,8 +34,20 @@ export function isLogoutPending(): boolean {
   return readCookie(pendingCookie) !== undefined;
 }
 
-/** Tries once to complete a pending logout. `others` are the URLs of the other nodes. */
-export async function tryLogout(others: readonly string[]): Promise<void> {
+/** Whether the page is waiting for a node to confirm a logout. */
+export const isLoggingOut = signal(false);
+
+/** Completes a pending logout, however long it takes until a node confirms it. `others` are the other nodes' URLs. */
+export async function finishLogout(others: readonly string[]): Promise<void> {
+  while (isLogoutPending()) {
+    isLoggingOut.value = true;
+    await tryLogout(others);
+    if (isLogoutPending()) await pause();
+  }
+  isLoggingOut.value = false;
+}
+
+async function tryLogout(others: readonly string[]): Promise<void> {
   const tickets = readCookie(pendingCookie)?.split('.');
   if (tickets === undefined) return;
   const endAt = (url: string, ticket: string): Promise<unknown> =>

@@ -19,7 +19,7 @@ import { Logo } from '../icons.tsx';
 import { Account, Invited, Login } from './account.tsx';
 import { Banners } from './banners.tsx';
 import { Composer } from './composer.tsx';
-import { carryTicket, logoutKey } from './logout.ts';
+import { carryTicket, isLoggingOut, logoutKey } from './logout.ts';
 import { Waiting as WaitingMessage } from './message.tsx';
 import { createMover } from './mover.ts';
 import { pause } from './requests.ts';
@@ -112,7 +112,7 @@ function Content(): JSX.Element {
 /** The content while the page does not know who is logged in. After a move, the user can go on writing meanwhile. */
 function Waiting(): JSX.Element {
   const { value } = place;
-  if (sessions.isLoggingOut.value) {
+  if (isLoggingOut.value) {
     return (
       <p class="empty" role="status">
         Logging out … Keep this tab open until a server has confirmed it and the login form appears.

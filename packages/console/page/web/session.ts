@@ -9,9 +9,9 @@
 //   same page on another node (mover.ts).
 // - The chat is "stalled" if requests fail although the node is not known to be away, for example because the chat has
 //   lost its majority. The page then waits.
-import { effect, signal } from '@preact/signals';
+import { effect, signal, type ReadonlySignal } from '@preact/signals';
 import { isThere } from '../browser.ts';
-import { beginLogout, carriedTicket, isLogoutPending, tryLogout } from './logout.ts';
+import { beginLogout, carriedTicket, finishLogout, isLogoutPending } from './logout.ts';
 import { ask, away, pause, type ApiError, type RequestOptions } from './requests.ts';
 
 export interface Session {
@@ -50,8 +50,6 @@ export function createSession(page: SessionPage) {
   const session = signal<Session | null | undefined>(undefined);
   /** When the node stopped responding, in Unix ms. Undefined while it responds. */
   const awaySince = signal<number | undefined>(undefined);
-  /** Whether the page is waiting for a node to confirm a logout. */
-  const isLoggingOut = signal(false);
   /** When the chat became stalled, in Unix ms. Undefined while it works. */
   const stalledSince = signal<number | undefined>(undefined);
   let hasEnded = false;
@@ -79,22 +77,12 @@ export function createSession(page: SessionPage) {
     }
   }
 
-  /** Completes a pending logout, however long it takes until a node confirms it. */
-  async function finishLogout(): Promise<void> {
-    while (isLogoutPending()) {
-      isLoggingOut.value = true;
-      await tryLogout(others);
-      if (isLogoutPending()) await pause();
-    }
-    isLoggingOut.value = false;
-  }
-
   /** Ends the page's session: it hides the user's data immediately, and then reloads. Further calls do nothing. */
   function end(): void {
     if (hasEnded) return;
     hasEnded = true;
     session.value = undefined;
-    void finishLogout().then(() => page.restart(others));
+    void finishLogout(others).then(() => page.restart(others));
   }
 
   /** Applies what the node has said about the session. Reloads the page if it was serving a different session. */
@@ -110,12 +98,12 @@ export function createSession(page: SessionPage) {
   async function refresh(): Promise<void> {
     try {
       if (isLogoutPending() && session.peek()) return end();
-      await finishLogout();
+      await finishLogout(others);
       const reported = await askAndWatch<Session | { readonly name: null }>('/api/session');
       stalledSince.value = undefined;
       adopt(reported.name === null ? null : reported);
     } catch {
-      // Retry only if the page is still waiting for its first answer. While the node is away, `probeWhileAway` retries.
+      // Retry only if the page still waits for its first answer. While the node is away, `probeWhileAway` retries.
       if (awaySince.value !== undefined || session.value !== undefined) return;
       stalledSince.value ??= Date.now();
       void pause().then(refresh);
@@ -124,31 +112,17 @@ export function createSession(page: SessionPage) {
 
   /** Posts credentials to `path`, and adopts the session that the node returns. */
   async function startSession(path: string, body: object): Promise<void> {
-    await finishLogout();
+    await finishLogout(others);
     adopt(await askAndWatch<Session>(path, { method: 'POST', body }));
   }
 
-  let isProbing = false;
-  async function probeWhileAway(): Promise<void> {
-    if (isProbing) return;
-    isProbing = true;
-    do {
-      await pause();
-      await refresh();
-    } while (awaySince.peek() !== undefined);
-    isProbing = false;
-  }
-  effect(() => {
-    if (awaySince.value !== undefined) void probeWhileAway();
-  });
-
+  probeWhileAway(awaySince, refresh);
   void refresh();
 
   return {
     session,
     awaySince,
     stalledSince,
-    isLoggingOut,
     refresh,
     end,
     ask: askAndWatch,
@@ -161,4 +135,20 @@ export function createSession(page: SessionPage) {
       end();
     },
   };
+}
+
+/** Calls `probe` repeatedly whenever the node is away, one call at a time. */
+function probeWhileAway(awaySince: ReadonlySignal<number | undefined>, probe: () => Promise<void>): void {
+  let isProbing = false;
+  const run = async (): Promise<void> => {
+    isProbing = true;
+    do {
+      await pause();
+      await probe();
+    } while (awaySince.peek() !== undefined);
+    isProbing = false;
+  };
+  effect(() => {
+    if (awaySince.value !== undefined && !isProbing) void run();
+  });
 }

@@ -159,7 +159,7 @@ export interface Draft {
   readonly files: readonly string[];
 }
 
-/** Splits a stored draft into its text and its files. The files are the trailing lines that `fileLine` has formatted. */
+/** Splits a stored draft into its text and its files. The files are the trailing lines in `fileLine`'s format. */
 export function splitDraft(draft: string): Draft {
   const lines = draft.split('\n');
   const last = lines.findLastIndex((line) => !line.startsWith('.rooms/') || parseFile(line, '').version === undefined);

@@ -67,10 +67,14 @@ export async function startWebNode(options: Start): Promise<WebNode> {
 }
 
 /** Creates an account, as people do it, by the command. */
-export async function register(name: string, { chat }: Pick<WebNode, 'chat'>): Promise<void> {
+export async function register(
+  name: string,
+  { chat }: Pick<WebNode, 'chat'>,
+  flags: readonly string[] = [],
+): Promise<void> {
   const child = spawn(
     process.execPath,
-    [...grpArgs, 'chat', 'register', name, '--servers', chat, '--password-stdin', '--timeout', '60s'],
+    [...grpArgs, 'chat', 'register', name, '--servers', chat, '--password-stdin', '--timeout', '60s', ...flags],
     { cwd: root, stdio: ['pipe', 'ignore', 'pipe'] },
   );
   child.stdin.end(`${password}\n`);
