@@ -113,7 +113,7 @@ test.each([
   [{ oldHandshake: 'accept' }, 'ARGUMENT_INVALID'],
   [{ stateMachine: { ...machine(), version: '1.2.0' } }, 'ARGUMENT_INVALID'],
   [{ keys: ['c2hvcnQ='] }, 'KEY_SIZE'],
-  [{ keyFile: 'key.txt' }, 'OPTION_UNKNOWN'],
+  [{ keyFile: 'key.txt' }, 'KEY_FILE_UNUSABLE'],
   [{ stateMachine: { ...machine(), apply: async () => 1 } }, 'ARGUMENT_INVALID'],
 ])('%j is refused before anything is written', async (options, code) => {
   const { folder, open } = await group('a');

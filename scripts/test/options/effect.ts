@@ -35,7 +35,7 @@ function throughKeyFile<Handle>(ofKeys: Effect<Handle>): Effect<Handle> {
   return ({ scene, open, work }) => {
     const keyFile = join(scene.folder(), 'cluster.key');
     writeFileSync(keyFile, keys.map((key) => Buffer.from(key).toString('base64')).join('\n'), { mode: 0o600 });
-    const withFile = ({ keys: _, ...rest }: Options): Options => ({ ...rest, keyFile });
+    const withFile = (given: Options): Options => ({ ...given, keys: undefined, keyFile });
     return ofKeys({
       scene,
       name: 'keys',

@@ -143,6 +143,9 @@ const ofLinks: Effects<OpenedLinks> = {
   streams,
 };
 
+const listsKeys: Effect<Opened<typeof openSwim>> = async ({ open }) =>
+  expect((await (await open({ keys })).keys.list()).keys).toEqual({ [btoa('\x07'.repeat(32))]: 1 });
+
 const ofSwim: Effects<Opened<typeof openSwim>> = {
   ...ofNetwork(ownAddress),
   ...reportingOf(swimSubject),
@@ -151,9 +154,7 @@ const ofSwim: Effects<Opened<typeof openSwim>> = {
   tags: shown({ zone: 'a' }, ({ self }) => self.tags),
   preset: arrives(swimConfig, { preset: 'wan', config: {} }, swimPresets.wan),
   config: settings(swimConfig),
-  ...keyEffects(async ({ open }) =>
-    expect((await (await open({ keys })).keys.list()).keys).toEqual({ [btoa('\x07'.repeat(32))]: 1 }),
-  ),
+  ...keyEffects(listsKeys),
   async label({ open, scene }) {
     const seeds = [ownAddress(await open({ label: 'tea' }))];
     await scene.own(await openSwim({ bind, label: 'tea' })).join(seeds);
