@@ -230,7 +230,7 @@ describe.skipIf(noBrowser !== undefined)(`the lab as a static site${why}`, () =>
     const title = await page.locator('.lesson h2').innerText();
     await page.getByRole('button', { name: fault, exact: true }).first().click();
     await page.locator('.steps li.past', { hasText: /n1 (crashes|is cut off)/ }).waitFor();
-    await page.locator('[data-cut-off=true], .wall [data-state=crashed]').waitFor();
+    await page.locator('[data-cut-off=true], .wall [data-state=crashed]').first().waitFor();
     await page.getByLabel('Virtual time').press('End');
     await page.getByRole('button', { name: 'One event back' }).click();
     await page.getByRole('link', { name: 'To the content' }).press('Enter');

@@ -14,7 +14,7 @@ test.each<Route>([
   { page: 'live' },
   { page: 'lab', scenario: '' },
   { page: 'lab', scenario: 'gms2-crash', level: 'gms3', seed: 7, at: 12.5 },
-  { page: 'lab', scenario: 'course-7', at: 239.812_345_678_901_23, isAsking: true, hidden: [], causes: 'n2' },
+  { page: 'lab', scenario: 'course-7', at: 719.5 / 3, isAsking: true, hidden: [], causes: 'n2' },
   { page: 'lab', scenario: 'gms2-crash', plan },
   { page: 'lab', scenario: 'gms2-crash', beside: JSON.stringify({ level: 'gms3', seed: 1 }) },
 ])('%j goes into the URL and comes out of it', (route) => {

@@ -149,7 +149,7 @@ function RunTitle({ store, run: { request, result }, name }: RunProps & { readon
         {brokenCount === 0
           ? result.unchecked === undefined
             ? 'keeps every guarantee'
-            : 'is safe, progress not checked'
+            : 'breaks no guarantee, progress not checked'
           : `breaks ${plural(brokenCount, 'guarantee')}`}
       </span>
     </p>

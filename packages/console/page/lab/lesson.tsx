@@ -174,7 +174,7 @@ function RunVerdict({ shown }: { readonly shown: Shown }): JSX.Element {
   const { level } = shown.request;
   const { violations, unchecked } = shown.result;
   const broken = [...new Set(violations.map(({ checker }) => checker))];
-  const kept = unchecked === undefined ? 'keeps every guarantee in this run' : 'does nothing unsafe in this run';
+  const kept = unchecked === undefined ? 'keeps every guarantee in this run' : 'breaks no guarantee in this run';
   return (
     <span class="verdict" data-verdict={broken.length === 0 ? 'kept' : 'broken'}>
       <Verdict kind={broken.length === 0 ? (unchecked === undefined ? 'well' : 'ahead') : 'broken'} />

@@ -113,8 +113,6 @@ function talk(order: Order, seed: number, plan: Plan): StudyReport {
     world.crash(name, 'host');
     world.at(world.now + removeMs, () => authority.change({ remove: [id] }));
   };
-  const delay = (from: string, to: string) =>
-    from === slow.from && to === slow.to ? { minMs: slowMs, maxMs: slowMs } : networkMs;
   const lastFaultAt = addFaults(plan, { world, tap, delay, crash });
   say('ann');
   say('dan');
@@ -143,6 +141,11 @@ function talk(order: Order, seed: number, plan: Plan): StudyReport {
     ],
     trace: tap.trace(`order, ${order}, seed ${seed}`, startsAt),
   };
+}
+
+/** Returns the original delay of a link. */
+function delay(from: string, to: string): typeof networkMs {
+  return from === slow.from && to === slow.to ? { minMs: slowMs, maxMs: slowMs } : networkMs;
 }
 
 /** Starts the four members and lets them form a group. Returns the authority that issues its views. */
