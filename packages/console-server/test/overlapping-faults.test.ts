@@ -68,6 +68,15 @@ describe('the history of the partition n1 n2 | n3 n4 n5', () => {
     expect(cardsOf(logOf(cut, doubt, between(60, 'alive', small, large)))).toEqual([partition]);
   });
 
+  test.each([59.8, 60.1])(
+    'ignores a rumour at second %d, as the sides meet again, but not a failure then',
+    (second) => {
+      const events = [cut, between(60, 'alive', small, large), swim(second, ['n1'], 'down', ['n2'])];
+      expect(cardsOf(logOf(...events, swim(second + 0.1, ['n1'], 'alive', ['n2'])))).toEqual([partition]);
+      expect(cardsOf(logOf(cut, between(60, 'alive', small, large), swim(61, ['n1'], 'down', ['n2'])))).toHaveLength(2);
+    },
+  );
+
   test.each(['n1', 'n4', 'n5'])('blames the outage on a crash during it, if %s led before', (leader) => {
     const writes = [
       leads(0, all, 1, leader),

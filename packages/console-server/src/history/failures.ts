@@ -69,6 +69,7 @@ const lostMs = 30_000;
 export function failuresIn(facts: readonly MemberFact[]): readonly Failure[] {
   const replay = new Replay();
   for (const fact of facts) replay.take(fact);
+  dismissRumours(replay.failures);
   return replay.failures
     .flatMap((failure) => {
       const absences = failure.filter(isDeclared);
@@ -77,6 +78,20 @@ export function failuresIn(facts: readonly MemberFact[]): readonly Failure[] {
     })
     .filter((absences): absences is Failure => absences.length > 0)
     .toSorted(([a], [b]) => a.startedAt - b.startedAt);
+}
+
+/**
+ * When a partition heals, each side hears the other side's belief that its own nodes are down. A node may pass that on
+ * for a moment, until the accused node refutes it. Such an absence is treated like a mere suspicion.
+ */
+function dismissRumours(failures: readonly Failure[]): void {
+  const cutOff = failures.filter((failure) => isFarByNode(failure).size > 0).flat();
+  for (const absence of failures.flat()) {
+    const { node, startedAt, backAt = Infinity, hasEnded, isStop } = absence;
+    const isAtHeal = (cut: Absence): boolean =>
+      cut !== absence && cut.node === node && Math.abs((cut.backAt ?? Infinity) - startedAt) < togetherMs;
+    if (!hasEnded && !isStop && backAt - startedAt < togetherMs && cutOff.some(isAtHeal)) absence.downAt = undefined;
+  }
 }
 
 export function isDeclared({ downAt }: Absence): boolean {
