@@ -14,6 +14,7 @@ import { createTheme } from './browser.ts';
 import { Logo, StateSign } from './icons.tsx';
 import type { Lab } from './lab/index.tsx';
 import { NotLoaded } from './lab/not-loaded.tsx';
+import { dataViews } from './live/data.tsx';
 import { LivePage } from './live/live-page.tsx';
 import { type Connection, LiveStore } from './live/store.ts';
 import { SkipLink } from './skip-link.tsx';
@@ -30,6 +31,8 @@ const connectionWords: Readonly<Record<Connection, readonly [state: string, word
 /** The header, and the view that the route selects. */
 function App(): JSX.Element {
   const { page } = route.value;
+  const data = route.value.page === 'live' ? route.value.data : undefined;
+  const roles = live.state.value?.nodes.flatMap((node) => node.roles) ?? [];
   const [state, words] = connectionWords[live.connection.value];
   return (
     <>
@@ -39,9 +42,16 @@ function App(): JSX.Element {
           <Logo /> grp
         </h1>
         <nav aria-label="Pages">
-          <a href="#/" aria-current={page === 'live' ? 'page' : undefined}>
+          <a href="#/" aria-current={page === 'live' && data === undefined ? 'page' : undefined}>
             Cluster
           </a>
+          {Object.entries(dataViews)
+            .filter(([, { role }]) => roles.includes(role))
+            .map(([of, { title }]) => (
+              <a key={of} href={`#/${of}`} aria-current={data?.of === of ? 'page' : undefined}>
+                {title}
+              </a>
+            ))}
           <a href="#/lab" aria-current={page === 'lab' ? 'page' : undefined}>
             Lab
           </a>
@@ -60,7 +70,7 @@ function App(): JSX.Element {
       </header>
       <main id="main" tabIndex={-1}>
         {route.value.page === 'live' ? (
-          <LivePage store={live} theme={theme.value} job={route.value.job} />
+          <LivePage store={live} theme={theme.value} job={route.value.job} data={data} />
         ) : (
           (lab.value?.(theme.value) ?? <NotLoaded hasFailed={hasLabFailed.value} />)
         )}
@@ -69,13 +79,18 @@ function App(): JSX.Element {
   );
 }
 
-// The URL may contain an access token. Remove it immediately, so that it doesn't stay in the browser's history or end
-// up in a copied link.
-const { hash, token } = takeToken(location.hash);
-if (token !== undefined) history.replaceState(null, '', hash);
+/**
+ * Returns the access token in the URL, if there is one. Removes it immediately, so that it doesn't stay in the browser's
+ * history or end up in a copied link.
+ */
+function takeTokenOfUrl(): string | undefined {
+  const { hash, token } = takeToken(location.hash);
+  if (token !== undefined) history.replaceState(null, '', hash);
+  return token;
+}
 
+const live = new LiveStore(takeTokenOfUrl());
 const route = signal(parseRoute(location.hash));
-const live = new LiveStore(token);
 const { theme, toggle } = createTheme();
 /** The function that renders the lab. Undefined until the lab has loaded. */
 const lab = signal<Lab['show'] | undefined>(undefined);
@@ -99,6 +114,9 @@ async function openLab(): Promise<void> {
 }
 
 addEventListener('hashchange', () => {
+  // A browser does not load the page again if the new URL differs only in its fragment.
+  const token = takeTokenOfUrl();
+  if (token !== undefined) live.setToken(token);
   route.value = parseRoute(location.hash);
 });
 effect(() => void openLab().catch(() => (hasLabFailed.value = true)));
@@ -110,7 +128,7 @@ effect(() => {
 effect(() => {
   document.title =
     route.value.page === 'live'
-      ? `grp · ${route.value.job ?? 'cluster'}`
+      ? `grp · ${route.value.job ?? route.value.data?.of ?? 'cluster'}`
       : `grp · lab · ${route.value.scenario || 'lessons'}`;
 });
 

@@ -10,7 +10,12 @@ import { decoded } from './words.ts';
 
 /** The part of the page that is shown. It is stored in the URL's fragment, which browsers don't send to the server. */
 export type Route =
-  | { readonly page: 'live'; /** The job whose details are open. */ readonly job?: string }
+  | {
+      readonly page: 'live';
+      /** The job whose details are open. */
+      readonly job?: string;
+      readonly data?: DataView;
+    }
   | {
       readonly page: 'lab';
       /** The name of a lesson or a course step, `playground` or `answers`. Empty for the list of lessons. */
@@ -37,6 +42,12 @@ export type Route =
       readonly damage?: string;
     };
 
+/** The view of the stored keys or files whose names begin with `prefix`. */
+export interface DataView {
+  readonly of: 'keys' | 'files';
+  readonly prefix: string;
+}
+
 /** The route of a page of the lab. */
 export type LabRoute = Route & { readonly page: 'lab' };
 
@@ -49,6 +60,8 @@ const textMax = 262_144;
 export function parseRoute(hash: string): Route {
   const [path = '', query = ''] = hash.replace(/^#/, '').split('?', 2);
   if (/^\/lab\b/.test(path)) return parseLabRoute(path, new URLSearchParams(query));
+  const of = (['keys', 'files'] as const).find((name) => path === `/${name}`);
+  if (of !== undefined) return { page: 'live', data: { of, prefix: new URLSearchParams(query).get('prefix') ?? '' } };
   return { page: 'live', ...defined({ job: /^\/jobs\/([\w.-]{1,100})$/.exec(path)?.[1] }) };
 }
 
@@ -81,6 +94,10 @@ function parseLabRoute(path: string, params: URLSearchParams): LabRoute {
 
 /** Returns the URL fragment for a route, including the `#`. */
 export function formatRoute(route: Route): string {
+  if (route.page === 'live' && route.data !== undefined) {
+    const { of, prefix } = route.data;
+    return prefix === '' ? `#/${of}` : `#/${of}?${new URLSearchParams({ prefix }).toString()}`;
+  }
   if (route.page === 'live') return route.job === undefined ? '#/' : `#/jobs/${route.job}`;
   const { scenario, level, seed, at, isAsking, hidden, causes, plan, beside, recorded, sheet } = route;
   const params = new URLSearchParams();

@@ -13,6 +13,11 @@ test.each([
   expect(stopText({ mayStop, mayDiscardDisk: obstacles.length === 0, obstacles: [...obstacles] })).toBe(text);
 });
 
+test('a node that has ended is not said to be stoppable', () => {
+  const check = { mayStop: true, mayDiscardDisk: false, obstacles: [copies] };
+  expect(stopText(check, { hasEnded: true })).toMatch(/^It does not run\. Keep its disk: 3 files/);
+});
+
 test('a node that cannot tell never says yes', () => {
   expect(stopText(undefined)).toBe('It is not known whether it may be stopped.');
 });

@@ -25,6 +25,8 @@ const lineColours = ['--blue', '--amber', '--green', '--pink', '--violet', '--re
 const plotHeight = 180;
 /** For each unit, the value to which the y axis is scaled if all values are 0. A `share` of 1 is a whole CPU core. */
 const emptyChartMax = { 'per second': 1, bytes: 1e6, share: 0.1, seconds: 0.1, files: 1 } as const;
+/** The steps of a y axis that has only whole numbers: 1, 2, 5, 10, 20 and so on. */
+const wholeSteps = Array.from({ length: 9 }, (_, power) => [1, 2, 5].map((step) => step * 10 ** power)).flat();
 // All charts share one cursor, so that they can be compared at one instant.
 const sync = uPlot.sync('charts');
 
@@ -207,9 +209,9 @@ function plotOptions(chart: Chart, element: HTMLElement, marks: () => Marks): uP
         ...axis,
         size: 58,
         space: 36,
-        ...(chart.unit === 'files' && {
-          incrs: [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 100_000, 1_000_000],
-        }),
+        ...(chart.unit === 'files' && { incrs: wholeSteps }),
+        // Rates are shown with one decimal, so smaller steps would repeat a label.
+        ...(chart.unit === 'per second' && { incrs: [0.1, 0.2, 0.5, ...wholeSteps] }),
         values: (_plot, values) => values.map((value) => valueText(chart, value)),
       },
     ],

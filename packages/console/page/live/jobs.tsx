@@ -147,7 +147,8 @@ function JobHead({ job, store }: { readonly job: Job; readonly store: LiveStore 
     isBusy.value = false;
   };
   const toggle = job.isPaused ? 'resume' : 'pause';
-  const isDisabled = !store.hasToken.value || job.isBlocked === true || store.connection.value !== 'live';
+  const isReadOnly = !store.hasToken.value || store.state.value?.isReadOnly === true;
+  const isDisabled = isReadOnly || job.isBlocked === true || store.connection.value !== 'live';
   const facts = {
     Schedule: job.schedule,
     'Last run': lastText(job),
@@ -182,6 +183,9 @@ function JobHead({ job, store }: { readonly job: Job; readonly store: LiveStore 
         ))}
       </dl>
       <p role="status">{isBusy.value ? 'Asking the store.' : statusText.value}</p>
+      {isReadOnly && store.hasToken.value && (
+        <p class="faint">This token may only read, so the buttons are disabled.</p>
+      )}
       {!store.hasToken.value && (
         <p class="faint">
           The buttons need a node with <code>--key-file</code> or <code>--token-file</code>. Without either, use the

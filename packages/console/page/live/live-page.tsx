@@ -7,18 +7,20 @@
 // node requires a token, the node has stopped responding, or the page was not served by a node at all. If the
 // node stays unreachable, the store "fails over": it sends the browser to the console of another node.
 import { plural } from '@grp/core/internal';
-import { useSignal } from '@preact/signals';
 import type { ClusterOverview, Headline } from '@grp/node/api';
 import type { JSX } from 'preact';
 import type { Theme } from '../browser.ts';
 // oxlint-disable-next-line import/no-unassigned-import -- a style sheet has nothing to assign
 import './live.css';
 import { Command } from './command.tsx';
+import { DataPage } from './data.tsx';
 import { JobPage, Jobs } from './jobs.tsx';
 import { Nodes } from './nodes.tsx';
 import { Past } from './past.tsx';
 import { Services } from './services.tsx';
 import type { LiveStore } from './store.ts';
+import { TokenForm } from './token-form.tsx';
+import type { DataView } from '../../src/route.ts';
 import { ChartsPanel } from './charts-panel.tsx';
 import { otherConsoles } from '../../src/live/failover.ts';
 import { withoutPresent } from '../../src/live/last-state.ts';
@@ -31,8 +33,13 @@ interface LiveProps {
   readonly theme: Theme;
 }
 
-/** Shows the whole cluster, or the page of one job if `job` is given. */
-export function LivePage({ store, theme, job }: LiveProps & { readonly job: string | undefined }): JSX.Element {
+interface PageProps extends LiveProps {
+  readonly job: string | undefined;
+  readonly data: DataView | undefined;
+}
+
+/** Shows the whole cluster, or else the page of one job, or the stored data. */
+export function LivePage({ store, theme, job, data }: PageProps): JSX.Element {
   const lastOverview = store.state.value;
   const isStale = store.connection.value !== 'live';
   // An old overview must not suggest that the cluster is healthy now, so keep only its names and its history.
@@ -56,7 +63,9 @@ export function LivePage({ store, theme, job }: LiveProps & { readonly job: stri
         <p class="empty">Waiting for the first response.</p>
       ) : (
         <div class="told" data-stale={isStale}>
-          {job === undefined ? (
+          {data !== undefined ? (
+            <DataPage view={data} store={store} />
+          ) : job === undefined ? (
             <Cluster state={state} store={store} theme={theme} />
           ) : (
             <JobPage key={job} job={state.jobs.find(({ name }) => name === job)} store={store} />
@@ -112,40 +121,6 @@ function Cluster({ state, store, theme }: LiveProps & { readonly state: ClusterO
   );
 }
 
-/** Explains both ways in after the node has refused a request, and asks for a token. */
-function TokenForm({ store }: { readonly store: LiveStore }): JSX.Element {
-  const typed = useSignal('');
-  const failover = store.failover.value;
-  return (
-    <form
-      class="gate panel"
-      onSubmit={(event) => {
-        event.preventDefault();
-        if (typed.value !== '') store.setToken(typed.value.trim());
-      }}
-    >
-      <h2>This node wants a key or a token</h2>
-      {failover !== undefined && (
-        <p>
-          The page lost its connection to {failover.from} at {clockText(failover.since)}, so it has moved to this node.
-        </p>
-      )}
-      <p>
-        If you have the cluster key, open this page with <code>grp console --key-file cluster.key</code>.
-      </p>
-      <p>
-        {store.hasToken.value ? 'The token that was given is not the right one. ' : ''}If the node has a token file,
-        enter one of its tokens, or run <code>grp console --token-file FILE</code>. The token stays in this tab.
-      </p>
-      <label class="tools">
-        Token
-        <input type="password" autocomplete="off" onInput={(event) => (typed.value = event.currentTarget.value)} />
-        <button class="primary">Open</button>
-      </label>
-    </form>
-  );
-}
-
 /** The most consoles of other nodes that `CutOffNote` links to. */
 const linksMax = 5;
 
@@ -183,15 +158,17 @@ function CutOffNote({ store }: { readonly store: LiveStore }): JSX.Element | nul
 function FailoverNote({ store }: { readonly store: LiveStore }): JSX.Element | null {
   const failover = store.failover.value;
   if (failover === undefined) return null;
-  const isBack = store.state.value?.nodes.some(({ name, reach }) => name === failover.from && reach === 'ok') === true;
   const since = clockText(failover.since);
+  const isBack = store.state.value?.nodes.some(({ name, reach }) => name === failover.from && reach === 'ok') === true;
+  const news = isBack
+    ? `The connection to ${failover.from} was lost at ${since}, but that node responds again.`
+    : `${failover.from} has not responded since ${since}.`;
   return (
     <section class="cut-off arrival" role="status">
       <p>
-        {isBack
-          ? `The connection to ${failover.from} was lost at ${since}, but that node responds again.`
-          : `${failover.from} has not responded since ${since}.`}{' '}
-        This page now shows what {store.self ?? 'this node'} sees.
+        {store.connection.value === 'live'
+          ? `${news} This page now shows what ${store.self ?? 'this node'} sees.`
+          : `The connection to ${failover.from} was lost at ${since}, so the page has moved to this node.`}
       </p>
       <button onClick={() => (store.failover.value = undefined)}>Close</button>
     </section>

@@ -1,8 +1,8 @@
 // The live console's table of nodes. Each row shows a node's state, problems and resource usage, from the cluster
-// overview that `LiveStore` polls. Clicking on a name expands the node's details, which make two requests of their own:
+// overview that `LiveStore` polls. Clicking on a name expands the node's details, which repeat two requests of their own:
 // one for the node's log, and one that checks whether it is safe to stop the node.
 import { useSignal } from '@preact/signals';
-import type { NodeSummary } from '@grp/node/api';
+import type { NodeSummary, StopCheckDocument } from '@grp/node/api';
 import { Fragment, type JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { stopText } from '../../src/live/stop-text.ts';
@@ -108,16 +108,7 @@ function NodeLine({ node, isOpen, onOpen }: NodeLineProps): JSX.Element {
 }
 
 /** Shows a node's properties, whether it may be stopped, and the last lines of its log. */
-function Details({ node, store }: { readonly node: NodeSummary; readonly store: LiveStore }): JSX.Element {
-  // Holds the log, or a message to show in its place. A message that ends with a colon is followed by a command.
-  const lines = useSignal<readonly LogLine[] | string>('Reading its log.');
-  useEffect(() => {
-    store.fetchLog(node.name).then(
-      (found) => (lines.value = found),
-      () =>
-        (lines.value = 'It does not respond. On its host, the log is in its log file, or in the journal of systemd:'),
-    );
-  }, [node.name, node.state]);
+function Details({ node, store }: NodeProps): JSX.Element {
   const { roles, leads, address, http, s3, version, startedAt, rttMs, disk } = node;
   const facts: readonly (readonly [string, string | undefined])[] = [
     ['Roles', roles.join(', ')],
@@ -147,49 +138,88 @@ function Details({ node, store }: { readonly node: NodeSummary; readonly store: 
             ),
         )}
       </dl>
-      <StopLine name={node.name} store={store} />
-      {typeof lines.value === 'string' ? (
-        <p class="faint">
-          {lines.value} {lines.value.endsWith(':') && <Command text="journalctl -u grp -n 50" />}
-        </p>
-      ) : (
-        <ol class="lines" tabIndex={0} aria-label={`Log of ${node.name}`}>
-          {lines.value
-            .slice(-200)
-            .toReversed()
-            .map(({ at, level, event, fields }, index) => (
-              <li key={index} data-level={level}>
-                <time>{whenText(at)}</time> {level.toUpperCase()} {event}{' '}
-                {Object.entries(fields ?? {})
-                  .map(([name, value]) => `${name}=${String(value)}`)
-                  .join(' ')}
-              </li>
-            ))}
-        </ol>
-      )}
+      <StopLine node={node} store={store} />
+      <Log node={node} store={store} />
     </>
   );
 }
 
-const stopCheckMs = 3_000;
+interface NodeProps {
+  readonly node: NodeSummary;
+  readonly store: LiveStore;
+}
 
-/**
- * Shows whether it is safe to stop the node and to discard its disk. Repeats the check for as long as it is mounted.
- */
-function StopLine({ name, store }: { readonly name: string; readonly store: LiveStore }): JSX.Element {
-  const line = useSignal('Asking whether it may be stopped.');
+const refreshMs = 3_000;
+
+/** Calls `refresh` again and again while the component is mounted, except while the tab is hidden. */
+function useRefresh(refresh: () => Promise<void>): void {
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout> | undefined;
     let isShown = true;
-    const ask = async (): Promise<void> => {
-      line.value = stopText(await store.fetchStopCheck(name));
-      if (isShown) timer = setTimeout(() => void ask(), stopCheckMs);
+    const repeat = async (): Promise<void> => {
+      if (!document.hidden) await refresh();
+      if (isShown) timer = setTimeout(() => void repeat(), refreshMs);
     };
-    void ask();
+    void repeat();
     return () => {
       isShown = false;
       clearTimeout(timer);
     };
-  }, [name]);
-  return <p data-stop-check>{line.value}</p>;
+  }, []);
+}
+
+const linesMax = 200;
+
+/** Follows the log of a node, with the newest line first. */
+function Log({ node: { name, logCommand }, store }: NodeProps): JSX.Element {
+  const lines = useSignal<readonly LogLine[] | 'pending' | 'failed'>('pending');
+  useRefresh(async () => {
+    const known = typeof lines.value === 'string' ? [] : lines.value;
+    // Fetch the last millisecond again, because the node may have logged more in it.
+    const since = Math.max(0, Math.floor(known.at(-1)?.at ?? 0) - 1);
+    lines.value = await store.fetchLog(name, since).then(
+      (added) => [...known.filter(({ at }) => at <= since), ...added].slice(-linesMax),
+      () => 'failed' as const,
+    );
+  });
+  if (lines.value === 'pending') return <p class="faint">Reading its log.</p>;
+  if (lines.value === 'failed') {
+    return (
+      <p class="faint">
+        It does not respond.{' '}
+        {logCommand === undefined
+          ? 'On its host, the log is in its log file, or in the journal of systemd:'
+          : 'See its log:'}{' '}
+        <Command text={logCommand ?? 'journalctl -u grp -n 50'} />
+      </p>
+    );
+  }
+  return (
+    <ol class="lines" tabIndex={0} aria-label={`Log of ${name}`}>
+      {lines.value.toReversed().map(({ at, level, event, fields }, index) => (
+        <li key={index} data-level={level}>
+          <time>{whenText(at)}</time> {level.toUpperCase()} {event}{' '}
+          {Object.entries(fields ?? {})
+            .map(([field, value]) => `${field}=${String(value)}`)
+            .join(' ')}
+        </li>
+      ))}
+    </ol>
+  );
+}
+
+/** Shows whether it is safe to stop the node and to discard its disk. */
+function StopLine({ node: { name, hasEnded = false }, store }: NodeProps): JSX.Element {
+  const check = useSignal<StopCheckDocument | undefined | 'pending'>('pending');
+  useRefresh(async () => {
+    check.value = await store.fetchStopCheck(name);
+  });
+  if (check.value === 'pending') return <p data-stop-check>Asking whether it may be stopped.</p>;
+  // The reasons can mention flags of this command.
+  const command = check.value?.mayDiscardDisk === false && <Command text={`grp node check-stop ${name} --disk`} />;
+  return (
+    <p data-stop-check>
+      {stopText(check.value, { hasEnded })} {hasEnded && command}
+    </p>
+  );
 }

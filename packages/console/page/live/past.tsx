@@ -50,7 +50,7 @@ const legendWords = {
   election: 'new leader within 1 s',
   cut: 'no response',
   stopped: 'stopped',
-  unknown: 'not recorded',
+  unknown: 'not known',
 };
 
 /** Shows the timeline. Services always get a lane, but nodes and jobs only if they have a span in the time range. */
@@ -84,7 +84,7 @@ function Lanes({ lanes, stretch }: { readonly lanes: readonly Lane[]; readonly s
 }
 
 /**
- * Shows one lane. The background of a service's lane means "not recorded" before `knownSince`, and healthy after it.
+ * Shows one lane. The background of a service's lane means "not known" before `knownSince`, and healthy after it.
  * The spans are drawn on top.
  */
 function LaneLine({ lane, stretch }: { readonly lane: Lane; readonly stretch: Stretch }): JSX.Element {

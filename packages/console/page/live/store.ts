@@ -2,7 +2,7 @@
 // this directory render the signals of one `LiveStore`.
 //
 // While the tab is visible, the store polls `/v1/cluster/overview`. Less often, it also fetches the nodes' metrics
-// ("figures") for the charts. Logs, the runs of jobs and recordings are fetched on demand.
+// ("figures") for the charts. Logs, the runs of jobs, recordings and stored data are fetched on demand.
 //
 // The page must not present an old overview as current, so the store tracks the state of its connection (see
 // `Connection`). If the node stays unreachable, the store fails over: it sends the browser to the console of another
@@ -10,7 +10,9 @@
 import { batch, signal, type Signal } from '@preact/signals';
 import type { ClusterOverview, StopCheckDocument } from '@grp/node/api';
 import { type Chart, type Distribution, Figures, type FiguresDocument } from '../../src/live/charts.ts';
+import { RequestError, type Ask } from '../../src/live/data.ts';
 import { failoverUrl, otherConsoles, parseFailover, type Failover } from '../../src/live/failover.ts';
+import { mayBeToken } from '../../src/live/token.ts';
 import { firstThere, isThere } from '../browser.ts';
 
 /**
@@ -18,7 +20,8 @@ import { firstThere, isThere } from '../browser.ts';
  * - `connecting`: there is no recent overview, because polling has just started or was suspended.
  * - `live`: the overview is current.
  * - `lost`: the last poll failed or is overdue.
- * - `denied`: the token is missing or wrong.
+ * - `denied`: the token is missing or wrong. The store has dropped all data, and stays in this state until a poll
+ *   succeeds.
  * - `none`: the page was not served by a node, so there is no cluster to show. Polling stops.
  */
 export type Connection = 'connecting' | 'live' | 'lost' | 'denied' | 'none';
@@ -77,6 +80,9 @@ const restartGraceMs = 4_000;
 /** The maximum number of names in `#charted`. */
 const chartedMax = 1_000;
 const jobActionTimeoutMs = 15_000;
+/** How long the node may take to read stored data. The relay of `grp console` gives up on a node after three seconds. */
+const dataTimeoutMs = 2_500;
+const wrongTokenNote = 'The token that was given is not the right one.';
 
 export class LiveStore {
   /** The last overview that was received. It is current only while `connection` is `live`. */
@@ -90,7 +96,9 @@ export class LiveStore {
   /** Set if the page moved to this node because another node stopped responding. */
   readonly failover: Signal<Failover | undefined>;
   readonly hasToken: Signal<boolean>;
-  readonly #figures = new Figures();
+  /** While `connection` is `denied`: what has become of the token that was given last. */
+  readonly tokenNote = signal('');
+  #figures = new Figures();
   /** When figures were last requested, not counting requests that failed. */
   #figuresAt = 0;
   /** When the last overview arrived, or 0 before the first. */
@@ -120,26 +128,48 @@ export class LiveStore {
     return failoverUrl(url, { from: this.self ?? location.host, since }, this.#token);
   }
 
+  /** Continues with another token. Nothing that was fetched with the previous one stays on the page. */
   setToken(token: string): void {
     this.#token = tokenOfTab(token);
-    this.hasToken.value = true;
-    this.start();
+    batch(() => {
+      this.#forget();
+      this.hasToken.value = true;
+      this.tokenNote.value = 'Checking the token.';
+      this.start();
+    });
+  }
+
+  #forget(): void {
+    this.state.value = undefined;
+    this.charts.value = [];
+    this.#figures = new Figures();
+    this.#figuresAt = 0;
+    this.#charted = [];
+  }
+
+  #deny(note: string): void {
+    batch(() => {
+      this.#forget();
+      this.connection.value = 'denied';
+      this.cutOffSince.value = undefined;
+      this.tokenNote.value = this.#token === undefined ? '' : note;
+    });
   }
 
   /** Starts polling, or restarts it with an immediate poll. */
   start(): void {
     clearTimeout(this.#timer);
-    this.connection.value = 'connecting';
+    if (this.connection.value !== 'denied') this.connection.value = 'connecting';
     void this.#poll();
   }
 
   /**
-   * Returns the last lines of a node's log.
+   * Returns the last lines of a node's log that are later than `since`, by that node's clock.
    * @throws Error if the node does not respond
    */
-  async fetchLog(node: string): Promise<readonly LogLine[]> {
+  async fetchLog(node: string, since: number): Promise<readonly LogLine[]> {
     const { nodes } = await this.#get<{ readonly nodes: readonly { readonly lines: readonly LogLine[] }[] }>(
-      `/v1/cluster/history?kind=log&node=${encodeURIComponent(node)}`,
+      `/v1/cluster/history?kind=log&since=${since}&node=${encodeURIComponent(node)}`,
     );
     const [log] = nodes;
     if (log === undefined) throw new Error('The node does not respond.');
@@ -195,30 +225,43 @@ export class LiveStore {
     ];
   }
 
-  #fetch(path: string, options: RequestInit = {}): Promise<Response> {
-    const headers = this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` };
-    return fetch(path, { headers, ...options });
+  /** Reads stored data. A refusal only fails the request, because a token may lack the right for just this data. */
+  readonly ask: Ask = async <Document>(path: string, body?: object): Promise<Document> => {
+    const headers = { 'grp-timeout-ms': String(dataTimeoutMs), ...(body && { 'content-type': 'application/json' }) };
+    const options = {
+      signal: AbortSignal.timeout(timeoutMs),
+      ...(body && { method: 'POST', body: JSON.stringify(body) }),
+    };
+    const response = await this.#fetch(path, options, headers).catch(() => undefined);
+    if (response === undefined) throw new RequestError('The node does not respond.');
+    if (!response.ok) throw await errorIn(response);
+    return (await response.json()) as Document;
+  };
+
+  #fetch(path: string, options: RequestInit = {}, headers: Readonly<Record<string, string>> = {}): Promise<Response> {
+    // `fetch` would throw for other characters, which would look like a lost connection. Let the node refuse instead.
+    const token = this.#token !== undefined && mayBeToken(this.#token) ? this.#token : undefined;
+    return fetch(path, { ...options, headers: { ...headers, ...(token && { authorization: `Bearer ${token}` }) } });
   }
 
   /**
-   * Fetches a JSON document. If the status is a refusal (see `#refusalOf`), updates `connection` and throws `Refused`.
+   * Fetches a JSON document. If the token is refused or the server is not a node, updates `connection` and throws
+   * `Refused`. It also throws that for a response that comes too late, after the token was refused or replaced.
    */
   async #get<Document>(path: string, signal?: AbortSignal): Promise<Document> {
+    const [token, wasDenied] = [this.#token, this.connection.value === 'denied'];
     const response = await this.#fetch(path, signal && { signal });
-    const refusal = this.#refusalOf(response.status);
-    if (refusal !== undefined) this.connection.value = refusal;
-    const problem = `The node responded with status ${response.status}.`;
-    if (!response.ok) throw refusal === undefined ? new Error(problem) : new Refused(problem);
-    return (await response.json()) as Document;
-  }
+    const result = response.ok ? ((await response.json()) as Document) : await errorIn(response);
+    const isLate = token !== this.#token || (!wasDenied && this.connection.value === 'denied');
+    if (isLate) throw new Refused('The token is no longer valid.');
+    if (!(result instanceof RequestError)) return result;
 
-  /**
-   * Returns `denied` if the status rejects the token, and `none` if it shows that the server is not a node. A 404 shows
-   * that only before the first overview has arrived, because some proxies respond with 404 while their node is down.
-   */
-  #refusalOf(status: number): Connection | undefined {
-    if (status === 401 || status === 403) return 'denied';
-    return status === 404 && this.state.value === undefined ? 'none' : undefined;
+    const { status } = response;
+    if (status === 401 || status === 403) this.#deny(status === 401 ? wrongTokenNote : result.message);
+    // Some proxies respond with 404 while their node is down, so it means "not a node" only before the first overview.
+    else if (status === 404 && this.#respondedAt === 0) this.connection.value = 'none';
+    else throw result;
+    throw new Refused(result.message);
   }
 
   /** Fetches the overview unless the tab is hidden, and schedules the next poll. */
@@ -284,6 +327,11 @@ export class LiveStore {
   }
 
   #noteLost(): void {
+    // Keep the form, so that the user can go on typing.
+    if (this.connection.value === 'denied') {
+      this.tokenNote.value = 'The node does not respond. The page keeps trying.';
+      return;
+    }
     batch(() => {
       this.connection.value = 'lost';
       this.cutOffSince.value ??= Date.now();
@@ -316,6 +364,12 @@ function tokenOfTab(token: string | undefined): string | undefined {
   } catch {
     return token; // storage is disabled
   }
+}
+
+/** Returns the error that a failed response reports. A proxy may send a response that is not JSON. */
+async function errorIn(response: Response): Promise<RequestError> {
+  const { error } = (await response.json().catch(() => ({}))) as { readonly error?: Partial<RequestError> };
+  return new RequestError(error?.message ?? `The node responded with status ${response.status}.`, error?.code);
 }
 
 /** The server responded, but the token was refused or the server is not a node. This is not a lost connection. */

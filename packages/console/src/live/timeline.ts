@@ -20,6 +20,7 @@ export const spanWords: Readonly<Record<Span['kind'], string>> = {
   away: 'down or cut off',
   unready: 'not ready',
   failing: 'failing',
+  unknown: 'not known',
 };
 
 const shortestMs = 120_000;
@@ -46,6 +47,7 @@ export function percentOf(at: number, { from, to }: Stretch): number {
 /** Summarizes a lane's failures during a stretch, such as `2 outages, 15 s`. Elections are ignored. */
 export function laneText(lane: Lane, stretch: Stretch): string {
   const spans = spansIn(lane, stretch).filter(({ kind }) => kind !== 'election');
+  if (spans.at(-1)?.kind === 'unknown') return spanWords.unknown;
   if (spans.length === 0) return 'no outage';
   // Spans can overlap, for example if a node is both frozen and not ready. Count the overlapping time only once.
   let [totalMs, countedUntil] = [0, stretch.from];

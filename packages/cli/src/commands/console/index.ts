@@ -3,7 +3,7 @@
 // Normally a node serves the page, and the command only prints and opens its URL. The command runs a local proxy
 // (relay.ts) until Ctrl-C if it uses the cluster key, if the user names several nodes, or if the node does not serve
 // the page's files.
-import { clusterApi, type nodeApi } from '@grp/node/api';
+import { clusterApi, type ClusterOverview, type nodeApi } from '@grp/node/api';
 import type { NodeClient, ResponseOf } from '../../client/http-client.ts';
 import { nodeStatus } from '../../client/node-status.ts';
 import { command, GrpCommand } from '../../frame/base.ts';
@@ -29,6 +29,12 @@ async function servesPage(client: NodeClient): Promise<boolean> {
   if (paths.includes('/')) return true;
   if (paths.includes(clusterApi.overview.path)) return false;
   throw cliError('CONSOLE_NOT_SERVED', { context: { url: client.url } });
+}
+
+/** Whether the client's token lacks the right to change anything. With the right `metrics`, the request is refused. */
+async function isReadOnly(client: NodeClient): Promise<boolean> {
+  const overview = await client.get<ClusterOverview>(clusterApi.overview.path).catch(() => ({ isReadOnly: true }));
+  return overview.isReadOnly === true;
 }
 
 /** Returns the URL of the page. The token goes into the fragment, which a browser does not send to the server. */
@@ -71,7 +77,8 @@ On a node's host, the command needs no flags. Elsewhere, pass --key-file or --to
 
     const token = pass ?? (await openTokenFile(flags['token-file']))?.token;
     const page = pageUrl(relay?.url ?? way?.url ?? client.url, token);
-    const result = document('grp.console.open/1', { url: page, node: status.name, readOnly: token === undefined });
+    const readOnly = token === undefined || (pass === undefined && (await isReadOnly(client)));
+    const result = document('grp.console.open/1', { url: page, node: status.name, readOnly });
     const interruption = this.armSignals();
     if (!flags['no-open'] && !this.jsonEnabled()) openBrowser(page);
     if (relay === undefined) return this.show(result, () => page);
