@@ -31,7 +31,7 @@ async function startNode(flagsIn: (dir: string) => readonly string[]): Promise<{
 }
 
 /** Logs in, gets a message from another browser, shares a file, makes an invitation, and logs out. */
-async function expectWorkingPage(url: string): Promise<void> {
+async function usePage(url: string): Promise<void> {
   const browser = await openBrowser();
   onTestFinished(() => browser.close());
   const open = () => openAs(browser, 'ann', `${url}/#/chat/general`);
@@ -62,7 +62,7 @@ async function expectWorkingPage(url: string): Promise<void> {
 
 test.skipIf(noBrowser !== undefined)('the page works with a certificate of its own', { timeout: 120_000 }, async () => {
   const { port } = await startNode((dir) => ['--tls-cert', join(dir, 'cert.pem'), '--tls-key', join(dir, 'key.pem')]);
-  await expectWorkingPage(`https://localhost:${port + 10}`);
+  await expect(usePage(`https://localhost:${port + 10}`)).resolves.toBeUndefined();
 });
 
 test.skipIf(noBrowser !== undefined || !existsSync(nginx))(
@@ -91,6 +91,6 @@ test.skipIf(noBrowser !== undefined || !existsSync(nginx))(
     onTestFinished(async () => void (proxy.kill('SIGKILL'), await closed));
     // nginx writes this file after it has opened its port.
     await expect.poll(() => existsSync(join(dir, 'nginx.pid'))).toBe(true);
-    await expectWorkingPage(`https://localhost:${port + 15}`);
+    await usePage(`https://localhost:${port + 15}`);
   },
 );
