@@ -77,10 +77,10 @@ export function openConsoleRole(
       const disk = () => diskContents(context.dataDir?.folder);
       const overview = createOverview({ cluster, clock, history, name, get });
       const recording = given.record;
-      const { isKeyHolder } = context.clients.listener('http');
+      const listener = context.clients.listener('http');
       // A node that needs no credentials refuses all changes from web pages.
       const mayChange = (socket: Socket, sent: string | undefined): boolean =>
-        tokens.isNeeded && (isKeyHolder(socket) || tokens.refusalOf(sent, 'write') === undefined);
+        tokens.isNeeded && (listener.isKeyHolder(socket) || tokens.refusalOf(sent, 'write') === undefined);
       clusterRoutes(app, { ...admission, mayChange, cluster, overview, groups, disk, hub, eventClientsMax, recording });
       clusterEventRoutes(app, events, eventClientsMax);
       if (page !== undefined) pageRoutes(app, new PageFiles(page), { others });

@@ -10,8 +10,9 @@ type StopCheck = Pick<StopCheckDocument, 'mayStop' | 'mayDiscardDisk' | 'obstacl
  */
 export function stopText(check: StopCheck | undefined, { hasEnded = false } = {}): string {
   if (check === undefined) return `It is not known whether ${hasEnded ? 'its disk is needed' : 'it may be stopped'}.`;
-  if (check.mayDiscardDisk)
+  if (check.mayDiscardDisk) {
     return `${hasEnded ? 'It does not run' : 'It may be stopped'}, and its disk may be given up.`;
+  }
   // If the node must not even be stopped, leave out the obstacles that only concern its disk.
   const obstacles = check.obstacles.filter(({ against }) => check.mayStop || against === 'stop');
   const why = [...new Set(obstacles.map(({ reason }) => reason))].join('; ');
