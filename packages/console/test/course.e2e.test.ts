@@ -262,7 +262,8 @@ describe.skipIf(noBrowser !== undefined)(`the lab as a static site${why}`, () =>
     await page.getByRole('button', { name: 'Save recording' }).click();
     const other = await openInClass('#/lab/order');
     await other.getByLabel('Open recordings').setInputFiles(await (await saving).path());
-    await other.locator('.verdict', { hasText: verdict }).waitFor();
+    await other.locator('[data-question=gms1-calm] .verdict').waitFor();
+    expect(await other.locator('.verdict').innerText()).toBe(verdict);
     await Promise.all([page.close(), other.close()]);
   });
 

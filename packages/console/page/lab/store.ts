@@ -176,7 +176,8 @@ export class LabStore {
     effect(() => (this.isPlaying.value ? this.#play() : undefined));
     effect(() => {
       this.#routeOfRun(); // Subscribes to everything that the URL holds.
-      this.#urlTimer ??= setTimeout(() => {
+      if (this.#urlTimer !== undefined) return;
+      this.#urlTimer = setTimeout(() => {
         this.#urlTimer = undefined;
         this.#writeUrl();
       }, urlEveryMs);
