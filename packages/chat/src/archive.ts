@@ -23,7 +23,7 @@ import { ChatMachine } from './chat-machine.ts';
 import { deletedHash, isDeleted } from './deleted-accounts.ts';
 import { isName, parseRoom } from './names.ts';
 import { ByteRange, keyOf, utf8 } from './fields.ts';
-import type { Account, Room } from './model.ts';
+import type { Account, Room, StoredMessage } from './model.ts';
 import { captureState } from './snapshot.ts';
 import { allRooms } from './retention.ts';
 import { ChatState, skipsVersion, usualVersion, versions } from './state.ts';
@@ -96,25 +96,9 @@ function* linesOf(view: ChatView, passwords: boolean): Generator<object> {
       counts.members++;
       yield { type: 'member', room, account, name: names.get(account), read };
     }
-    for (const { sequence, skipped, from, atMs, text, id, index, deleted } of messages) {
+    for (const message of messages) {
       counts.messages++;
-      // The name of a removed account (deleted-accounts.ts) can have been taken again. If the account with this name is
-      // newer than the message, it is not the author.
-      const author = view.account(from);
-      const isGone = author === undefined || author.index > index || isDeleted(author);
-      const marks = { ...(deleted && { deleted }), ...(isGone && { accountDeleted: true }) };
-      yield {
-        type: 'message',
-        room,
-        sequence,
-        ...(skipped && { skipped }),
-        from,
-        at: isoTime(atMs),
-        text,
-        id,
-        index,
-        ...marks,
-      };
+      yield messageLine(view, room, message);
     }
   }
   for (const [room, ageMs] of view.retention.ages) {
@@ -122,6 +106,17 @@ function* linesOf(view: ChatView, passwords: boolean): Generator<object> {
   }
   for (const { index, atMs } of view.retention.floors) yield { type: 'retention-floor', index, at: isoTime(atMs) };
   yield { type: 'end', ...counts };
+}
+
+function messageLine(view: ChatView, room: string, message: StoredMessage): object {
+  const { sequence, skipped, from, atMs, text, id, index, deleted } = message;
+  // The name of a removed account (deleted-accounts.ts) can have been taken again. If the account with this name is
+  // newer than the message, it is not the author.
+  const author = view.account(from);
+  const isGone = author === undefined || author.index > index || isDeleted(author);
+  const place = { room, sequence, ...(skipped && { skipped }) };
+  const marks = { ...(deleted && { deleted }), ...(isGone && { accountDeleted: true }) };
+  return { type: 'message', ...place, from, at: isoTime(atMs), text, id, index, ...marks };
 }
 
 type Fields = Readonly<Record<string, unknown>>;

@@ -132,11 +132,13 @@ export class Retention {
         const message = messages.record(sequence);
         if (message === undefined) break;
         const sentMs = Math.max(message.atMs, this.#floors.findLast(({ index }) => index <= message.index)?.atMs ?? 0);
-        if (sentMs < cutoffMs || (dropsDeleted && message.deleted && read === count + 1))
+        if (sentMs < cutoffMs || (dropsDeleted && message.deleted && read === count + 1)) {
           [upTo, count] = [sequence, read];
+          continue;
+        }
         // Stop at the first message that must be kept, unless it is dated in the future. Such a date is wrong, and
         // would block the expiry of all later messages. That message is forgotten together with the next expired one.
-        else if (ageMs === Infinity || message.atMs <= Math.max(this.nowMs, logMs) + clockErrorMaxMs) break;
+        if (ageMs === Infinity || message.atMs <= Math.max(this.nowMs, logMs) + clockErrorMaxMs) break;
       }
       left -= count;
       if (count > 0) yield [room, upTo];

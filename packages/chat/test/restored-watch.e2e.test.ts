@@ -102,14 +102,15 @@ test.each([0, 2])('a watch continues across skipped sequences, if %i are sent be
 });
 
 test('history, search and the list of rooms work across skipped sequences', async () => {
-  const { machine, writer, send } = await openChat();
+  const chat = await openChat();
+  const { machine, writer } = chat;
   await writer.register('bob', 'password of bob');
   const bob = writer.as(await writer.as(undefined).login('bob', 'password of bob'));
   await bob.join('general');
-  const texts = await send('first', 1_001);
+  const texts = await chat.send('first', 1_001);
   for (const floor of [1e14, 2e14]) {
     skipLostSequences(machine, () => floor);
-    texts.push(...(await send(`above ${floor}`, 2)));
+    texts.push(...(await chat.send(`above ${floor}`, 2)));
   }
 
   const read = async (options: object) => (await bob.history('general', options)).map(({ text }) => text);

@@ -77,8 +77,9 @@ test.each(['restore', 'recovery'])(
       for (const group of ['kv', 'chat']) await restoreGroup({ file: join(folder, group), dataDir, name: 'a' });
     } else {
       await cp(join(folder, 'survivor'), dataDir, { recursive: true });
-      for (const group of ['kv', 'chat', 'dfs-meta'])
+      for (const group of ['kv', 'chat', 'dfs-meta']) {
         await goOnFromSurvivor({ dataDir, group, confirm: async () => {} });
+      }
     }
     // An earlier release must refuse the directory even before its first start.
     expect(['kv', 'chat'].map((group) => levelMark(join(dataDir, 'raft', group)).read())).toEqual([7, 7]);
