@@ -15,7 +15,7 @@ interface Pending {
   receipt: Receipt | undefined;
   readonly resolve: (receipt: Receipt) => void;
   readonly reject: (cause: unknown) => void;
-  readonly cleanUp: () => void;
+  readonly cleanUp: Cancel | undefined;
 }
 
 export class Receipts {
@@ -33,24 +33,25 @@ export class Receipts {
   }
 
   /** Resolves when request `number` is delivered and secured. A timeout or an abort ends the wait, but not the send. */
-  wait(number: number, { signal, timeoutMs }: MulticastOptions = {}): Promise<Receipt> {
+  wait(number: number, options?: MulticastOptions): Promise<Receipt> {
     return new Promise((resolve, reject) => {
-      let cancelTimer: Cancel = () => {};
-      const giveUp = (cause: unknown): void => this.#giveUp(number, cause);
-      const onAbort = (): void => giveUp(signal?.reason);
-      const cleanUp = (): void => {
-        cancelTimer();
-        signal?.removeEventListener('abort', onAbort);
-      };
+      const cleanUp = options && this.#limitWait(number, options);
       this.#pending.push({ number, receipt: undefined, resolve, reject, cleanUp });
       this.count++;
-      signal?.addEventListener('abort', onAbort, { once: true });
-      if (timeoutMs !== undefined) {
-        cancelTimer = this.#clock.wakeAt(this.#clock.now() + timeoutMs, () =>
-          giveUp(gmsError('GMS_TIMEOUT', { context: { timeoutMs } })),
-        );
-      }
     });
+  }
+
+  /** Rejects the call at its timeout or abort. Returns a function that stops watching for both. */
+  #limitWait(number: number, { signal, timeoutMs }: MulticastOptions): Cancel {
+    const onAbort = (): void => this.#giveUp(number, signal?.reason);
+    const onTimeout = (): void => this.#giveUp(number, gmsError('GMS_TIMEOUT', { context: { timeoutMs } }));
+    signal?.addEventListener('abort', onAbort, { once: true });
+    const cancelTimer =
+      timeoutMs === undefined ? undefined : this.#clock.wakeAt(this.#clock.now() + timeoutMs, onTimeout);
+    return () => {
+      cancelTimer?.();
+      signal?.removeEventListener('abort', onAbort);
+    };
   }
 
   /**
@@ -120,7 +121,7 @@ export class Receipts {
   #take(entry: Pending, index: number): void {
     this.#pending[index] = undefined;
     this.count--;
-    entry.cleanUp();
+    entry.cleanUp?.();
   }
 
   #giveUp(number: number, cause: unknown): void {
