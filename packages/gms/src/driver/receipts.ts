@@ -44,10 +44,13 @@ export class Receipts {
   /** Rejects the call at its timeout or abort. Returns a function that stops watching for both. */
   #limitWait(number: number, { signal, timeoutMs }: MulticastOptions): Cancel {
     const onAbort = (): void => this.#giveUp(number, signal?.reason);
-    const onTimeout = (): void => this.#giveUp(number, gmsError('GMS_TIMEOUT', { context: { timeoutMs } }));
     signal?.addEventListener('abort', onAbort, { once: true });
-    const cancelTimer =
-      timeoutMs === undefined ? undefined : this.#clock.wakeAt(this.#clock.now() + timeoutMs, onTimeout);
+    let cancelTimer: Cancel | undefined;
+    if (timeoutMs !== undefined) {
+      cancelTimer = this.#clock.wakeAt(this.#clock.now() + timeoutMs, () =>
+        this.#giveUp(number, gmsError('GMS_TIMEOUT', { context: { timeoutMs } })),
+      );
+    }
     return () => {
       cancelTimer?.();
       signal?.removeEventListener('abort', onAbort);
