@@ -269,6 +269,27 @@ describe.runIf(isLong)('when two groups meet', () => {
     },
   );
 
+  test.each(['keeps running', 'restarts'])(
+    'a rehearsal that only production lists, and that %s, does not take over either',
+    async (how) => {
+      const operator = await three();
+      const { platform, world } = operator;
+      await platform.restore('n4', operator.acknowledged);
+      platform.start('n4', { cluster: 'rehearsal' });
+      for (const name of operator.nodes) platform.start(name, { ...operator.flags, listed: [...operator.nodes, 'n4'] });
+      await world.run(8_000);
+      expect(platform.host('n4').keeper.conflict()).toMatchObject({ cause: 'other-group', isFinal: false });
+      for (const name of ['n2', 'n3']) world.crash(name);
+      if (how === 'restarts') platform.start('n4');
+      await world.run(20_000);
+      expect(platform.host('n4').keeper.conflict()).toMatchObject({ advice: { action: 'set-aside' } });
+      for (const name of ['n2', 'n3']) platform.start(name);
+      await operator.untilReady();
+      await operator.untilWritten();
+      expect(conflictsOf(operator)).toEqual([undefined, undefined, undefined]);
+    },
+  );
+
   test('a restored group that loses only while one of its voters is down serves again', async () => {
     const operator = await lone();
     const { platform, world } = operator;

@@ -4,7 +4,7 @@ import { successorOf } from './copies.ts';
 import { maySucceed, rivalOf, foreignServersOf, viewNow } from './identity.ts';
 import { viewOf } from './machine.ts';
 import type { GroupState } from './state.ts';
-import { unreplacedRival } from './takeover.ts';
+import { hasLostTo, unreplacedRival } from './takeover.ts';
 
 /** What an operator should do. No action deletes data. */
 export interface GroupAdvice {
@@ -62,6 +62,6 @@ export function conflictOf(state: GroupState): GroupConflict | undefined {
   const view = viewNow(state, rival);
   // A restored or recovered group with data will win if the other group, which has no leader now, stays without one.
   const mayStillWin = maySucceed(own, view) && (view.leaderlessMs ?? 0) > 0 && (own.commandIndex ?? 0) > 0;
-  const advice = to(mayStillWin ? 'wait' : 'set-aside');
+  const advice = to(mayStillWin && !hasLostTo(state, view) ? 'wait' : 'set-aside');
   return { cause: 'other-group', other: rival.facts.node, isFinal: false, isSilent: rival.reach !== 'answers', advice };
 }

@@ -73,6 +73,8 @@ export interface GroupMemory {
   readonly gaveWay?: Replacement | undefined;
   /** The id and lineage (`groupKey`) of each group that this group has replaced. */
   readonly replaced?: readonly string[] | undefined;
+  /** The working groups to which this restored or recovered group has lost, and which it therefore never replaces. */
+  readonly defeats?: readonly string[] | undefined;
 }
 
 /**
@@ -220,12 +222,12 @@ export function isPeerQuestion(value: unknown): value is PeerQuestion {
 /** Whether a value from the disk or the network has the fields of `GroupMemory`. */
 export function isGroupMemory(value: unknown): value is GroupMemory {
   if (!isRecord(value)) return false;
-  const { groupId, removals, pinned, gaveWay, replaced, firstLevel } = value;
+  const { groupId, removals, pinned, gaveWay, replaced, defeats, firstLevel } = value;
   return (
     isOptional(firstLevel, isWhole) &&
     isOptional(groupId, isGroupId) &&
     isOptional(gaveWay, isReplacement) &&
-    isOptional(replaced, (keys) => isListOf(keys, isText, replacedMax)) &&
+    [replaced, defeats].every((list) => isOptional(list, (keys) => isListOf(keys, isText, replacedMax))) &&
     isOptional(removals, (list) => isLeaderList(list, removalsMax)) &&
     isOptional(pinned, (list) => isLeaderList(list, pinnedMax))
   );

@@ -383,7 +383,7 @@ function decide(state: GroupState, isPoll: boolean): void {
   if (status !== undefined && !isChecking(state)) state.hasChecked = true;
   if (isPoll) findPeers(state);
   searchForOriginal(state);
-  noteDefeat(state, () => viewOf(state));
+  const defeats = noteDefeat(state, () => viewOf(state));
   if (state.gaveWay !== undefined) return rememberGivingWay(state);
   askPeers(state);
 
@@ -394,7 +394,8 @@ function decide(state: GroupState, isPoll: boolean): void {
     effects.push({ type: 'start-over' });
     return;
   }
-  updateMemory(state);
+  if (defeats === undefined) updateMemory(state);
+  else save(state, { ...state.memory, defeats });
 
   // Only the leader times the absence of servers and plans changes. In a large, stable group it plans only at polls.
   if (status.role !== 'leader' || isIsolated(state)) return state.absentSince.clear();

@@ -9,8 +9,9 @@
 // 3. The old group's servers find their group in the `replaced` list that the winner sends with its facts. They store
 //    that as `gaveWay`, and pass it on to each other (`replacementIn`).
 //
-// The opposite result is final too. A restored or recovered group that loses to a working group stores `gaveWay` itself
-// (`noteDefeat`). Otherwise, a forgotten rehearsal of a restore would replace production at its next outage.
+// A restored or recovered group that has lost to a working group never replaces it. Otherwise, a forgotten rehearsal of
+// a restore would replace production at its next outage. The loser stores `gaveWay` itself, or adds the winner to
+// `memory.defeats` if it may yet serve on its own (`noteDefeat`).
 import type { Millis } from '@grp/core';
 import { replacedMax, type GroupFacts, type PeerFacts, type Replacement } from './facts.ts';
 import {
@@ -26,7 +27,7 @@ import {
 import { knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
 
 /**
- * A defeat is final once the winner has kept its leader for this long. A server whose majority has just been lost still
+ * A defeat is recorded once the winner has kept its leader for this long. A server whose majority has just been lost still
  * names a leader until its election timeout, and a restore must be able to replace that server's group.
  */
 const defeatMs: Millis = 1_000;
@@ -78,7 +79,8 @@ export function nextReplaced(state: GroupState, ownView: () => GroupFacts): read
   const own = ownView();
   if (rivalOf(state, own) !== undefined) return undefined;
   const views = candidatesOf(state, own).map(({ facts }) => facts.view as GroupFacts);
-  const keys = views.flatMap((view) => (hasLostQuorum(state, view) ? (groupKey(view) ?? []) : []));
+  const isReplaceable = (view: GroupFacts): boolean => !hasLostTo(state, view) && hasLostQuorum(state, view);
+  const keys = views.filter(isReplaceable).flatMap((view) => groupKey(view) ?? []);
   return keys.length === 0 ? undefined : [...new Set([...(own.replaced ?? []), ...keys])].slice(-replacedMax);
 }
 
@@ -90,32 +92,54 @@ export function unreplacedRival(state: GroupState, own: GroupFacts): KnownPeer |
   return candidatesOf(state, own).find((peer) => compareGroups({ ...viewNow(state, peer), leaderlessMs: 0 }, own) < 0);
 }
 
-/**
- * Returns a server of a working group that beats this restored or recovered group at its full strength. A group that
- * loses while it starts, or while one of its voters is down, may win a moment later.
- */
+/** An entry of `memory.defeats`. It includes this group's lineage, so that it no longer applies after a recovery. */
+function defeatBy(state: GroupState, winner: GroupFacts): string {
+  return `${state.identity?.lineage}<${groupKey(winner)}`;
+}
+
+/** Whether this group has lost to the group that `view` describes while that group was working. */
+export function hasLostTo(state: GroupState, view: GroupFacts): boolean {
+  return state.memory.defeats?.includes(defeatBy(state, view)) === true;
+}
+
+/** Returns a server of a group that has a leader and beats this restored or recovered group, which has one too. */
 function workingRival(state: GroupState, ownView: () => GroupFacts): KnownPeer | undefined {
   if (state.identity?.lineage === undefined || foreignServersOf(state).length === 0) return undefined;
   const own = ownView();
-  const isAtFullStrength = own.leader !== undefined && hasData(own) && own.runningCount >= own.voters.length;
-  const rival = isAtFullStrength ? rivalOf(state, own) : undefined;
+  const rival = own.leader !== undefined && hasData(own) ? rivalOf(state, own) : undefined;
   const view = rival?.reach === 'answers' ? rival.facts.view : undefined;
   // Ids decide a tie. Before both are final, each side could see itself as the loser.
   const areIdsFinal = own.groupId?.state === 'final' && view?.groupId?.state === 'final';
-  if (!areIdsFinal || view.leader === undefined) return undefined;
-  // This server must have been told to join that group. If it has only inherited an address that an unrelated cluster
-  // still uses, the conflict ends when that cluster forgets the address.
-  const isContact = ({ address, facts }: KnownPeer): boolean =>
-    state.surroundings.contacts.includes(address) && groupKey(facts.view ?? {}) === groupKey(view);
-  return knownPeers(state).some(isContact) ? rival : undefined;
+  return areIdsFinal && view.leader !== undefined ? rival : undefined;
 }
 
-/** Sets `gaveWay` if this restored or recovered group has been losing to a working group for `defeatMs`. */
-export function noteDefeat(state: GroupState, ownView: () => GroupFacts): void {
+/**
+ * Whether a defeat stops this group for good. It does not while a voter is down, because the group may win with that
+ * voter. Nor does it unless this server was told to join the winner: it may only have inherited an address that an
+ * unrelated cluster still uses, and that conflict ends when the cluster forgets the address.
+ */
+function isFinalDefeat(state: GroupState, own: GroupFacts, winner: GroupFacts): boolean {
+  const isContact = ({ address, facts }: KnownPeer): boolean =>
+    state.surroundings.contacts.includes(address) && groupKey(facts.view ?? {}) === groupKey(winner);
+  return own.runningCount >= own.voters.length && knownPeers(state).some(isContact);
+}
+
+/**
+ * Acts if this restored or recovered group has been losing to a working group for `defeatMs`. Sets `gaveWay` if the
+ * defeat is final. Otherwise, returns the new value of `memory.defeats` if that lacks the winner.
+ */
+export function noteDefeat(state: GroupState, ownView: () => GroupFacts): readonly string[] | undefined {
   const rival = workingRival(state, ownView);
   state.losingSince = rival && (state.losingSince ?? state.now);
-  if (rival === undefined || rival.heardAt < (state.losingSince ?? Infinity) + defeatMs) return;
-  state.gaveWay ??= { cause: 'other-group', node: rival.facts.node, lineage: state.identity?.lineage };
+  if (rival === undefined || rival.heardAt < (state.losingSince ?? Infinity) + defeatMs) return undefined;
+
+  const winner = rival.facts.view as GroupFacts;
+  if (isFinalDefeat(state, ownView(), winner)) {
+    state.gaveWay ??= { cause: 'other-group', node: rival.facts.node, lineage: state.identity?.lineage };
+    return undefined;
+  }
+  if (hasLostTo(state, winner)) return undefined;
+  return [...(state.memory.defeats ?? []), defeatBy(state, winner)].slice(-replacedMax);
 }
 
 /**
