@@ -24,6 +24,16 @@ async function open<State, Command, Answer>(machine: ReplicatedMachine<State, Co
   return { host, state: service.state, group: service.groups[0] };
 }
 
+test('a result that JSON would change fails at the caller, whether it is short or long', async () => {
+  const results = [new Map(), { text: 'x'.repeat(2_000), mean: Number.NaN }, { mean: 1 }];
+  const machine = { initial: {}, apply: (_state: object, at: number) => results[at] };
+  const { state } = await open(machine, await temporaryFolder());
+  const lost = (reason: string) => ({ code: 'RAFT_ANSWER_LOST', message: expect.stringContaining(reason) });
+  await expect(state.propose(0)).rejects.toMatchObject(lost('such as a Map'));
+  await expect(state.propose(1)).rejects.toMatchObject(lost('mean is NaN'));
+  expect(await state.propose(2)).toEqual({ mean: 1 });
+});
+
 test('a mistake fails only its call, and a Map survives a snapshot', async () => {
   const dataDir = await temporaryFolder();
   const machine = {

@@ -322,6 +322,16 @@ export function answerLost(cause: unknown): GrpError {
   return raftError('RAFT_ANSWER_LOST', { context: { reason: causeText(cause) }, cause });
 }
 
+/** Says why a result was refused, if the response had no room for the error of the codec. */
+export function changedByJson(): GrpError {
+  return new GrpError({
+    code: 'VALUE_NOT_JSON',
+    kind: 'usage',
+    message: 'It has a value that JSON would change, such as a Map, a Set, NaN, a typed array or a function.',
+    hint: 'Return plain objects, lists, texts and numbers, or nothing.',
+  });
+}
+
 /** Creates the error for a read that no leader has confirmed in time. */
 export function readTimedOut(): GrpError {
   return new GrpError({

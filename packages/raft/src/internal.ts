@@ -2,7 +2,7 @@
 // With the portable part of the main entry, they can use this package without loading its code for Node.js.
 export * from './index.ts';
 export { withoutTracing } from './client/client.ts';
-export { answerLost, raftError } from './errors.ts';
+export { answerLost, changedByJson, raftError } from './errors.ts';
 export { Budget, budgetOf, memoryCheck, sizedValues } from './managed/budget.ts';
 export { changeServers, transferLeadership, type Change } from './managed/changes.ts';
 export { differenceText, type CheckedState } from './managed/check/rules.ts';

@@ -199,6 +199,18 @@ test.each<[result: unknown, digest: number]>([
   expect(() => stateMachine.query?.(jsonCodec.encode(1))).toThrow(/as JSON|promise/);
 });
 
+// The lengths of responses decide when sessions are closed, so other lengths would change how a stored log is replayed.
+test.each<[result: unknown, reason: string]>([
+  [() => {}, 'such as a Map'],
+  [new Map([[1, 2]]), 'such as a Map'],
+  [{ text: 'é'.repeat(1_000), mean: Number.NaN }, 'mean is NaN'],
+])('the refusal of a result is as long as the response of 0.9.0 (%#)', (result, reason) => {
+  const machine = { apply: () => result, snapshot() {}, restore() {} };
+  const response = valueMachine(machine, { codec: jsonCodec, report() {} }).stateMachine.apply(jsonCodec.encode(1), 1);
+  expect(response.length).toBe(1 + Buffer.byteLength(JSON.stringify(result) ?? ''));
+  expect(() => decodeValue(response, jsonCodec, 'command')).toThrow(reason);
+});
+
 test.each(arrayTypes)('a read returns a copy of a %o', (Type) => {
   const state = new Type(2);
   const copy = copyOfResult(state);

@@ -16,6 +16,7 @@ import {
   type Versions,
   type WaitOptions,
   answerLost,
+  changedByJson,
   checkApply,
   checkVersioned,
   copyOfResult,
@@ -96,9 +97,10 @@ export interface Replicated<State, Command, Answer> {
 
 /**
  * The outcome of a command, as it is stored in the client's session and sent over the network. `isApplied` marks a
- * command that took effect although its response was lost.
+ * command that took effect although its response was lost, and so does the empty string (see `lostBriefly`).
  */
 type Outcome<Answer> =
+  | ''
   | { readonly answer: Answer }
   | { readonly problem: string; readonly thrown?: Thrown; readonly isApplied?: true };
 
@@ -112,10 +114,12 @@ const answers: AnswerFormat = {
   done: (answer, encode) => encode({ answer }),
   refused: (cause) => encodeFailure(cause),
   lost: (cause) => encodeFailure(cause, { isApplied: true }),
+  lostBriefly: Buffer.from('""'),
 };
 
 /** @throws GrpError NODE_COMMAND_REFUSED, RAFT_ANSWER_LOST */
 function unwrapOutcome<Answer>(role: string, outcome: Outcome<Answer>): Answer {
+  if (outcome === '') throw answerLost(changedByJson());
   if (!('problem' in outcome)) return outcome.answer;
   const { problem, thrown = { message: problem }, isApplied } = outcome;
   const cause = errorOfThrown(thrown);

@@ -44,7 +44,7 @@ import { databaseMembers } from './database-members.ts';
 import { DiskState, midMigration } from './disk-state.ts';
 import type { CheckedState } from '../managed/check/rules.ts';
 import { codecCheck, commandBytes } from '../checks.ts';
-import { answerLost, resultNotKept, raftError } from '../errors.ts';
+import { answerLost, changedByJson, resultNotKept, raftError } from '../errors.ts';
 import type { VersionedState } from '../managed/level/group-version.ts';
 import { levelInEntry, versionInEntry, versionMax, type LeveledState } from '../managed/level/rules.ts';
 import type { DatabaseMembers, StateMachine, TypedStateMachine, VersionedStateMachine } from './state-machine.ts';
@@ -59,6 +59,11 @@ export interface AnswerFormat {
   refused(thrown: unknown): Uint8Array;
   /** Encodes the reason why the response of an applied command is not available. */
   lost(thrown: unknown): Uint8Array;
+  /**
+   * Stands for `lost(changedByJson())` where that would be too long. It must not be longer than any result of `done`.
+   * Spaces may be appended to both.
+   */
+  readonly lostBriefly: Uint8Array;
 }
 
 interface ValueMachineOptions {
@@ -291,10 +296,13 @@ function commandsOf<Command>(
       recordOutcome(undefined, result);
       return response;
     } catch (thrown) {
-      // A server of 0.9.0 sends what `JSON.stringify` makes of a result such as a `Map`, and digests that result. With
-      // another digest here, a group that has servers of both releases would quarantine a healthy one.
-      recordOutcome(codec === jsonCodec && canStringify(result) ? undefined : outcomes.lost, result);
-      return answers.lost(thrown);
+      // A server of 0.9.0 responds with what `JSON.stringify` makes of a result such as a `Map`. The digest must be the
+      // same here, or a group with both releases would quarantine a healthy server. So must the length, which decides
+      // when sessions are closed (sessions.ts), and thereby which later commands in the log are applied.
+      const length = codec === jsonCodec ? stringifiedLength(result, answers) : undefined;
+      recordOutcome(length === undefined ? outcomes.lost : undefined, result);
+      const lost = answers.lost(thrown);
+      return length === undefined ? lost : padded(lost.length <= length ? lost : answers.lostBriefly, length);
     }
   }
 
@@ -429,14 +437,24 @@ export function checkVersioned(call: string, machine: object): void {
   }
 }
 
-/** Whether a result is not a promise, and `JSON.stringify` accepts it, even if it drops parts of it. */
-function canStringify(result: unknown): boolean {
+/**
+ * Returns the length of the response that `JSON.stringify` makes of a result, even if it drops parts of it. Returns
+ * undefined for a promise, and if `JSON.stringify` throws.
+ */
+function stringifiedLength(result: unknown, answers: AnswerFormat): number | undefined {
   try {
-    JSON.stringify(result);
-    return !isThenable(result);
+    if (isThenable(result)) return undefined;
+    return answers.done(result, (value) => encoder.encode(JSON.stringify(value) ?? '')).length;
   } catch {
-    return false;
+    return undefined;
   }
+}
+
+/** Appends spaces to a response until it has this length. */
+function padded(response: Uint8Array, length: number): Uint8Array {
+  const whole = new Uint8Array(length).fill(0x20);
+  whole.set(response);
+  return whole;
 }
 
 /** The default format of responses: one byte of `marks`, followed by the encoded value or the text of the error. */
@@ -448,6 +466,7 @@ const markedResults: AnswerFormat = {
     return marked(marks.refused, encoder.encode(textOfThrown(thrown)));
   },
   lost: (thrown) => marked(marks.lost, encoder.encode(textOfThrown(thrown))),
+  lostBriefly: Uint8Array.of(marks.lost),
 };
 
 function marked(mark: number, bytes: Uint8Array): Uint8Array {
@@ -479,8 +498,9 @@ export function decodeValue(bytes: Uint8Array, codec: Codec | undefined, request
   if (codec === undefined) return bytes;
   const value = bytes.subarray(1);
   if (bytes[0] !== marks.done) {
-    const cause = errorOfText(decoder.decode(value));
-    if (bytes[0] === marks.lost) throw answerLost(cause);
+    const text = decoder.decode(value);
+    const cause = errorOfText(text);
+    if (bytes[0] === marks.lost) throw answerLost(text.trim() === '' ? changedByJson() : cause);
     throw raftError('RAFT_COMMAND_REFUSED', { context: { reason: cause.message }, cause });
   }
   try {
