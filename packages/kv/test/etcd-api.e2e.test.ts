@@ -434,3 +434,13 @@ test('a lock whose request was cancelled before its response is free', async () 
   resume();
   await expect.poll(() => service.store.keyCount).toBe(0);
 });
+
+test('the cluster id changes when an empty server joins a restored group, and only then', async () => {
+  const cluster = { ...aloneInCluster };
+  const client = await open({}, { cluster });
+  const clusterId = async () => fromBinary(PutResponseSchema, await put(client, 'a')).header?.clusterId;
+  const first = await clusterId();
+  expect(await clusterId()).toBe(first);
+  cluster.name += '+0123abcd';
+  expect(await clusterId()).not.toBe(first);
+});

@@ -164,6 +164,8 @@ export class EtcdServer {
   #isClosed = false;
   /** Created on first use, because the member's id is not known while the server is starting. */
   #responses: Responses | undefined;
+  /** The name from which `#responses` has its cluster id. */
+  #clusterName = '';
 
   constructor(given: EtcdServerOptions) {
     const options = checkOptions('new EtcdServer', given, checks);
@@ -397,7 +399,13 @@ export class EtcdServer {
   }
 
   #encode(response: Response): readonly Uint8Array[] {
-    this.#responses ??= this.#newResponses();
+    // An empty server gets another name when it joins a restored group. With its first name, it would report a cluster id
+    // that differs from its peers', and clients would take a failover for a restore.
+    const { name } = this.#options.cluster;
+    if (this.#responses === undefined || name !== this.#clusterName) {
+      this.#responses = this.#newResponses();
+      this.#clusterName = name;
+    }
     return this.#responses.encode(response);
   }
 
