@@ -139,6 +139,17 @@ describe('a run', () => {
     utimesSync(join(next.path, 'restoring'), 0, new Date(Date.now() - 8 * dayMs));
     expect((await save()).kept).toEqual([]);
   });
+
+  test('keeps a backup beyond that week while a restored store lacks its content', async () => {
+    const { save } = await directory();
+    const { path } = await save();
+    const succeed = async (): Promise<void> => {};
+    for (const state of ['lacks-content', 'unrelated'] as const) await whileRestoring(path, succeed, () => state);
+    utimesSync(join(path, 'restoring'), 0, new Date(Date.now() - 8 * dayMs));
+    expect((await save()).kept).toEqual([{ path, reason: 'restoring' }]);
+    await whileRestoring(path, succeed, () => 'done');
+    expect((await save()).kept).toEqual([]);
+  });
 });
 
 describe('a backup of kv', () => {

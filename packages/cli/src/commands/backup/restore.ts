@@ -120,9 +120,9 @@ export async function restoreCluster(
 
   const stateAfter = ({ files }: Restored): RestoreState => {
     if (files === undefined) return backup.parts.some(isFiles) ? 'unfinished' : 'done';
+    if (!files.hasContent || files.skippedBuckets.length > 0) return 'lacks-content';
     // If the files had hosts of their own, they may be restored there next.
-    const awaitsOtherHost = isSplit(backup) && parts.length === backup.parts.length;
-    return files.hasContent && files.skippedBuckets.length === 0 && !awaitsOtherHost ? 'done' : 'unfinished';
+    return isSplit(backup) && parts.length === backup.parts.length ? 'unfinished' : 'done';
   };
   return whileRestoring(backup.path, () => writeParts(grp, backup.path, parts, node), stateAfter);
 }

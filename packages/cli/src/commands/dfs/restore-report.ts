@@ -96,7 +96,7 @@ export async function restoreFiles(
   // not delete it. Once all content is back, it clears the mark even if an earlier command has set it.
   const stateAfter = ({ result }: Awaited<ReturnType<typeof restore>>): RestoreState => {
     if (!isWhole(options.choice)) return 'unrelated';
-    return result.unreadable.length + result.skippedBuckets.length > 0 ? 'unfinished' : 'done';
+    return result.unreadable.length + result.skippedBuckets.length > 0 ? 'lacks-content' : 'done';
   };
   const { result: report } = await (dryRun ? restore() : whileRestoring(dirname(file), restore, stateAfter));
 
