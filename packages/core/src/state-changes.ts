@@ -44,9 +44,10 @@ export class StateChanges {
   /** Checks the properties of a plain object, of which JSON writes the current values of `keys`. */
   inFields(value: object, keys: readonly string[]): string | undefined {
     if (this.#areRows) return undefined;
-    const ownKeys = Reflect.ownKeys(value);
-    if (ownKeys.length > keys.length) {
-      return `an object with the hidden field ${String(ownKeys.find((key) => !keys.includes(key as string)))}`;
+    // These two calls together are much faster than `Reflect.ownKeys`.
+    if (Object.getOwnPropertyNames(value).length > keys.length || Object.getOwnPropertySymbols(value).length > 0) {
+      const hidden = Reflect.ownKeys(value).find((key) => !keys.includes(key as string));
+      return `an object with the hidden field ${String(hidden)}`;
     }
     const getter = keys.find((key) => Object.getOwnPropertyDescriptor(value, key)?.get !== undefined);
     return getter === undefined ? undefined : `an object with the getter ${getter}`;
