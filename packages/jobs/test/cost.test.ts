@@ -49,7 +49,7 @@ test('a run, a change and the clock of another host leave the other jobs alone',
 
 test('a clock that is set back concerns all jobs', () => {
   const { machine } = withIdleJobs();
-  expect(machine.step([], timeAt(1_000, start - 2 * hourMs))).toHaveLength(101);
+  expect(machine.step([], timeAt(1_000, start - 4 * hourMs))).toHaveLength(101);
 });
 
 test('a list of jobs reads the rules of their time zone once, and the next list calculates nothing', async () => {
