@@ -163,6 +163,23 @@ describe('a reader', () => {
     expect(await outcome(world, join('b', 1_000))).toMatchObject({ code: 'GMS_JOIN_TIMEOUT' });
     expect(errors).toMatchObject([{ code: 'GMS_STATE_INCOMPLETE' }]);
   });
+
+  test.each([
+    { posted: 1, codes: [] },
+    { posted: 3, codes: ['GMS_STATE_INCOMPLETE'] },
+  ])('that ends after one of $posted messages gives the state away only if it is whole', async ({ posted, codes }) => {
+    const { world, node, join, errors } = openLists(['a', 'b']);
+    const readOne = async (): Promise<void> => {
+      for await (const { payload } of node('a').messages()) if (payload === 0) break;
+    };
+    const reading = readOne();
+    await outcome(world, join('a'));
+    for (let count = 0; count < posted; count++) node('a').post(count);
+    await outcome(world, reading);
+    await outcome(world, join('b', 1_000));
+    expect(errors).toMatchObject(codes.map((code) => ({ code })));
+    expect(node('b').status === 'joined').toBe(codes.length === 0);
+  });
 });
 
 describe('without expect, after a crash of the majority', () => {

@@ -263,8 +263,9 @@ export class Captures {
 /** The ways in which the application's state can come to lack messages, as texts for GMS_STATE_INCOMPLETE. */
 const gaps = {
   lost: {
-    reason: 'its only reader was too slow and has lost some',
-    advice: 'It gives the state to no new member. Restart it, and read faster or raise bufferMax.',
+    reason: 'its only reader was too slow, or ended before it had read them',
+    advice:
+      'It gives the state to no new member. Restart it, and read faster, raise bufferMax, or keep the loop running.',
   },
   unheard: {
     reason: 'one arrived while it had no listener and no reader',

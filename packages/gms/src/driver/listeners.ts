@@ -70,9 +70,9 @@ interface Stop {
 /** The listeners and readers of one member. */
 export class Listeners {
   /**
-   * Set when the only reader is a `for await` loop that does not tolerate losses, and it loses messages that no
-   * listener received. group.ts also sets it if a message finds no listener or reader at all. The application's state
-   * then lacks these messages, and must not be given to new members. A successful restore clears the flag.
+   * Set when the only reader is a `for await` loop, and messages that no listener received overflow its buffer or are
+   * still unread when it ends. group.ts also sets it if a message finds no listener or reader at all. The application's
+   * state then lacks these messages, and must not be given to new members. A successful restore clears the flag.
    */
   isStateIncomplete = false;
   /** The listeners of `onBatch()`, which receive many messages in one call. */
@@ -203,8 +203,7 @@ export class Listeners {
     };
 
     const onDropped = (count: number): void => {
-      const isOnlyConsumer = this.#readers.size === 1 && this.#heardPosition <= reader.given;
-      if (failsAfterLoss && reader.isLoop && isOnlyConsumer) this.isStateIncomplete = true;
+      if (failsAfterLoss && this.#isOnlyConsumer(reader)) this.isStateIncomplete = true;
       // After a loss, the reader's position is unknown, so stops no longer wait for it.
       reader.position = Infinity;
       if (failsAfterLoss) reader.behind += count;
@@ -233,6 +232,8 @@ export class Listeners {
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Value, void, void> {
     const forget = (): void => {
+      const leavesMessagesUnread = reader.position !== Infinity && reader.given < this.#position;
+      if (leavesMessagesUnread && this.#isOnlyConsumer(reader)) this.isStateIncomplete = true;
       this.#readers.delete(reader);
       this.#completeReachedStops();
     };
@@ -267,6 +268,12 @@ export class Listeners {
       forget();
       await source.return();
     }
+  }
+
+  /** Whether `reader` is a loop, and nobody else receives the messages that it has yet to read. */
+  #isOnlyConsumer(reader: Reader): boolean {
+    const isOnlyReader = this.#readers.size === 1 && this.#readers.has(reader);
+    return reader.isLoop && isOnlyReader && this.#heardPosition <= reader.given;
   }
 
   #hasLoop(): boolean {
