@@ -153,7 +153,7 @@ describe('a wrong value', () => {
 
   test('for the client is refused, and so is a name that resembles keys', () => {
     const servers = ['127.0.0.1:1'];
-    const refusals = [{ servers: servers[0] }, { servers, keys: ['no key!'] }, { servers, keyFile: 'cluster.key' }];
+    const refusals = [{ servers: servers[0] }, { servers, keys: ['no key!'] }, { servers, key: 'secret' }];
     const codes = ['ARGUMENT_INVALID', 'KEY_SIZE', 'OPTION_UNKNOWN'];
     for (const [index, options] of refusals.entries()) {
       expect(() => new DfsClient(options as never)).toThrow(expect.objectContaining({ code: codes[index] }));
