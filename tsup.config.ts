@@ -9,7 +9,7 @@ import { entryFiles } from './scripts/workspace/packages.ts';
 interface Manifest {
   readonly exports?: Readonly<Record<string, unknown>>;
   readonly grp?: {
-    /** Sources, besides the exported ones, that `package.json` or `bin` names. */
+    /** Sources, besides the exported ones, that `package.json` or `bin` names, or that a thread imports. */
     readonly programs?: readonly string[];
     /** Only for the command. Package → the source that exports it, which becomes a file with all of the package. */
     readonly bundles?: Readonly<Record<string, string>>;
