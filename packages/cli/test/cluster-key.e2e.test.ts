@@ -206,6 +206,14 @@ describe('a node with a key', () => {
     expect(await client.get('/v1')).toHaveProperty('routes');
   });
 
+  test('is sent an upload with the key, although a probe has succeeded without it', async () => {
+    const { url } = await startNode({ keyFile: secretFile() });
+    const client = NodeClient.local(url, 5_000);
+    await client.get('/livez');
+    const upload = client.upload('/v1/nothing', Readable.from(['text']), { headers: {} });
+    await expect(upload).rejects.toMatchObject({ code: 'NODE_ROUTE_UNKNOWN' });
+  });
+
   test('opens its console only to the URL that the command prints', async () => {
     const { url } = await startNode({ keyFile: secretFile() });
     const access = new Access({});

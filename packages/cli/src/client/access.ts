@@ -139,6 +139,11 @@ export class Access {
     return this.#ways.get(url);
   }
 
+  /** Makes the next request to `url` try the ways from the beginning. */
+  forgetWayTo(url: string): void {
+    this.#ways.delete(url);
+  }
+
   /** Whether `send` may have to call its `attempt` more than once for this node. */
   mayNeedSeveralAttempts(url: string): boolean {
     if (this.#ways.has(url)) return false;

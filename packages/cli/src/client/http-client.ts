@@ -79,6 +79,7 @@ function readEvent(text: string): NodeEvent | undefined {
   return typeof value?.['noun'] === 'string' && typeof value['type'] === 'string' ? (value as NodeEvent) : undefined;
 }
 
+const probePaths: readonly string[] = ['/livez', '/readyz'];
 /** How much longer the client waits for a response than the timeout that it has given the node. */
 const responseGraceMs = 2_000;
 /** Larger JSON responses are rejected. For comparison, a list of 10,000 members takes about 4 MB. */
@@ -342,8 +343,12 @@ export class NodeClient {
       // Don't show a key or password to a node that is going to ask for TLS. Beyond loopback, that goes for any body.
       const hasSecret = isRecord(body) && ('key' in body || 'password' in body);
       const isPrivate = hasSecret || (body !== undefined && !isLoopback(parsePlace(url).host));
-      if (isPrivate && access.startsWithoutCredentials(url)) await findWay();
-      return access.send(url, (way) => this.#sendWithToken(call, way), timeoutMs);
+      const isFirst = access.startsWithoutCredentials(url);
+      if (isPrivate && isFirst) await findWay();
+      const response = await access.send(url, (way) => this.#sendWithToken(call, way), timeoutMs);
+      // A probe needs no credentials, so its success doesn't show that other requests need none.
+      if (isFirst && probePaths.includes(call.path)) access.forgetWayTo(url);
+      return response;
     }
 
     // The stream of an upload cannot be read twice, so find the right way with another request. An error of the stream
