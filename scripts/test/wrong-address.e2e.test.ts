@@ -52,7 +52,7 @@ test.each([0, 7])('grp kv at the base port + %i of a program without the HTTP AP
 });
 
 test('a flag of the command under a lock gets the advice to write --', async () => {
-  expect((await grp('kv', 'lock', 'a', 'cat', '-v', 'file')).stderr).toContain('write -- before');
+  expect((await grp('kv', 'lock', 'a', 'cat', '-v', 'file')).stderr).toContain('grp kv lock a -- cat');
 });
 
 test('a program gets one warning for a refused seed, and it names the option', async () => {

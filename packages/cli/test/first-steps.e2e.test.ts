@@ -85,6 +85,7 @@ test('in a pipe, a server says that it is ready only when a majority runs, but i
     'name',
     'http',
     'ports',
+    'waitsFor',
   ]);
 
   const second = start('b', b);

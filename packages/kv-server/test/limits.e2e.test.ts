@@ -148,7 +148,7 @@ test.each([false, true])('closed and onError of openKv tell why its node has end
 test('a second openKv in one process says that this process has the directory, and works with share', async () => {
   const at = await place();
   await using first = await openKv({ ...at, share: true });
-  const hint = expect.stringMatching(/That is this process.*share: true/);
+  const hint = expect.stringMatching(/That is this process.*globalThis/);
   await expect(openKv(at)).rejects.toMatchObject({ code: 'NODE_DATA_DIR_LOCKED', hint });
   await using second = await openKv({ ...at, share: true });
   await first.put('a', 'b');
