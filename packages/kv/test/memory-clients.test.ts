@@ -125,8 +125,9 @@ test.each([undefined, 'responses'] as const)('a watch is silent during cut(%s), 
   const seen: unknown[] = [];
   const watch = follow(
     (async () => {
-      for await (const { changes } of a.watch('k'))
+      for await (const { changes } of a.watch('k')) {
         seen.push(...changes.map((one) => 'entry' in one && one.entry.value));
+      }
     })(),
   );
   await advance(1);
