@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { noBrowser, openBrowser } from '@grp/testkit/browser';
 import { freePorts } from '@grp/testkit/free-ports';
 import { isLong } from '@grp/testkit/long';
+import { hashOf } from '../src/web/place.ts';
 import { cutParts, findings } from './support/findings.ts';
 import { password, register, startWebNode, type WebNode } from './support/web-nodes.ts';
 import { logIn, loginForm, openAs, stored, textFile, write } from './support/web-pages.ts';
@@ -225,6 +226,48 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     await page.getByText('a.txt cannot be downloaded. It was deleted.').waitFor();
     await page.getByRole('button', { name: 'Dismiss' }).first().click();
     await failure.waitFor({ state: 'detached' });
+    await page.context().close();
+  });
+
+  test.concurrent('a deletion that has no response yet is reported after a reload, and after a move', async () => {
+    const { page, room } = await openRoom();
+    page.on('dialog', (dialog) => void dialog.accept());
+    const remove = page.getByRole('button', { name: /^Delete your message/ }).first();
+    const report = page.getByText(`Your message in ${room} may not be deleted: the page was left`);
+    const beginRemoval = () => Promise.all([page.waitForRequest(/messages\/delete/), remove.dispatchEvent('click')]);
+    await page.route(`${home}/api/messages/delete`, () => {});
+    await beginRemoval();
+    // The skip link must not make the reload forget the room.
+    await page.getByRole('link', { name: 'To the content' }).press('Enter');
+    await page.reload();
+    await report.waitFor();
+    expect(page.url()).toBe(`${home}/#/chat/${room}`);
+    await page.getByRole('button', { name: 'Dismiss' }).click();
+
+    await beginRemoval();
+    await fail(page, `${home}/**`, 'away');
+    await moved(page);
+    await report.waitFor();
+    await page.getByRole('button', { name: 'Dismiss' }).click();
+
+    // A deletion that has succeeded leaves no report.
+    await remove.dispatchEvent('click');
+    await page.getByText('This message was deleted.').waitFor();
+    await page.reload();
+    await page.getByText('This message was deleted.').waitFor();
+    expect(await page.getByRole('alert').count()).toBe(0);
+    await page.context().close();
+  });
+
+  test.concurrent('an invitation that could not load says so, and recovers', async () => {
+    const { page, room } = await openRoom();
+    const made = await page.request.post('/api/invitations', { data: { room, days: 1 } });
+    const endOutage = await fail(page, /invitations\/find/, 'no majority');
+    await page.goto(`/${hashOf({ part: 'invitation', token: (await made.json()).invitation })}`);
+    const error = page.getByText('The invitation could not be loaded.');
+    expect(await error.innerText()).toContain('This page keeps trying.');
+    await endOutage();
+    await page.getByRole('button', { name: 'Join as ann' }).waitFor();
     await page.context().close();
   });
 

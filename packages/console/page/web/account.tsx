@@ -5,7 +5,7 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Invitation } from '../../src/web/messages.ts';
 import { hashOf } from '../../src/web/place.ts';
-import { pause, type ApiError } from './requests.ts';
+import { loadText, pause, type ApiError } from './requests.ts';
 import type { SessionStore } from './session.ts';
 import { Avatar } from './signs.tsx';
 
@@ -111,7 +111,7 @@ export function Invited({ store, token }: { readonly store: SessionStore; readon
     return (
       <section class="login panel">
         <p role="alert">
-          {found.message} {found.hint}
+          {found.isPassing ? loadText('The invitation', found) : `${found.message} ${found.hint ?? ''}`}
         </p>
         <a href={hashOf({ part: 'chat', room: undefined })}>To the chat</a>
       </section>

@@ -34,7 +34,7 @@ import type { Unsent } from '../../src/web/written.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
 import { Notifier } from './notifier.ts';
 import { StreamTurn } from './stream-turn.ts';
-import { ApiError, failureText, fileUrl, pause, requestId } from './requests.ts';
+import { ApiError, fileUrl, pause, requestId } from './requests.ts';
 import type { SessionStore } from './session.ts';
 import type { Outbox } from './outbox.ts';
 
@@ -282,10 +282,7 @@ export class ChatStore {
     subject: string,
     done: string,
   ): Promise<Result | undefined> {
-    return this.change<Result>(path, body).catch((cause: unknown) => {
-      this.outbox.fail(failureText(subject, done, cause));
-      return undefined;
-    });
+    return this.outbox.attempt(subject, done, () => this.change<Result>(path, body));
   }
 
   /** Leaves a room. Returns false if that failed. */
@@ -340,7 +337,7 @@ export class ChatStore {
    * still there and the user can try again.
    */
   async remove({ room, sequence }: Message, files: readonly SharedFile[]): Promise<void> {
-    try {
+    await this.outbox.attempt(`Your message in ${room}`, 'deleted', async () => {
       for (const { path, name, version } of files) {
         const url = `${fileUrl(path)}?if-version=${version}`;
         await this.#sessions.ask(url, { method: 'DELETE' }).catch((cause: ApiError) => {
@@ -356,9 +353,7 @@ export class ChatStore {
       this.messages.value = this.messages.value.map((one) =>
         one.sequence === sequence ? { ...one, deleted: true, text: '' } : one,
       );
-    } catch (cause) {
-      this.outbox.fail(failureText(`Your message in ${room}`, 'deleted', cause));
-    }
+    });
   }
 
   get #isLoggedIn(): boolean {

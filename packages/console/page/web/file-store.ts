@@ -86,6 +86,7 @@ export class FileStore {
   readonly notice = signal<{ readonly text: string; readonly undo?: () => Promise<void> } | undefined>(undefined);
   readonly #ask: SessionStore['ask'];
   readonly #session: SessionStore['session'];
+  readonly #outbox: Outbox;
   /** Reports a failed action. */
   readonly fail: Outbox['fail'];
   /** Callbacks that resume the uploads waiting in `#acquireSlot`. */
@@ -100,6 +101,7 @@ export class FileStore {
   constructor({ ask, session }: SessionStore, outbox: Outbox) {
     this.#ask = ask;
     this.#session = session;
+    this.#outbox = outbox;
     this.fail = (text) => outbox.fail(text);
   }
 
@@ -164,10 +166,11 @@ export class FileStore {
 
   /** Deletes an attachment that the user has removed from a draft, unless somebody has replaced it since. */
   async discard({ path, version }: SharedFile): Promise<void> {
-    await this.#ask(`${fileUrl(path)}?if-version=${version}`, { method: 'DELETE' }).catch((cause: ApiError) => {
-      if (cause.code === 'DFS_CONFLICT' || cause.code === 'DFS_NOT_FOUND') return;
-      this.fail(failureText(baseName(path), "deleted from the room's files", cause));
-    });
+    await this.#outbox.attempt(baseName(path), "deleted from the room's files", () =>
+      this.#ask(`${fileUrl(path)}?if-version=${version}`, { method: 'DELETE' }).catch((cause: ApiError) => {
+        if (cause.code !== 'DFS_CONFLICT' && cause.code !== 'DFS_NOT_FOUND') throw cause;
+      }),
+    );
   }
 
   /** Deletes a file, provided that it still has the listed version. The notice offers to undo that. */
@@ -188,7 +191,7 @@ export class FileStore {
   restore(name: string, version: number, seen: number): Promise<void> {
     return this.#change(name, 'restored', async () => {
       const [newest] = await this.versions(name, 1);
-      if (newest?.version !== seen) throw new ApiError('DFS_CONFLICT', 'The file has changed.', false);
+      if (newest?.version !== seen) throw changedMeanwhile();
       await this.#ask('/v1/dfs/restore-version', { method: 'POST', body: { name, version } });
       return undefined;
     });
@@ -197,13 +200,12 @@ export class FileStore {
   /** Changes a file, and reports the outcome. `work` returns the function that undoes the change, if there is one. */
   async #change(name: string, done: string, work: () => Promise<(() => Promise<void>) | undefined>): Promise<void> {
     const label = this.label(name);
-    try {
-      const undo = await work();
+    await this.#outbox.attempt(label, done, async () => {
+      const undo = await work().catch((cause: ApiError) => {
+        throw cause.code === 'DFS_CONFLICT' ? changedMeanwhile() : cause;
+      });
       this.notice.value = { text: `${label} is ${done}.`, ...(undo && { undo }) };
-    } catch (cause) {
-      const isChanged = (cause as ApiError).code === 'DFS_CONFLICT';
-      this.fail(isChanged ? `${label} is not ${done}: somebody has just changed it.` : failureText(label, done, cause));
-    }
+    });
     await this.#list();
   }
 
@@ -401,6 +403,10 @@ export class FileStore {
     this.hasMore.value = next !== undefined;
     this.listError.value = undefined;
   }
+}
+
+function changedMeanwhile(): ApiError {
+  return new ApiError('DFS_CONFLICT', 'somebody has just changed it.', false);
 }
 
 export function baseName(path: string): string {

@@ -16,6 +16,7 @@ import { hashOf, parsePlace } from '../../src/web/place.ts';
 import { parsePendingInput, queryOf } from '../../src/web/written.ts';
 import { createTheme, firstThere } from '../browser.ts';
 import { Logo } from '../icons.tsx';
+import { SkipLink } from '../skip-link.tsx';
 import { Account, Invited, Login } from './account.tsx';
 import { Banners } from './banners.tsx';
 import { Composer } from './composer.tsx';
@@ -51,9 +52,7 @@ function WebApp(): JSX.Element {
   const showsTeamFiles = place.value.part === 'files' && place.value.room === undefined;
   return (
     <>
-      <a class="skip" href="#main">
-        To the content
-      </a>
+      <SkipLink />
       <header class="top">
         <h1>
           <Logo /> grp
@@ -172,6 +171,12 @@ async function restart(others: readonly string[]): Promise<void> {
   }
 }
 
+/** Gives up the uploads and changes that are still running as the page is left, so that the next page reports them. */
+function abandonRequests(): void {
+  files.abandon();
+  outbox.abandon();
+}
+
 function logOut(): void {
   outbox.clear();
   files.abandon();
@@ -191,7 +196,7 @@ const chat = new ChatStore(sessions, outbox);
 const files = new FileStore(sessions, outbox);
 const moveNow = createMover(sessions, {
   pack() {
-    files.abandon();
+    abandonRequests();
     return hashOf(place.value) + queryOf(outbox.pack());
   },
   // Uploads cannot move to another node, and neither can what the user has typed into a dialog or the search field.
@@ -211,17 +216,14 @@ document.addEventListener('visibilitychange', () => {
   if (!document.hidden && sessions.session.value !== undefined) void sessions.refresh();
 });
 
-// An upload does not survive the page, so ask before leaving it, and report the upload on the next page.
+// An upload does not survive the page, so ask before leaving it.
 addEventListener('beforeunload', (event) => {
   if (files.uploads.value.length > 0) event.preventDefault();
 });
-addEventListener('pagehide', () => files.abandon());
+addEventListener('pagehide', abandonRequests);
 
 // Keep `place` in step with the URL, and the chat's current room in step with `place`.
-addEventListener('hashchange', () => {
-  // `#main` is the target of the skip link, and does not select a view.
-  if (location.hash !== '#main') place.value = parsePlace(location.hash);
-});
+addEventListener('hashchange', () => (place.value = parsePlace(location.hash)));
 effect(() => {
   const { value } = place;
   if (value.part === 'chat') chat.open(value.room, value.at);

@@ -15,7 +15,7 @@ import {
 } from '../../src/web/written.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
 import { readCookie, writeCookie } from './cookies.ts';
-import { requestId } from './requests.ts';
+import { failureText, requestId } from './requests.ts';
 import type { Session } from './session.ts';
 
 export const writtenPrefix = 'grp-written ';
@@ -38,6 +38,8 @@ export class Outbox {
   /** The account whose contents are loaded. After a move, it is known before the session is. */
   #name: string | undefined;
   #session: Session | undefined;
+  /** The changes that `attempt` is waiting for. */
+  readonly #unanswered = new Set<{ readonly subject: string; readonly done: string }>();
 
   constructor() {
     // Adopt changes from other tabs of the same account.
@@ -113,6 +115,28 @@ export class Outbox {
     this.dismiss(text);
     const written = this.#written.peek();
     this.#write({ ...written, failures: [...written.failures, this.#note(text)].slice(-failuresMax) });
+  }
+
+  /** Runs a change. If it fails, this reports that as "`subject` is not `done`", and returns undefined. */
+  async attempt<Result>(subject: string, done: string, work: () => Promise<Result>): Promise<Result | undefined> {
+    const change = { subject, done };
+    this.#unanswered.add(change);
+    try {
+      return await work();
+    } catch (cause) {
+      if (this.#unanswered.has(change)) this.fail(failureText(subject, done, cause));
+      return undefined;
+    } finally {
+      this.#unanswered.delete(change);
+    }
+  }
+
+  /** Reports the changes that have no response yet, because the page is about to be left and will never get one. */
+  abandon(): void {
+    for (const { subject, done } of this.#unanswered) {
+      this.fail(`${subject} may not be ${done}: the page was left before a server responded.`);
+    }
+    this.#unanswered.clear();
   }
 
   dismiss(text: string): void {
