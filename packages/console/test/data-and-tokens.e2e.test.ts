@@ -91,8 +91,10 @@ describe.skipIf(noBrowser !== undefined)(`the console of a node with tokens${why
 
   test('a file has its versions in pages, and the servers of its replicas', async () => {
     const page = await open(`#token=${tokens.read}&/files`);
+    await page.route('**/v1/dfs/stat?*', (route) => route.abort(), { times: 1 });
     await page.getByRole('button', { name: 'report.txt' }).click();
-    await page.getByText('solo: good').waitFor();
+    await page.getByText('The state of the replicas is not known.').waitFor();
+    await page.getByText('solo: no known fault').waitFor();
     await expect.poll(() => page.locator('[data-version]', { hasText: 'solo' }).count()).toBe(25);
     await page.locator('.more').getByRole('button', { name: 'Next' }).click();
     await expect.poll(() => page.locator('[data-version]').count()).toBe(2);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { pageSize, readKeys, RequestError, shownBytesMax, type Ask } from '../src/live/data.ts';
+import { pageSize, readKeys, replicasText, RequestError, shownBytesMax, type Ask } from '../src/live/data.ts';
 import { mayBeToken, tokenIn } from '../src/live/token.ts';
 import { formatRoute, parseRoute, takeToken } from '../src/route.ts';
 
@@ -43,6 +43,14 @@ test.each([
   ['a long text', `a${'é'.repeat(shownBytesMax)}`, `a${'é'.repeat(shownBytesMax / 2 - 1)}`],
 ])('a value of %s is shown as text', async (_, value, shown) => {
   expect((await readKeys(nodeWith(value).ask, '', first)).entries[0]?.value).toBe(shown);
+});
+
+test('a replica on a server that does not respond is not called sound, even if the store has not noticed yet', () => {
+  const states = ['live', 'live', 'down', 'altered'] as const;
+  const replicas = states.map((state, index) => ({ node: `n${index + 1}`, state }));
+  expect(replicasText({ version: 7, replicasWanted: 3, replicas }, ['n2', 'n3', 'n4'])).toBe(
+    'Version 7 has the replication factor 3. n1: no known fault, n2: no response, n3: down or cut off, n4: corrupt.',
+  );
 });
 
 test.each(['', 'a/b c', '?token=x&y#z%'])('the prefix "%s" survives in a link', (prefix) => {

@@ -3,12 +3,12 @@
 import type { NodeSummary, StatDocument } from '@grp/node/api';
 import { useSignal } from '@preact/signals';
 import { type ComponentChildren, Fragment, type JSX } from 'preact';
-import { useEffect } from 'preact/hooks';
 import {
   readFiles,
   readKeys,
   readReplicas,
   readVersions,
+  replicasText,
   shownBytesMax,
   type FileEntry,
   type KeyEntry,
@@ -20,6 +20,7 @@ import { bytesText, whenText } from '../../src/words.ts';
 import { Columns, Panel } from '../panel.tsx';
 import { Pager } from './pager.tsx';
 import type { LiveStore } from './store.ts';
+import { useRefresh } from './use-refresh.ts';
 
 /** The title of each view, and the role that a node needs to serve it. */
 export const dataViews = {
@@ -217,9 +218,7 @@ function Files({ files, isLocal, store }: FilesProps): JSX.Element {
 
 function VersionCells({ version: entry, store }: StoreProps & { readonly version: VersionEntry }): JSX.Element {
   const { version, bytes, at, replicas = [], deleted = false } = entry;
-  const isAway = (server: string): boolean =>
-    store.state.value?.nodes.some(({ name, reach }) => name === server && ['silent', 'refused'].includes(reach)) ===
-    true;
+  const silent = silentNodes(store);
   return (
     <>
       <td data-title="Version" class="num">
@@ -234,7 +233,7 @@ function VersionCells({ version: entry, store }: StoreProps & { readonly version
         {replicas.toSorted().map((server, index) => (
           <Fragment key={server}>
             {index > 0 && ', '}
-            {isAway(server) ? <span class="tone-bad">{server} (no response)</span> : server}
+            {silent.includes(server) ? <span class="tone-bad">{server} (no response)</span> : server}
           </Fragment>
         ))}
       </td>
@@ -242,22 +241,20 @@ function VersionCells({ version: entry, store }: StoreProps & { readonly version
   );
 }
 
-const replicaWords = { live: 'good', down: 'server down', missing: 'missing', altered: 'corrupt' } as const;
+/** Returns the names of the nodes that do not respond to the node that serves the page. */
+function silentNodes(store: LiveStore): readonly string[] {
+  const nodes = store.state.value?.nodes ?? [];
+  return nodes.filter(({ reach }) => reach === 'silent' || reach === 'refused').map(({ name }) => name);
+}
 
-/** Shows the state of the newest version's replicas. Unlike the list, it covers the parts of an S3 object. */
+/** Follows the state of the newest version's replicas. Unlike the list, it covers the parts of an S3 object. */
 function Replicas({ name, store }: StoreProps & { readonly name: string }): JSX.Element {
-  const line = useSignal('Reading the state of the replicas.');
-  // Read the state again when a node fails or returns.
-  const nodeStates = store.state.value?.nodes.map((node) => `${node.name} ${node.state}`).join();
-  useEffect(() => {
-    const textOf = ({ version, replicas, replicasWanted }: StatDocument): string => {
-      const states = replicas.map(({ node, state }) => `${node}: ${replicaWords[state]}`).toSorted();
-      return `Version ${version} has the replication factor ${replicasWanted}. ${states.join(', ')}.`;
-    };
-    readReplicas(store.ask, name).then(
-      (stat) => (line.value = textOf(stat)),
-      (cause: Error) => (line.value = `The state of the replicas is not known. ${cause.message}`),
-    );
-  }, [name, nodeStates]);
-  return <p data-replicas>{line.value}</p>;
+  const stat = useSignal<StatDocument | Error | undefined>(undefined);
+  useRefresh(async () => {
+    stat.value = await readReplicas(store.ask, name).catch((cause: Error) => cause);
+  });
+  const { value } = stat;
+  if (value === undefined) return <p>Reading the state of the replicas.</p>;
+  if (value instanceof Error) return <p>The state of the replicas is not known. {value.message}</p>;
+  return <p>{replicasText(value, silentNodes(store))}</p>;
 }

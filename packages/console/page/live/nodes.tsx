@@ -4,13 +4,13 @@
 import { useSignal } from '@preact/signals';
 import type { NodeSummary, StopCheckDocument } from '@grp/node/api';
 import { Fragment, type JSX } from 'preact';
-import { useEffect } from 'preact/hooks';
 import { stopText } from '../../src/live/stop-text.ts';
 import { bytesText, durationText, sameProblems, whenText } from '../../src/words.ts';
 import { StateSign } from '../icons.tsx';
 import { Columns, Panel } from '../panel.tsx';
 import { Command } from './command.tsx';
 import type { LiveStore, LogLine } from './store.ts';
+import { useRefresh } from './use-refresh.ts';
 
 const stateWords: Readonly<Record<NonNullable<NodeSummary['shownState']>, string>> = {
   alive: 'ready',
@@ -147,25 +147,6 @@ function Details({ node, store }: NodeProps): JSX.Element {
 interface NodeProps {
   readonly node: NodeSummary;
   readonly store: LiveStore;
-}
-
-const refreshMs = 3_000;
-
-/** Calls `refresh` again and again while the component is mounted, except while the tab is hidden. */
-function useRefresh(refresh: () => Promise<void>): void {
-  useEffect(() => {
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    let isShown = true;
-    const repeat = async (): Promise<void> => {
-      if (!document.hidden) await refresh();
-      if (isShown) timer = setTimeout(() => void repeat(), refreshMs);
-    };
-    void repeat();
-    return () => {
-      isShown = false;
-      clearTimeout(timer);
-    };
-  }, []);
 }
 
 const linesMax = 200;

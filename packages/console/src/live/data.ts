@@ -141,6 +141,23 @@ export function readReplicas(ask: Ask, name: string): Promise<StatDocument> {
   return ask(`/v1/dfs/stat?${queryOf({ name })}`);
 }
 
+/** Only the servers' own checks read a replica, so a replica on a running server is not known to be good. */
+const replicaWords = { live: 'no known fault', down: 'down or cut off', missing: 'missing', altered: 'corrupt' };
+
+/**
+ * Describes the replicas of a file's newest version. The console notices that a server does not respond some seconds
+ * before the file store does, so `silent` overrides what the store reports about a replica without a fault.
+ */
+export function replicasText(
+  { version, replicas, replicasWanted }: Pick<StatDocument, 'version' | 'replicas' | 'replicasWanted'>,
+  silent: readonly string[],
+): string {
+  const states = replicas.map(({ node, state }) => {
+    return `${node}: ${state === 'live' && silent.includes(node) ? 'no response' : replicaWords[state]}`;
+  });
+  return `Version ${version} has the replication factor ${replicasWanted}. ${states.toSorted().join(', ')}.`;
+}
+
 function queryOf(fields: Readonly<Record<string, string | number | boolean | undefined>>): string {
   const given = Object.entries(fields).filter(([, value]) => value !== undefined && value !== false);
   return new URLSearchParams(given.map(([name, value]) => [name, String(value)] as [string, string])).toString();

@@ -1,0 +1,20 @@
+import { useEffect } from 'preact/hooks';
+
+const refreshMs = 3_000;
+
+/** Calls `refresh` again and again while the component is mounted, except while the tab is hidden. */
+export function useRefresh(refresh: () => Promise<void>): void {
+  useEffect(() => {
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    let isShown = true;
+    const repeat = async (): Promise<void> => {
+      if (!document.hidden) await refresh();
+      if (isShown) timer = setTimeout(() => void repeat(), refreshMs);
+    };
+    void repeat();
+    return () => {
+      isShown = false;
+      clearTimeout(timer);
+    };
+  }, []);
+}
