@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { narrate } from '../src/lab/compare.ts';
 import { savedRunText } from '../src/lab/saved-run.ts';
 import type { Shown } from '../src/lab/shown.ts';
+import { parseRoute } from '../src/route.ts';
 import { lesson, press } from './support/fault-buttons.ts';
 import { openTab, settled, share } from './support/lab-tab.ts';
 
@@ -58,6 +59,18 @@ test('a run that fails leaves no older run on screen', async () => {
   tab.ask({ level: 'gms9' }, 0);
   await settled(tab);
   expect([tab.shown.value, tab.problem.value]).toEqual([undefined, 'no such level: gms9']);
+});
+
+test.each([
+  ['is shown', undefined, true],
+  ['does not replace the plan of a lesson that was opened meanwhile', '#/lab/gms1-calm?t=0', false],
+])('a shrunk plan %s', async (_, next, isChanged) => {
+  const tab = await openTab('#/lab/gms2-crash?level=gms2&t=0');
+  const shrunk = tab.shrink(tab.shown.value?.result.violations[0]?.checker ?? '');
+  if (next !== undefined) tab.open(parseRoute(next));
+  await shrunk;
+  await settled(tab);
+  expect([tab.isChanged.value, tab.shown.value?.request]).toEqual([isChanged, tab.request.value]);
 });
 
 test('a plan takes at most 1,000 steps, which is what a link can have', async () => {

@@ -366,15 +366,14 @@ export class LabStore {
   async shrink(checker: string): Promise<void> {
     const { plan, ...request } = this.request.value;
     if (plan === undefined) return;
+    const runId = this.#lastRunId;
     this.isBusy.value = true;
-    try {
-      this.ask(
-        { plan: await this.#simulator({ type: 'shrink', request: { ...request, plan }, checker }) },
-        this.step.value === undefined ? undefined : this.at.value,
-      );
-    } finally {
-      this.isBusy.value = false;
-    }
+    const result = await this.#simulator({ type: 'shrink', request: { ...request, plan }, checker }).catch(causeText);
+    // The user may have opened another run meanwhile, to which this plan does not belong.
+    if (runId !== this.#lastRunId) return;
+    this.isBusy.value = false;
+    if (typeof result === 'string') this.problem.value = result;
+    else this.ask({ plan: result }, this.step.value === undefined ? undefined : this.at.value);
   }
 
   /** Shows the files that the user has chosen, which are a saved run or the recordings of nodes. */

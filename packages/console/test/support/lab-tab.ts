@@ -3,8 +3,8 @@ import { expect, vi } from 'vitest';
 import type { LabRequest } from '../../src/lab/catalogue.ts';
 import { momentAt } from '../../src/lab/moment.ts';
 import type { Shown } from '../../src/lab/shown.ts';
-import { simulate } from '../../src/lab/simulation.ts';
-import { parseRoute } from '../../src/route.ts';
+import { shrink, simulate, type WorkerRequest } from '../../src/lab/simulation.ts';
+import { parseRoute, type Route } from '../../src/route.ts';
 import { catalogue } from './fault-buttons.ts';
 
 // The store's types need those of a browser, which the tests do not have.
@@ -19,6 +19,7 @@ export interface Tab {
   readonly place: Signal<string>;
   readonly problem: Signal<string>;
   readonly said: Signal<string>;
+  readonly request: Signal<LabRequest>;
   readonly shown: Signal<Shown | undefined>;
   readonly beside: Signal<Shown | undefined>;
   readonly step: Signal<number | undefined>;
@@ -33,6 +34,8 @@ export interface Tab {
   reveal(guess: number | undefined): void;
   move(direction: 1 | -1): void;
   compare(): void;
+  open(route: Route): void;
+  shrink(checker: string): Promise<void>;
   openFiles(files: readonly File[]): Promise<void>;
   url(): URL;
 }
@@ -50,7 +53,8 @@ export async function openTab(hash: string): Promise<Tab> {
   vi.stubGlobal('location', location);
   vi.stubGlobal('history', { replaceState: (_: null, __: string, next: string) => void (location.hash = next) });
   const { LabStore } = (await import(file)) as { readonly LabStore: new (parts: object) => Tab };
-  const simulator = ({ request }: { readonly request: LabRequest }) => simulate(catalogue, request, () => 0);
+  const simulator = (asked: Extract<WorkerRequest, { readonly type: 'run' | 'shrink' }>) =>
+    asked.type === 'run' ? simulate(catalogue, asked.request, () => 0) : shrink(asked.request, asked.checker);
   return settled(new LabStore({ route: parseRoute(hash), catalogue, simulator }));
 }
 
