@@ -4,7 +4,7 @@
 //
 // The URL's fragment selects the view (see ../src/route.ts). The state is held in signals, so the page renders again
 // when the fragment, the connection or the theme changes.
-import { effect, signal } from '@preact/signals';
+import { computed, effect, signal } from '@preact/signals';
 import { type JSX, render } from 'preact';
 import { clockText } from '../src/words.ts';
 import { parseRoute, takeToken } from '../src/route.ts';
@@ -17,6 +17,7 @@ import { NotLoaded } from './lab/not-loaded.tsx';
 import { dataViews } from './live/data.tsx';
 import { LivePage } from './live/live-page.tsx';
 import { type Connection, LiveStore } from './live/store.ts';
+import { TokenForm } from './live/token-form.tsx';
 import { SkipLink } from './skip-link.tsx';
 
 /** How the header shows the connection to the node: the member state whose icon it borrows, and the text. */
@@ -71,6 +72,8 @@ function App(): JSX.Element {
       <main id="main" tabIndex={-1}>
         {route.value.page === 'live' ? (
           <LivePage store={live} theme={theme.value} job={route.value.job} data={data} />
+        ) : isRecordingDenied.value ? (
+          <TokenForm store={live} />
         ) : (
           (lab.value?.(theme.value) ?? <NotLoaded hasFailed={hasLabFailed.value} />)
         )}
@@ -91,6 +94,10 @@ function takeTokenOfUrl(): string | undefined {
 
 const live = new LiveStore(takeTokenOfUrl());
 const route = signal(parseRoute(location.hash));
+/** The lab needs no token, except to replay what the nodes have recorded. */
+const isRecordingDenied = computed(
+  () => route.value.page === 'lab' && route.value.recorded !== undefined && live.connection.value === 'denied',
+);
 const { theme, toggle } = createTheme();
 /** The function that renders the lab. Undefined until the lab has loaded. */
 const lab = signal<Lab['show'] | undefined>(undefined);
@@ -103,7 +110,8 @@ let labPromise: Promise<Lab> | undefined;
  */
 async function openLab(): Promise<void> {
   // Read the route before the first `await`, so that the effect that calls this function subscribes to it.
-  const wanted = route.value;
+  // Leaving a denied recording makes the lab fetch it again once a token is accepted.
+  const wanted = isRecordingDenied.value ? parseRoute('#/lab') : route.value;
   if (wanted.page !== 'lab') return;
   labPromise ??= import('./lab/index.tsx').then(async ({ createLab }) =>
     createLab(wanted, (stretch) => live.recordings(stretch)),

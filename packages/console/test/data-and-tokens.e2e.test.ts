@@ -135,6 +135,18 @@ describe.skipIf(noBrowser !== undefined)(`the console of a node with tokens${why
     await page.locator('[data-node=solo]').waitFor();
   });
 
+  test('a recording of the nodes asks for a token, and goes when that is withdrawn, but the lessons need none', async () => {
+    const page = await open('#/lab');
+    await page.getByRole('link', { name: 'Half a message' }).first().waitFor();
+    await page.goto(`${node.http}/#/lab?from=1&to=2`);
+    await submit(page, tokens.read);
+    const outcome = page.getByText('No node has a recording of this time.');
+    await outcome.waitFor();
+    await page.route('**/v1/**', (route) => route.continue({ headers: { authorization: 'Bearer withdrawn' } }));
+    await page.getByText('is not the right one').waitFor();
+    expect(await outcome.count()).toBe(0);
+  });
+
   test('an open log gets new lines', async () => {
     const page = await open(`#token=${tokens.read}`);
     await page.getByRole('button', { name: 'solo' }).click();
