@@ -99,10 +99,21 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenedNode> {
     { role: programFeed.definition.name, onValue: (value) => void (news = value as NodeNews) },
   );
   const ofFiles = ofStore.roles.find(({ definition }) => definition === dfs.definition);
+  let stopCause: Error | undefined;
+  void store.closed.then((error) => (stopCause = error ?? nodeError('NODE_STOPPED')));
+  const obstacles = (): NodeNews['waitsFor'] => {
+    if (stopCause !== undefined) throw stopCause;
+    return obstaclesOf(news, ofFiles !== undefined);
+  };
   try {
     return await opening(given.signal, async () => {
-      await untilReady(store, () => obstaclesOf(news, ofFiles !== undefined), deadline, given);
+      await untilReady(obstacles, deadline, given);
       const files = ofFiles && (await openFiles(() => news as NodeNews, ofFiles.options as DfsRoleOptions, given));
+      // If the node has failed while the client was loading, `onFault` has not been called, and never will be.
+      if (stopCause !== undefined) {
+        await files?.release(stopCause);
+        throw stopCause;
+      }
       isOpen = true;
       return nodeOf(store, files);
     });
@@ -165,16 +176,13 @@ function obstaclesOf(news: NodeNews | undefined, needsFiles: boolean): NodeNews[
   return [{ role: 'dfs', code: 'missing', reason }];
 }
 
-/** Waits until there are no obstacles. @throws GrpError NODE_NOT_READY, or the error that has stopped the node */
+/** Waits until there are no obstacles. @throws GrpError NODE_NOT_READY, or whatever `obstacles` throws */
 async function untilReady(
-  store: Kv,
   obstacles: () => NodeNews['waitsFor'],
   deadline: number,
   { timeoutMs, signal, logger }: OpenKvOptions,
 ): Promise<void> {
   const clock = systemClock();
-  let stopCause: Error | undefined;
-  void store.closed.then((error) => (stopCause = error ?? nodeError('NODE_STOPPED')));
   let hasWarned = false;
   for (let all = obstacles(); all.length > 0; all = obstacles()) {
     if (clock.now() >= deadline) {
@@ -189,7 +197,6 @@ async function untilReady(
     }
     await sleep(clock, pollMs, signal);
     signal?.throwIfAborted();
-    if (stopCause !== undefined) throw stopCause;
   }
 }
 

@@ -2,14 +2,17 @@
 import { randomBytes } from 'node:crypto';
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { registerHooks } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { DfsClient } from '@grp/dfs';
 import { openDfs } from '@grp/dfs-server';
 import { defineRole } from '@grp/host';
+import type { InternalRoleContext } from '@grp/host/internal';
 import { freePorts } from '@grp/testkit/free-ports';
 import { createNode, openKv, openNode, type OpenedNode, type OpenNodeOptions } from '../src/index.ts';
 
@@ -175,6 +178,38 @@ test('onFault and closed report a failure of the node', async () => {
   fail(new Error('disk on fire'));
   expect(await fault.promise).toMatchObject({ code: 'NODE_FAILED' });
   expect(await node.closed).toMatchObject({ code: 'NODE_FAILED' });
+}, 60_000);
+
+test('a node that fails while the client for its files loads is not returned', async () => {
+  const oven = defineRole({
+    name: 'oven',
+    summary: '',
+    open({ fail, host }: InternalRoleContext) {
+      vi.stubGlobal('failNode', async () => {
+        fail(new Error('disk on fire'));
+        await host.closed;
+        await setImmediate(); // lets the store notice
+      });
+      return {};
+    },
+  });
+  // The opener imports this module once the node is ready. Hold that import back until the node has failed.
+  const hooks = registerHooks({
+    resolve(specifier, context, next) {
+      const found = next(specifier, context);
+      if (specifier !== '@grp/dfs-server/internal') return found;
+      const source = `export * from ${JSON.stringify(found.url)}; await failNode();`;
+      return { url: `data:text/javascript,${encodeURIComponent(source)}`, shortCircuit: true };
+    },
+  });
+  onTestFinished(() => {
+    hooks.deregister();
+    vi.unstubAllGlobals();
+  });
+  const onFault = vi.fn<() => void>();
+  const opening = open({ extraRoles: [oven()], onFault, onError: () => {} });
+  await expect(opening).rejects.toMatchObject({ code: 'NODE_FAILED' });
+  expect(onFault).not.toHaveBeenCalled();
 }, 60_000);
 
 test('roles must include kv, and files need dfs', async () => {
