@@ -119,7 +119,7 @@ class Session {
       try {
         await work({ shard, signal, token, condition, lost: lease.signal });
       } catch (error) {
-        this.#fail(error);
+        this.#fail(error, signal);
       }
       // Work that returns early keeps its shard, or we would claim it and start it again without end.
       if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve));
@@ -130,11 +130,14 @@ class Session {
     this.#runs.set(shard, run);
   }
 
-  /** Ends the session because of an error, unless the error only reports that one of our signals has aborted. */
-  #fail(error) {
+  /**
+   * Ends the session because of an error, unless the error only reports that one of our signals has aborted.
+   * @param given the signal of the step that failed. An `AbortError` before it has aborted is a failure like any other.
+   */
+  #fail(error, given = this.#over) {
     const { signal, lease } = this.#options;
     const isReason = [signal, lease.signal].some(({ aborted, reason }) => aborted && reason === error);
-    if (isReason || error?.name === 'AbortError') return;
+    if (isReason || (given.aborted && error?.name === 'AbortError')) return;
     this.#errors.push(error);
     this.#ending.abort();
   }

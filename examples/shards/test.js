@@ -139,15 +139,30 @@ async function namesakesDoNotShareAShard() {
   assert.deepEqual(service.problems, []);
 }
 
-async function failingWorkGivesUpItsShards() {
+async function failingWorkGivesUpItsShards(bug) {
   const service = new Service(1);
-  const bug = new Error('a bug');
   service.start('ann', () => Promise.reject(bug));
   service.start('bob');
   await advance(3_000);
   assert.deepEqual(new Set(service.owners()), new Set(['bob']));
   await service.close();
   assert.deepEqual(service.problems, [bug]);
+}
+
+/** Work may end by throwing when its signal aborts, as `fetch` does. That is an ordinary hand-over. */
+async function abortedWorkIsNotAFailure() {
+  const service = new Service(1);
+  const started = [];
+  service.start('ann', ({ shard, signal }) => {
+    started.push(shard);
+    return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+  });
+  await advance(1_000);
+  service.start('bob');
+  await advance(3_000);
+  assert.ok(service.owners().includes('bob'));
+  await service.close();
+  assert.deepEqual([service.problems, started.length], [[], count]);
 }
 
 async function survivesFaults(seed) {
@@ -185,7 +200,9 @@ async function survivesFaults(seed) {
 
 await newMemberMovesOnlyItsOwnShards();
 await namesakesDoNotShareAShard();
-await failingWorkGivesUpItsShards();
+await failingWorkGivesUpItsShards(new Error('a bug'));
+await failingWorkGivesUpItsShards(new DOMException('The work has cancelled one of its own calls.', 'AbortError'));
+await abortedWorkIsNotAFailure();
 const seeds = process.argv[2] ? [Number(process.argv[2])] : Array.from({ length: 20 }, (_, index) => index + 1);
 let refusedWrites = 0;
 for (const seed of seeds) refusedWrites += await survivesFaults(seed);
