@@ -120,6 +120,17 @@ describe('the history of the partition n1 n2 | n3 n4 n5', () => {
     expect(laneOf(log, 'n2')).toEqual(['cut 10-20', `${kind} 20-30`, 'cut 30-']);
   });
 
+  test('goes on if one of its sides splits again', () => {
+    const again = between(40, 'down', ['n3'], ['n4', 'n5']);
+    expect(cardsOf(logOf(cut, again))).toEqual([
+      'n1 and n2 are cut off from n3, n4 and n5 10-',
+      'n3 is cut off from n4 and n5 40-',
+    ]);
+    const log = logOf(cut, again, between(60, 'alive', small, large), between(60, 'alive', ['n3'], ['n4', 'n5']));
+    expect(cardsOf(log)).toEqual([partition, 'n3 was cut off from n4 and n5 40-60']);
+    expect([laneOf(log, 'n1'), laneOf(log, 'n3')]).toEqual([['cut 10-60'], ['cut 40-60']]);
+  });
+
   test('keeps a crash apart that happens at the same moment', () => {
     const log = logOf(between(10, 'down', small, ['n3', 'n5']), swim(11, without(all, 'n4'), 'down', ['n4']), heal);
     expect(cardsOf(log)).toEqual(['n1 and n2 were cut off from n3 and n5 10-60', 'n4 is down or cut off 11-']);

@@ -45,7 +45,7 @@ export interface Absence {
   /** When the node was removed from the cluster, for example by `grp node forget`. */
   removedAt?: number;
   /** The times at which the node failed while it was cut off, the oldest first. */
-  readonly inner: Absence[];
+  inner: Absence[];
 }
 
 /** The absences of nodes that failed together, in the order in which they were noticed. */
@@ -70,7 +70,7 @@ export function failuresIn(facts: readonly MemberFact[]): readonly Failure[] {
   const replay = new Replay();
   for (const fact of facts) replay.take(fact);
   dismissRumours(replay.failures);
-  return replay.failures
+  const failures = replay.failures
     .flatMap((failure) => {
       const absences = failure.filter(isDeclared);
       const strays = straysIn(absences);
@@ -78,6 +78,15 @@ export function failuresIn(facts: readonly MemberFact[]): readonly Failure[] {
     })
     .filter((absences): absences is Failure => absences.length > 0)
     .toSorted(([a], [b]) => a.startedAt - b.startedAt);
+  // If a side of a partition splits again, its nodes keep running, so they are still cut off from the other side.
+  const cutOff = new Set(cutOffIn(failures));
+  for (const absence of failures.flat()) absence.inner = absence.inner.filter((one) => !cutOff.has(one));
+  return failures;
+}
+
+/** Returns the absences of those failures that are partitions. */
+function cutOffIn(failures: readonly Failure[]): readonly Absence[] {
+  return failures.filter((failure) => isFarByNode(failure).size > 0).flat();
 }
 
 /**
@@ -85,7 +94,7 @@ export function failuresIn(facts: readonly MemberFact[]): readonly Failure[] {
  * for a moment, until the accused node refutes it. Such an absence is treated like a mere suspicion.
  */
 function dismissRumours(failures: readonly Failure[]): void {
-  const cutOff = failures.filter((failure) => isFarByNode(failure).size > 0).flat();
+  const cutOff = cutOffIn(failures);
   for (const absence of failures.flat()) {
     const { node, startedAt, backAt = Infinity, hasEnded, isStop } = absence;
     const isAtHeal = (cut: Absence): boolean =>
