@@ -55,7 +55,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
 
   /** Makes the matching requests fail, and returns the function that ends this. */
   async function fail(page: Page, urls: string | RegExp, how: 'away' | 'no majority'): Promise<() => Promise<void>> {
-    const json = { error: { code: 'CHAT_NO_QUORUM', message: 'The servers could not reach a majority.' } };
+    const json = { error: { code: 'CHAT_NO_QUORUM', message: 'The last error: 127.0.0.1:7951.' } };
     const handle = (route: Route): Promise<void> =>
       how === 'away' ? route.abort() : route.fulfill({ status: 503, json });
     await page.context().route(urls, handle);
@@ -206,7 +206,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
       .getByRole('button', { name: /^Delete your message/ })
       .first()
       .dispatchEvent('click');
-    const failure = page.getByText(`Your message in ${room} may not be deleted`);
+    const failure = page.getByText(`Your message in ${room} may not be deleted: Too few servers respond.`);
     await failure.waitFor();
     await page.getByRole('link', { name: 'Room files' }).click();
     await page.getByText('The files could not be loaded.').waitFor();
@@ -224,7 +224,8 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     await page.getByRole('link', { name: `${room}, ` }).click();
     await page.getByRole('link', { name: 'a.txt' }).click();
     await page.getByText('a.txt cannot be downloaded. It was deleted.').waitFor();
-    await page.getByRole('button', { name: 'Dismiss' }).first().click();
+    expect(await page.locator('.failure').first().innerText()).toContain('a.txt');
+    await page.getByRole('button', { name: 'Dismiss' }).last().click();
     await failure.waitFor({ state: 'detached' });
     await page.context().close();
   });
@@ -278,7 +279,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     await page.getByRole('button', { name: 'Your account' }).click();
     expect(await cutParts(page)).toEqual([]);
     await page.getByRole('button', { name: 'Delete account' }).click();
-    await page.getByLabel('Password').fill('a wrong one');
+    await page.keyboard.type('a wrong one');
     await page.keyboard.press('Enter');
     await page.getByText('The password is wrong.').waitFor();
     expect(await findings(page)).toEqual([]);

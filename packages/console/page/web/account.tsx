@@ -21,13 +21,15 @@ interface CredentialsProps {
   readonly fields: readonly FieldProps[];
   /** The text of the button. */
   readonly action: string;
+  /** Whether the button does something that cannot be undone. */
+  readonly isDangerous?: boolean;
   /** Called with the values of the fields, in order. If it rejects with an `ApiError`, the form shows the error. */
   readonly submit: (...values: readonly string[]) => Promise<unknown>;
   readonly children?: ComponentChildren;
 }
 
 /** A form for names and passwords, marked up so that password managers can fill in and save them. */
-function Credentials({ fields, action, submit, children }: CredentialsProps): JSX.Element {
+function Credentials({ fields, action, isDangerous = false, submit, children }: CredentialsProps): JSX.Element {
   const [values, setValues] = useState<readonly string[]>(fields.map(() => ''));
   const [problem, setProblem] = useState<string>();
   const [isBusy, setBusy] = useState(false);
@@ -62,7 +64,7 @@ function Credentials({ fields, action, submit, children }: CredentialsProps): JS
           {rule !== undefined && <small class="faint">{rule}</small>}
         </label>
       ))}
-      <button class="primary" type="submit" disabled={isBusy}>
+      <button class={isDangerous ? 'danger' : 'primary'} type="submit" disabled={isBusy}>
         {isBusy ? 'One moment …' : action}
       </button>
       {problem !== undefined && <p role="alert">{problem}</p>}
@@ -182,6 +184,10 @@ function AccountDialog(props: AccountProps & { readonly onClose: () => void }): 
   const dialog = useRef<HTMLDialogElement>(null);
   const [step, setStep] = useState<'start' | 'changed' | 'deleting'>('start');
   useLayoutEffect(() => dialog.current?.showModal(), []);
+  // The button that leads to this step has gone, and the focus with it.
+  useLayoutEffect(() => {
+    if (step === 'deleting') dialog.current?.querySelector('input')?.focus();
+  }, [step]);
   const change = async (old = '', next = ''): Promise<void> => {
     await store.ask('/api/password', { method: 'POST', body: { old, new: next } });
     setStep('changed');
@@ -212,7 +218,7 @@ function AccountDialog(props: AccountProps & { readonly onClose: () => void }): 
         </Credentials>
       )}
       {step === 'deleting' ? (
-        <Credentials fields={[password]} action="Delete my account for good" submit={remove}>
+        <Credentials fields={[password]} action="Delete my account for good" isDangerous submit={remove}>
           <p>
             This cannot be undone. You are logged out on all devices, and nobody can use your name again. Your messages
             and files stay.

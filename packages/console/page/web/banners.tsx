@@ -25,14 +25,15 @@ export function Banners(props: BannersProps): JSX.Element {
       <Outage {...props} />
       {sessions.session.value && (
         <div class="pending web">
-          {outbox.failures.map((text) => (
+          {/* This area scrolls if it is long, so running uploads and the newest failure come first. */}
+          {uploads.map((upload) => (
+            <Progress key={upload.id} upload={upload} />
+          ))}
+          {outbox.failures.toReversed().map((text) => (
             <p key={text} class="failure" role="alert">
               <span dir="auto">{text}</span>
               <button onClick={() => outbox.dismiss(text)}>Dismiss</button>
             </p>
-          ))}
-          {uploads.map((upload) => (
-            <Progress key={upload.id} upload={upload} />
           ))}
         </div>
       )}

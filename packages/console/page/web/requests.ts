@@ -99,11 +99,15 @@ export function parseResponse(status: number, text: string): unknown {
   }
 }
 
+/** The messages and hints of these errors are written for operators, and name the addresses of the servers. */
+const outageCodes: readonly string[] = ['CHAT_NO_QUORUM', 'CHAT_UNREACHABLE'];
+
 function parseError(status: number, text: string): ApiError {
   // Transient errors are 429 (too many requests), and statuses from 502 up, such as 503 (unavailable).
   const isPassing = status === 429 || status >= 502;
   try {
     const { error } = JSON.parse(text) as { readonly error: { code: string; message: string; hint?: string } };
+    if (outageCodes.includes(error.code)) return new ApiError(error.code, 'Too few servers respond.', isPassing);
     return new ApiError(error.code, error.message, isPassing, error.hint);
   } catch {
     return new ApiError('HTTP', `The node responded with status ${status}.`, isPassing);
