@@ -36,16 +36,16 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
   ): void => {
     server.get<{ Querystring: Query }>(path, async (request, reply) => {
       checkQuery(request.query, known);
-      return run(chat.as(requireSession(request)), request.query, { signal: goneSignal(reply) });
+      return run(chat.as(requireSession(request)), request.query, { ...changeOptions, signal: goneSignal(reply) });
     });
   };
   const app = { get, post };
 
   app.get('/api/rooms', [], async (client, _query, options) => ({
-    rooms: await client.rooms({ ...options, ...changeOptions }),
+    rooms: await client.rooms(options),
   }));
   app.get('/api/rooms/people', ['room'], (client, query, options) =>
-    client.describeRoom(neededRoom(query), { ...options, ...changeOptions, identity: true }),
+    client.describeRoom(neededRoom(query), { ...options, identity: true }),
   );
   app.post('/api/rooms/join', { room, invitation: { ...invitation, default: '' } }, (client, body) =>
     client.join(body.room, { invitation: body.invitation, ...changeOptions }),
