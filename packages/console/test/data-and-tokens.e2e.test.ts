@@ -91,8 +91,10 @@ describe.skipIf(noBrowser !== undefined)(`the console of a node with tokens${why
 
   test('a file has its versions in pages, and the servers of its replicas', async () => {
     const page = await open(`#token=${tokens.read}&/files`);
+    await page.route('**/v1/dfs/stat?*', (route) => route.abort(), { times: 1 });
     await page.getByRole('button', { name: 'report.txt' }).click();
-    await page.getByText('solo: good').waitFor();
+    await page.getByText('The state of the replicas is not known.').waitFor();
+    await page.getByText('solo: no known fault').waitFor();
     await expect.poll(() => page.locator('[data-version]', { hasText: 'solo' }).count()).toBe(25);
     await page.locator('.more').getByRole('button', { name: 'Next' }).click();
     await expect.poll(() => page.locator('[data-version]').count()).toBe(2);
@@ -131,6 +133,18 @@ describe.skipIf(noBrowser !== undefined)(`the console of a node with tokens${why
     await page.unrouteAll();
     await page.goto(`${node.http}/#token=${tokens.read}`);
     await page.locator('[data-node=solo]').waitFor();
+  });
+
+  test('a recording of the nodes asks for a token, and goes when that is withdrawn, but the lessons need none', async () => {
+    const page = await open('#/lab');
+    await page.getByRole('link', { name: 'Half a message' }).first().waitFor();
+    await page.goto(`${node.http}/#/lab?from=1&to=2`);
+    await submit(page, tokens.read);
+    const outcome = page.getByText('No node has a recording of this time.');
+    await outcome.waitFor();
+    await page.route('**/v1/**', (route) => route.continue({ headers: { authorization: 'Bearer withdrawn' } }));
+    await page.getByText('is not the right one').waitFor();
+    expect(await outcome.count()).toBe(0);
   });
 
   test('an open log gets new lines', async () => {
