@@ -176,7 +176,8 @@ test('text keeps a byte order mark', () => {
 
 test('crc32 agrees with zlib, also in two parts', () => {
   fc.assert(
-    fc.property(fc.uint8Array({ maxLength: 300, size: 'max' }), fc.nat(300), (all, cut) => {
+    // From 300 bytes on, `crc32` calls zlib itself, so one part may take that path and the other part the tables.
+    fc.property(fc.uint8Array({ maxLength: 900, size: 'max' }), fc.nat(900), (all, cut) => {
       const bytes = all.subarray(cut % 8); // also where no word begins
       const at = Math.min(cut, bytes.length);
       expect(crc32(bytes)).toBe(zlibCrc32(bytes));

@@ -10,4 +10,4 @@ export { UnnamedContent, type SmallFile } from './server/unnamed-content.ts';
 export { frameCrc } from './store/frame-buffers.ts';
 export { InlineWriter } from './store/inline-writer.ts';
 export { scrub } from './store/scrub.ts';
-export { NativeBackupEncoder as BackupEncoder } from '@grp/storage/internal/node';
+export { BackupEncoder } from '@grp/storage';
