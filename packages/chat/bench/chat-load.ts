@@ -13,7 +13,7 @@ interface ChatLoadPlan extends LoadShare {
 }
 
 const plan = JSON.parse(process.argv[2] ?? '{}') as ChatLoadPlan;
-const clientOf = connectAll(plan.target, plan.connections);
+const clientOf = connectAll(plan.target, plan.connections, plan.tls);
 const requestId = new Uint8Array(16);
 const writes = Array.from({ length: plan.clients }, (_, index) => {
   const value = { requestId, room: `room-${index % 8}`, text: 'v'.repeat(plan.valueBytes) };

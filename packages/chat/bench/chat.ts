@@ -1,25 +1,28 @@
 // Messages per second through the chat's gRPC stream beside Debian's etcd, in one run on one disk, every write synced:
 // `npm run bench -- chat [--full] [--json] [--sizes 3,5] [--clients 1,64,1000] [--seconds 1] [--turns 5] [--dir DIR] [--alone]`.
-// The servers are whole nodes of the command line; each client has a stream of its own and waits for each response. A minute or two; a table or one JSON document; exit code 8 when a guarantee was violated.
-import { mkdirSync, writeFileSync } from 'node:fs';
+// The servers are whole nodes of the command line with a cluster key, and etcd uses TLS. Each client has a stream of its
+// own and waits for each response. A minute or two; a table or one JSON document; exit code 8 when a guarantee was violated.
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { keyHolderTls } from '@grp/certificates';
 import { decodeShape, encodeShape } from '@grp/core/internal';
+import { clusterKey, writeKeyFile, type ClientTls } from '@grp/testkit/bench/encryption';
+import { startEtcd } from '@grp/testkit/bench/etcd';
 import { Http2Client } from '@grp/testkit/bench/http2-client';
 import {
   atLeast,
   freePorts,
-  isInstalled,
   measureLoads,
+  measureWithoutKey,
   report,
-  startEtcd,
   startNodes,
+  stoppedWith,
   warmUp,
   writeFiguresOf,
   writeOptions,
   writeRowsOf,
   type Load,
-  type Loads,
   writePlanOf,
   type WriteRow,
 } from '@grp/testkit/bench/measuring';
@@ -30,32 +33,40 @@ import { methods } from '../src/messages.ts';
 
 const { values } = parseArgs({ options: writeOptions });
 const plan = writePlanOf(values);
-const hasEtcd = !values.alone && isInstalled('etcd');
 const script = new URL('./chat-load.ts', import.meta.url);
 const rows: WriteRow[] = [];
 const table: Figure[] = [];
 
+function messagesTo({ leader: target, token, tls, pids }: ChatServers, clients: number): Load {
+  return { script, plan: { clients, valueBytes: 256, target, token, tls }, pids };
+}
+
 async function measureSize(servers: number, folder: string): Promise<void> {
-  mkdirSync(folder, { recursive: true });
   await using stack = new AsyncDisposableStack();
-  const { leader: target, token, pids } = stack.adopt(await startChat(servers, folder), (chat) => chat.stop());
-  const etcd = stack.adopt(hasEtcd ? await startEtcd(servers, folder) : undefined, (cluster) => cluster?.stop());
-  const chatLoadOf = (clients: number): Load => ({ script, plan: { clients, valueBytes: 256, target, token }, pids });
-  const openLoads = async (clients: number): Promise<Loads> => ({
-    grp: chatLoadOf(clients),
-    etcd: etcd && (await writesTo(etcd, 'etcd', clients)),
-  });
+  const startBoth = async (isEncrypted: boolean) => {
+    const chat = stoppedWith(stack, await startChat(servers, folder, { hasKey: isEncrypted }));
+    const etcd = values.alone ? undefined : await startEtcd(servers, folder, { hasTls: isEncrypted });
+    stoppedWith(stack, etcd);
+    await warmUp((clients) => messagesTo(chat, clients));
+    return async (clients: number) => ({
+      grp: messagesTo(chat, clients),
+      etcd: etcd && (await writesTo(etcd, 'etcd', clients)),
+    });
+  };
   const what = servers === 3 ? 'Chat: message' : `Chat of ${servers} servers: message`;
-  await warmUp(chatLoadOf);
+  const encryptedLoads = await startBoth(true);
   for (const clients of plan.clients) {
-    const turns = await measureLoads(plan, await openLoads(clients));
+    const turns = await measureLoads(plan, await encryptedLoads(clients));
     rows.push(...writeRowsOf({ servers, clients }, turns, { grp: 'chat' }));
     table.push(...writeFiguresOf(what, clients, turns));
   }
+  if (!plan.clients.includes(64)) return;
+  const plainLoads = await startBoth(false);
+  table.push(await measureWithoutKey(what, plan, { ...(await plainLoads(64)), keyed: (await encryptedLoads(64)).grp }));
 }
 
 await report({ name: 'chat', isJson: values.json, dir: values.dir, plan }, async (folder) => {
-  for (const size of plan.sizes) await measureSize(size, join(folder, String(size)));
+  for (const size of plan.sizes) await measureSize(size, folder);
   const wanted: Readonly<Record<number, number>> = { 1: 1, 64: 1.5, 1_000: 1.5 };
   const promises = rows
     .filter(({ servers, over, clients }) => servers === 3 && over === 'chat' && clients in wanted)
@@ -71,11 +82,16 @@ interface ChatServers {
   readonly token: string;
   /** Its gRPC address. */
   readonly leader: string;
+  readonly tls: ClientTls | undefined;
   stop(): Promise<void>;
 }
 
 /** Starts servers and waits until the one with the greatest id leads: leaders do not change after that. */
-async function startChat(size: number, folder: string): Promise<ChatServers> {
+async function startChat(size: number, parent: string, { hasKey }: { readonly hasKey: boolean }): Promise<ChatServers> {
+  const folder = mkdtempSync(join(parent, 'chat-'));
+  const keyFlags = hasKey ? ['--key-file', writeKeyFile(folder)] : [];
+  // The chat's users trust the cluster's CA, but don't have its key.
+  const tls = hasKey ? { ca: (await keyHolderTls(clusterKey)).ca } : undefined;
   const ports = await freePorts(size * 4);
   const ids = Array.from({ length: size }, (_, index) => `n${index + 1}`);
   const addresses = ids.map((_, index) => `127.0.0.1:${ports[index]}`);
@@ -85,13 +101,13 @@ async function startChat(size: number, folder: string): Promise<ChatServers> {
   const cluster = join(folder, 'cluster_config.json');
   writeFileSync(cluster, JSON.stringify({ servers }));
   const argsOf = (id: string, index: number): readonly string[] => {
-    const common = ['--name', id, '--role', 'chat', '--cluster-config', cluster];
+    const common = ['--name', id, '--role', 'chat', '--cluster-config', cluster, ...keyFlags];
     return [...common, '--data-dir', join(folder, id), '--http', `127.0.0.1:${ports[2 * size + index]}`];
   };
   const nodes = startNodes(folder, ids.map(argsOf));
   try {
     const leader = addresses.at(-1) as string;
-    return { ...nodes, leader, token: await session(leader) };
+    return { ...nodes, leader, tls, token: await session(leader, tls) };
   } catch (cause) {
     await nodes.stop();
     throw cause;
@@ -99,11 +115,11 @@ async function startChat(size: number, folder: string): Promise<ChatServers> {
 }
 
 /** Registers and logs in at one server, as soon as it leads. */
-function session(address: string): Promise<string> {
+function session(address: string, tls: ClientTls | undefined): Promise<string> {
   const account = { name: 'bench', password: 'password of the bench' };
   const requestId = new Uint8Array(16).fill(1);
   return until(async () => {
-    const client = new Http2Client(address);
+    const client = new Http2Client(address, tls);
     try {
       const register = encodeShape(methods.register[1], { requestId, ...account, invitation: '' });
       if ((await client.ask('/grp.chat.v1.Chat/Register', register)) === undefined) return undefined;

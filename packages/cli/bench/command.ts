@@ -1,75 +1,84 @@
 // How long one command takes: `npm run bench -- command [--turns 5] [--alone] [--json]`. The packed command asks a running
-// node, beside etcdctl, and beside the floor: Node.js that loads the command's oclif and makes one request.
-// etcd needs its etcdctl. `--command FILE` measures this installed `grp` instead.
+// node with the cluster key. Beside it are the same command and node without a key, etcdctl with TLS, and the floor:
+// Node.js that loads the command's oclif and makes one plain request. `--command FILE` measures this installed `grp`
+// instead. Exit code 8: the key makes a command more than 15 % slower.
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { isInstalled, startEtcd } from '@grp/testkit/bench/measuring';
+import { writeCertificate, writeKeyFile } from '@grp/testkit/bench/encryption';
+import { startEtcd } from '@grp/testkit/bench/etcd';
+import { atMost, report, round, stoppedWith } from '@grp/testkit/bench/measuring';
 import { packedCommand } from '@grp/testkit/bench/packed-command';
-import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
-import { readState } from '../src/client/cluster-state.ts';
+import { figureOf, inTurns, median, turnOptions, type Figure } from '@grp/testkit/bench/turns';
+import { putFiles, startCluster, type LocalCluster } from './local-cluster.ts';
 
 const { values } = parseArgs({ options: { ...turnOptions, command: { type: 'string' } } });
-/** A start is short and noisy. */
-const startsPerTurn = 4;
-
-const folder = mkdtempSync(join(tmpdir(), 'grp-bench-command-'));
-const command = values.command ?? packedCommand(folder);
-const dir = join(folder, 'cluster');
-
-function run(program: string, ...args: readonly string[]): void {
-  execFileSync(program, args, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] });
-}
+/** A start is short and noisy, so each turn has four. */
+const plan = { starts: Number(values.turns) * 4 };
+const lines = {
+  'kv get': 'kv get colour',
+  'kv get of 500 KB': 'kv get large',
+  'swim members': 'swim members',
+  'dfs ls': 'dfs ls',
+};
 
 function timed(program: string, ...args: readonly string[]): () => Promise<number> {
-  run(program, ...args); // fills the compile cache
+  const run = (): void => void execFileSync(program, args, { stdio: ['ignore', 'ignore', 'inherit'] });
+  run(); // fills the compile cache
   return async () => {
     const startedAt = performance.now();
-    run(program, ...args);
+    run();
     return performance.now() - startedAt;
   };
 }
 
-function writeFloor(http: string): string {
+function writeFloor(command: string, folder: string, http: string): string {
   const oclif = join(dirname(command), 'node_modules/@grp/cli/dist/frame/oclif.cjs');
   const file = join(folder, 'floor.cjs');
-  const lines = [
+  const program = [
     `require('node:module').enableCompileCache();`,
     `require(${JSON.stringify(oclif)});`,
     `require('node:http').get('${http}/readyz', { agent: false }, (response) => response.resume());`,
   ];
-  writeFileSync(file, lines.join('\n'));
+  writeFileSync(file, program.join('\n'));
   return file;
 }
 
-const table: Figure[] = [];
-const etcd = !values.alone && isInstalled('etcd') ? await startEtcd(1, folder) : undefined;
-try {
-  const nodes = ['-n', '3', '--role', 'swim,kv,dfs', '--base-port', '0'];
-  run(process.execPath, command, 'cluster', 'up', ...nodes, '--detach', '--dir', dir);
-  const http = (await readState(dir))?.nodes[0]?.http ?? '';
-  const grp = (line: string) => timed(process.execPath, command, ...line.split(' '), '--node', http);
-  const etcdctl = (line: string) => timed('etcdctl', ...line.split(' '), '--endpoints', etcd?.endpoints[0] ?? '');
-  const floor = timed(process.execPath, writeFloor(http));
-  await grp('kv put colour blue')();
-  await grp('dfs put floor.cjs floor.cjs')();
-  if (etcd !== undefined) await etcdctl('put colour blue')();
+async function fill(cluster: LocalCluster): Promise<void> {
+  await using kv = cluster.connectKv();
+  await Promise.all([kv.put('colour', 'blue'), kv.put('large', 'v'.repeat(500_000)), putFiles(cluster, 1)]);
+}
 
-  for (const [name, line] of Object.entries({
-    'kv get': 'kv get colour',
-    'swim members': 'swim members',
-    'dfs ls': 'dfs ls',
-  })) {
-    const peer = name === 'kv get' && etcd !== undefined ? etcdctl('get colour') : undefined;
-    const sides = { grp: grp(line), etcdctl: peer, 'Node.js with oclif': floor };
-    const results = await inTurns(Number(values.turns) * startsPerTurn, sides);
+await report({ name: 'command', version: 2, isJson: values.json, dir: tmpdir(), plan }, async (folder) => {
+  const command = values.command ?? packedCommand(folder);
+  await using stack = new AsyncDisposableStack();
+  const nodes = { role: 'swim,kv,dfs', size: 3 };
+  using keyed = await startCluster(command, folder, { ...nodes, keyFile: writeKeyFile(folder) });
+  using plain = await startCluster(command, folder, nodes);
+  for (const cluster of [keyed, plain]) await fill(cluster);
+  const grp = ({ http, keyFlags }: LocalCluster, line: string) =>
+    timed(process.execPath, command, ...line.split(' '), '--node', http, ...keyFlags);
+  const floor = timed(process.execPath, writeFloor(command, folder, plain.http));
+
+  const etcd = values.alone ? undefined : stoppedWith(stack, await startEtcd(1, folder));
+  const { cert, key } = writeCertificate(folder);
+  const toEtcd = ['--endpoints', `https://${etcd?.endpoints[0]}`, '--cacert', cert, '--cert', cert, '--key', key];
+  if (etcd !== undefined) await timed('etcdctl', 'put', 'colour', 'blue', ...toEtcd)();
+
+  const table: Figure[] = [];
+  for (const [name, line] of Object.entries(lines)) {
+    const results = await inTurns(plan.starts, {
+      grp: grp(keyed, line),
+      'without a key': grp(plain, line),
+      etcdctl: name === 'kv get' && etcd !== undefined ? timed('etcdctl', 'get', 'colour', ...toEtcd) : undefined,
+      'Node.js with oclif': floor,
+    });
     table.push(figureOf({ what: `Command: grp ${name}`, unit: 'ms', isLessBetter: true }, results, (tookMs) => tookMs));
   }
-} finally {
-  await etcd?.stop();
-  run(process.execPath, command, 'cluster', 'down', '--timeout', '1ms', '--dir', dir);
-  rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
-}
-console.log(values.json ? JSON.stringify({ schema: 'grp.bench.command/1', table }) : tableText(table));
+  const promises = table.flatMap(({ what, grp: own, peers }) =>
+    atMost(`${what}: times as long with a key`, 1.15, round(median(own) / median(peers?.['without a key'] ?? []), 2)),
+  );
+  return { promises, table };
+});

@@ -1,30 +1,36 @@
-// The key-value store beside etcd and NATS JetStream, in turns on one disk, each with three servers and an fsync before each
-// response. grp and etcd get the same gRPC clients.
+// The key-value store beside etcd and NATS JetStream, in turns on one disk, each with three servers and an fsync before
+// each response. grp has a cluster key, and the peers use TLS. grp and etcd get the same gRPC clients.
 // `npm run bench -- kv [--seconds 1] [--turns 5] [--dir DIR] [--rows 0,2] [--alone] [--json]`.
+// `--rows` takes indexes of `allCells`, and the next number for the row without encryption.
 // Tables or one JSON document; exit code 8 when grp is slower than a peer in a row.
-import { mkdirSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { keyHolderTls } from '@grp/certificates';
+import { clusterKey, writeKeyFile, type ClientTls } from '@grp/testkit/bench/encryption';
+import { startEtcd } from '@grp/testkit/bench/etcd';
 import type { KvLoadPlan } from '@grp/testkit/bench/kv-load-plan';
 import {
   atLeast,
   clientsText,
-  isInstalled,
   measureLoads,
+  measureWithoutKey,
   report,
-  startEtcd,
   startNodes,
+  stoppedWith,
   throughputOf,
   warmUp,
   writeFiguresOf,
   writeRowsOf,
+  type Cluster,
   type Load,
   type Loads,
 } from '@grp/testkit/bench/measuring';
-import { hasNats, startNats } from '@grp/testkit/bench/nats';
+import { startNats } from '@grp/testkit/bench/nats';
 import { figureOf, ratioOf, steadinessOf, turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { until } from '@grp/testkit/until';
+import { NodeClient } from '../src/client/http-client.ts';
 import { freeBasePorts, portStep } from '../src/commands/cluster/up.ts';
 
 const { values } = parseArgs({
@@ -54,29 +60,33 @@ const allCells: readonly Cell[] = [
   { what: 'connectKv', clients: 64, name: 'put with connectKv' },
   { what: 'kv.watch', clients: 1, name: 'put with 1,000 watches of connectKv or etcd3' },
 ];
-const wantedRows = values.rows?.split(',').map(Number);
-const cells = allCells.filter((_, index) => wantedRows?.includes(index) ?? true);
+const isWanted = (row: number): boolean => values.rows?.split(',').map(Number).includes(row) ?? true;
+const cells = allCells.filter((_, index) => isWanted(index));
 
 interface Servers {
   readonly leader: string;
   /** The HTTP API of the leader. */
   readonly http?: string;
   readonly pids: readonly number[];
-  stop(): Promise<void>;
+  readonly tls: ClientTls | undefined;
+  readonly keyFile?: string | undefined;
 }
 
-async function startGrp(folder: string): Promise<Servers> {
+async function startGrp(parent: string, { hasKey = true } = {}): Promise<Servers & Pick<Cluster, 'stop'>> {
+  const folder = mkdtempSync(join(parent, 'grp-'));
+  const keyFile = hasKey ? writeKeyFile(folder) : undefined;
   const bases = await freeBasePorts('127.0.0.1', 3, portStep(['kv']));
   const joins = bases.flatMap((port) => ['--join', `127.0.0.1:${port}`]);
   const common = ['--role', 'kv', '--preset', 'local', '--expect', '3', ...joins];
+  if (keyFile !== undefined) common.push('--key-file', keyFile);
   const argsOf = (port: number, index: number): readonly string[] => {
     const name = `n${index}`;
     return [...common, '--name', name, '--bind', `127.0.0.1:${port}`, '--data-dir', join(folder, name)];
   };
   const nodes = startNodes(folder, bases.map(argsOf));
   try {
-    const { etcd: leader, http } = await findLeader(bases);
-    return { leader, http, ...nodes };
+    const { etcd: leader, http } = await findLeader(bases, keyFile);
+    return { leader, http, keyFile, tls: hasKey ? await keyHolderTls(clusterKey) : undefined, ...nodes };
   } catch (cause) {
     await nodes.stop();
     throw cause;
@@ -91,14 +101,17 @@ interface ServerDocument {
 }
 
 /** The server with the greatest id takes over once all are in good order; after that, nobody else does. */
-function findLeader(bases: readonly number[]): Promise<ServerDocument> {
+async function findLeader(bases: readonly number[], keyFile: string | undefined): Promise<ServerDocument> {
   const takeOverBy = performance.now() + takeOverMs;
+  const clients = await Promise.all(
+    bases.map((port) => NodeClient.open({ url: `http://127.0.0.1:${port + 7}`, timeoutMs: 10_000, keyFile })),
+  );
   return until(
     async () => {
       const found = await Promise.all(
-        bases.map(async (port) => {
-          const response = await fetch(`http://127.0.0.1:${port + 7}/v1/kv/status`).catch(() => undefined);
-          const { servers = [] } = ((await response?.json()) ?? {}) as { servers?: readonly ServerDocument[] };
+        clients.map(async (client) => {
+          const status = await client.get('/v1/kv/status').catch(() => ({}));
+          const { servers = [] } = status as { servers?: readonly ServerDocument[] };
           return servers.length === bases.length ? servers.find((server) => server.leader) : undefined;
         }),
       );
@@ -111,20 +124,34 @@ function findLeader(bases: readonly number[]): Promise<ServerDocument> {
   );
 }
 
-function prepareLoad({ leader, http, pids }: Omit<Servers, 'stop'>, what: Cell['what'], clients: number): Load {
+function prepareLoad({ leader, http, pids, tls, keyFile }: Servers, what: Cell['what'], clients: number): Load {
   const target = what === 'connectKv' || what === 'kv.watch' ? http : leader;
   const valueBytes = what === 'txn' ? 100 : 256; // a transaction must fit into a frame of HTTP/2
-  return { script, plan: { what, clients, target, valueBytes, watchers: 1_000 }, pids };
+  return { script, plan: { what, clients, target, valueBytes, watchers: 1_000, tls, keyFile }, pids };
+}
+
+async function prepareEtcdLoad(etcd: Cluster, what: Cell['what'], clients: number): Promise<Load> {
+  const leader = etcd.endpoints[await etcd.leader()] as string;
+  return prepareLoad({ leader, pids: etcd.pids, tls: etcd.tls }, what, clients);
+}
+
+async function measurePlain(folder: string, keyed: Servers): Promise<Figure> {
+  await using stack = new AsyncDisposableStack();
+  const grp = stoppedWith(stack, await startGrp(folder, { hasKey: false }));
+  const etcd = values.alone ? undefined : stoppedWith(stack, await startEtcd(3, folder, { hasTls: false }));
+  await warmUp((clients) => prepareLoad(grp, 'put', clients));
+  return await measureWithoutKey('Key-value store: put', plan, {
+    grp: prepareLoad(grp, 'put', 64),
+    etcd: etcd && (await prepareEtcdLoad(etcd, 'put', 64)),
+    keyed: prepareLoad(keyed, 'put', 64),
+  });
 }
 
 await report({ name: 'kv', version: 3, isJson: values.json, dir: values.dir, plan }, async (folder) => {
   await using stack = new AsyncDisposableStack();
-  const kept = <One extends Pick<Servers, 'stop'>>(servers: One): One => stack.adopt(servers, () => servers.stop());
-  mkdirSync(join(folder, 'grp'));
-  const grp = kept(await startGrp(join(folder, 'grp')));
-  const etcd = !values.alone && isInstalled('etcd') ? kept(await startEtcd(3, folder)) : undefined;
-  const nats = !values.alone && hasNats() ? kept(await startNats(3, folder)) : undefined;
-  await nats?.create('bucket');
+  const grp = stoppedWith(stack, await startGrp(folder));
+  const etcd = values.alone ? undefined : stoppedWith(stack, await startEtcd(3, folder));
+  const nats = values.alone ? undefined : stoppedWith(stack, await startNats(3, folder, 'bucket'));
   const openLoads = async (what: Cell['what'], clients: number): Promise<Loads> => {
     const own = prepareLoad(grp, what, clients);
     if (what === 'connectKv') {
@@ -133,9 +160,7 @@ await report({ name: 'kv', version: 3, isJson: values.json, dir: values.dir, pla
     const theirs = what === 'kv.watch' ? 'etcd3.watch' : what;
     return {
       grp: own,
-      etcd:
-        etcd &&
-        prepareLoad({ leader: etcd.endpoints[await etcd.leader()] as string, pids: etcd.pids }, theirs, clients),
+      etcd: etcd && (await prepareEtcdLoad(etcd, theirs, clients)),
       NATS: what === 'put' || what === 'get' ? await nats?.load(what, clients) : undefined,
     };
   };
@@ -160,5 +185,6 @@ await report({ name: 'kv', version: 3, isJson: values.json, dir: values.dir, pla
   );
   const many = table.findIndex(({ what }) => what.endsWith(': put, 64 clients'));
   if (many >= 0) table.splice(many + 1, 0, steadinessOf(table[many] as Figure));
+  if (isWanted(allCells.length)) table.push(await measurePlain(folder, grp));
   return { rows, promises, table };
 });

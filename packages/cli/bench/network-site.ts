@@ -7,7 +7,7 @@ import { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { Keyring, systemRandom } from '@grp/core';
 import { DfsClient } from '@grp/dfs/node';
-import { openLoad, pause, warmUp, type CellFigures, type Load } from '@grp/testkit/bench/measuring';
+import { openLoad, pause, startPeer, warmUp, type CellFigures, type Load } from '@grp/testkit/bench/measuring';
 import { inTurns, median, type Turns } from '@grp/testkit/bench/turns';
 import { until } from '@grp/testkit/until';
 import { nodeAead, sealStreams } from '@grp/transport-udp';
@@ -49,8 +49,6 @@ export interface SiteResult<Part extends SitePlan['part']> {
 }
 
 const parts = { writes, files, alarms };
-/** With a longer round trip, the time for encryption does not show. */
-const tlsRoundTripMsMax = 1;
 const relayPort = 9_000;
 const mebibyte = 1_048_576;
 const fileMebibytes = 64;
@@ -69,10 +67,9 @@ async function withEachLink<Result>(measure: (link: Link) => Promise<Result>): P
 async function writes({ folder, turns, hasEtcd }: SitePlan) {
   const script = fileURLToPath(new URL('./network-load.ts', import.meta.url));
   await layout.setLink({ roundTripMs: 0, lossPercent: 0 });
-  const [grp, etcd, etcdWithTls] = await Promise.all([
+  const [grp, etcd] = await Promise.all([
     startGrp(folder, 'kv'),
-    hasEtcd ? startEtcd(folder) : undefined,
-    hasEtcd ? startEtcd(folder, { hasTls: true }) : undefined,
+    hasEtcd ? startPeer('etcd', () => startEtcd(folder)) : undefined,
   ]);
   const prepareLoad = async (store: Store, clients: number): Promise<Load> => {
     return {
@@ -103,10 +100,7 @@ async function writes({ folder, turns, hasEtcd }: SitePlan) {
   };
   // As on loopback. With a delay, the entries that V8 needs would take minutes.
   await warmUp((clients) => prepareLoad(grp, clients));
-  const ones = await withEachLink(({ roundTripMs }) =>
-    measure({ grp, etcd, 'etcd with TLS': roundTripMs <= tlsRoundTripMsMax ? etcdWithTls : undefined }, 1, 800, 800),
-  );
-  for (const pid of etcdWithTls?.pids ?? []) process.kill(pid, 'SIGKILL');
+  const ones = await withEachLink(() => measure({ grp, etcd }, 1, 800, 800));
   // After the pause between two turns, TCP starts slowly again, which takes about ten round trips.
   const manies = await withEachLink(({ roundTripMs }) =>
     measure({ grp, etcd }, 1_000, 2_000, Math.max(1_500, 60 * roundTripMs)),
@@ -157,8 +151,8 @@ async function alarms({ folder, turns, minutes, hasEtcd, hasSerf, links }: SiteP
   await layout.setLink(links[0] as Link);
   const [grp, etcd, serf] = await Promise.all([
     startGrp(folder, 'swim,gms,kv,dfs', 'debug'),
-    hasEtcd && minutes > 0 ? startEtcd(folder) : undefined,
-    hasSerf ? startSerf(folder) : undefined,
+    hasEtcd && minutes > 0 ? startPeer('etcd', () => startEtcd(folder)) : undefined,
+    hasSerf ? startPeer('Serf', () => startSerf(folder)) : undefined,
   ]);
   await grp.leader();
   const counts = minutes > 0 ? await falseAlarms({ grp, etcd, serf }, minutes) : undefined;

@@ -162,26 +162,18 @@ interface EtcdStatus {
   readonly raftTerm: string;
 }
 
-/** With `hasTls`, its servers encrypt what they send to each other. Its clients never do, like those of grp. */
-export async function startEtcd(folder: string, { hasTls = false, flags = [] as readonly string[] } = {}) {
-  const [name, port, scheme] = hasTls ? ['etcd-tls', 3379, 'https'] : ['etcd', 2379, 'http'];
+/** Its servers encrypt what they send to each other. Its clients never do, like those of grp. */
+export async function startEtcd(folder: string, flags: readonly string[] = []) {
+  const port = 2379;
   const url = (host: number): string => `http://${addressOf(host)}:${port}`;
-  const peerUrl = (host: number): string => `${scheme}://${addressOf(host)}:${port + 1}`;
+  const peerUrl = (host: number): string => `https://${addressOf(host)}:${port + 1}`;
   const cluster = ['--initial-cluster', hosts.map((host) => `${nameOf(host)}=${peerUrl(host)}`).join(',')];
   const pids = hosts.map((host) => {
-    const own = ['--name', nameOf(host), '--data-dir', join(folder, `${name}-${host}`)];
+    const own = ['--name', nameOf(host), '--data-dir', join(folder, `etcd-${host}`)];
     const clients = ['--listen-client-urls', url(host), '--advertise-client-urls', url(host)];
     const peers = ['--listen-peer-urls', peerUrl(host), '--initial-advertise-peer-urls', peerUrl(host)];
-    const command = [
-      'etcd',
-      ...own,
-      ...clients,
-      ...peers,
-      ...cluster,
-      ...flags,
-      ...(hasTls ? ['--peer-auto-tls'] : []),
-    ];
-    return logged(host, command, join(folder, `${name}-${host}.log`));
+    const command = ['etcd', ...own, ...clients, ...peers, ...cluster, ...flags, '--peer-auto-tls'];
+    return logged(host, command, join(folder, `etcd-${host}.log`));
   });
   const statusOf = (host: number) =>
     askHttp<EtcdStatus>(`${url(host)}/v3/maintenance/status`, { method: 'POST', body: '{}' });

@@ -57,8 +57,9 @@ async function measureWrites(links: readonly Link[]): Promise<void> {
     if (link.roundTripMs === 0) baseMs = median(latency.grp);
     const roundTrips = round((median(latency.grp) - baseMs) / roundTripMs, 2);
     if (link.roundTripMs >= 20) limits.push(...atMost(`${name}: round trips added to a put`, 1.2, roundTrips));
-    const tls = latency.peers?.['etcd with TLS'];
-    limits.push(...atLeast(`${name}: latency beside etcd with TLS`, 1, tls && ratioOf(latency, tls)));
+    // With a longer round trip, both systems only wait for the network.
+    const near = link.roundTripMs <= 1 ? latency.peers?.['etcd'] : undefined;
+    limits.push(...atLeast(`${name}: latency beside etcd`, 1, near && ratioOf(latency, near)));
     const etcd = throughput.peers?.['etcd'];
     limits.push(...atLeast(`${name}: throughput beside etcd`, 1, etcd && ratioOf(throughput, etcd)));
   }

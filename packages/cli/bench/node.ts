@@ -2,22 +2,23 @@
 // command, the disk space of an idle raft group after ten restarts, three idle nodes with the key-value store beside etcd, and
 // then with very many keys, and three with very many small files. `--files 0` measures only the keys, and with `--objects COUNT`
 // also the start of a file server with so many objects. `--command FILE` measures this installed `grp` instead.
-import { execFile, execFileSync } from 'node:child_process';
+// The nodes have a cluster key, and etcd uses TLS.
+import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { parseArgs, promisify } from 'node:util';
+import { parseArgs } from 'node:util';
 import { systemClock } from '@grp/core';
-import { DfsClient } from '@grp/dfs/node';
-import { connectKv } from '@grp/kv';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
-import { isInstalled, readCpuSeconds, startEtcd } from '@grp/testkit/bench/measuring';
+import { writeKeyFile } from '@grp/testkit/bench/encryption';
+import { startEtcd } from '@grp/testkit/bench/etcd';
+import { readCpuSeconds } from '@grp/testkit/bench/measuring';
 import { packedCommand } from '@grp/testkit/bench/packed-command';
 import { figureOf, inTurns, tableText, turnOptions, type Figure, type Sides } from '@grp/testkit/bench/turns';
-import { readState, type ClusterNode } from '../src/client/cluster-state.ts';
+import { manyAtOnce, putFiles, putKeys, residentMegabytes, startCluster, type LocalCluster } from './local-cluster.ts';
 
 const { values } = parseArgs({
   options: {
@@ -31,7 +32,6 @@ const { values } = parseArgs({
 const [keyCount, fileCount, objectCount] = [Number(values.keys), Number(values.files), Number(values.objects)];
 const turns = Number(values.turns);
 const starts = 20;
-const atOnce = 128;
 /** Where memory is not measured, a fill need not be gentle. */
 const hurriedAtOnce = 512;
 const megabyte = 1_000_000;
@@ -41,6 +41,7 @@ const idleMs = 3_000;
 const idlePercentMax = 15;
 
 const folder = mkdtempSync(join(tmpdir(), 'grp-bench-node-'));
+const keyFile = writeKeyFile(folder);
 const table: Figure[] = [];
 try {
   const command = values.command ?? packedCommand(folder);
@@ -48,15 +49,15 @@ try {
   else {
     table.push(await startFigure(command));
     // The idle nodes settle while the other rows are measured.
-    await inCluster(command, 'kv', async (nodes) => {
-      const etcd = values.alone || !isInstalled('etcd') ? undefined : await startEtcd(3, folder);
+    await inCluster(command, 'kv', async ({ pids }) => {
+      const etcd = values.alone ? undefined : await startEtcd(3, folder);
       const settled = setTimeout(settleMs);
       // These turns only wait, so they run at the same time.
       const disk = await Promise.all(Array.from({ length: turns }, idleDiskMegabytes));
       table.push({ what: 'Disk: idle raft group after 10 restarts', unit: 'MB', isLessBetter: true, grp: disk });
       await measureKeys(command);
       const what = `Memory: node with ${fileCount.toLocaleString('en-US')} files`;
-      await measureSides([{ what, unit: 'MB' }], { grp: () => inCluster(command, 'swim,dfs', putFiles) });
+      await measureSides([{ what, unit: 'MB' }], { grp: () => inCluster(command, 'swim,dfs', memoryWithFiles) });
       await settled;
       const idle = 'idle node with the key-value store';
       const quantities = [
@@ -64,7 +65,7 @@ try {
         { what: `CPU: ${idle}`, unit: '%' },
       ];
       await measureSides(quantities, {
-        grp: () => watchIdle(pidsOf(nodes)),
+        grp: () => watchIdle(pids),
         etcd: etcd && (() => watchIdle(etcd.pids)),
       });
       await etcd?.stop();
@@ -115,23 +116,13 @@ async function idleDiskMegabytes(): Promise<number> {
   return bytes / megabyte;
 }
 
-type ClusterCommand = (...args: readonly string[]) => Promise<unknown>;
-
 async function inCluster<Result>(
   command: string,
   role: string,
-  measure: (nodes: readonly ClusterNode[], cluster: ClusterCommand) => Promise<Result>,
+  measure: (cluster: LocalCluster) => Promise<Result>,
 ): Promise<Result> {
-  const dir = mkdtempSync(join(folder, 'cluster-'));
-  const cluster: ClusterCommand = (...args) =>
-    promisify(execFile)(process.execPath, [command, 'cluster', ...args, '--dir', dir]);
-  await cluster('up', '-n', '3', '--role', role, '--base-port', '0', '--detach');
-  try {
-    return await measure((await readState(dir))?.nodes ?? [], cluster);
-  } finally {
-    await cluster('down', '--timeout', '1ms');
-    rmSync(dir, { recursive: true, force: true, maxRetries: 5 });
-  }
+  using cluster = await startCluster(command, folder, { role, size: 3, keyFile });
+  return await measure(cluster);
 }
 
 /** The memory, and the share of a core that a node uses on average. */
@@ -150,32 +141,26 @@ async function measureKeys(command: string): Promise<void> {
     { what: `Start: ${what}`, unit: 's' },
   ];
   const grp = (): Promise<readonly number[]> =>
-    inCluster(command, 'kv', async (nodes, cluster) => {
-      const client = connectKv({ servers: nodes.map(({ http }) => http) });
-      await manyAtOnce(keyCount / 100, (number) =>
-        client.txn({
-          do: Array.from({ length: 100 }, (_, index) => ({ put: `key/${number}/${index}`, value: 'small' })),
-        }),
-      );
-      await client.close();
-      return [residentMegabytes(pidsOf(nodes)), await restartSeconds(nodes, cluster)];
+    inCluster(command, 'kv', async (cluster) => {
+      await putKeys(cluster, keyCount);
+      return [residentMegabytes(cluster.pids), await restartSeconds(cluster)];
     });
   await measureSides(quantities, { grp });
 }
 
 /** From the start of the first node after a crash until it is ready. */
-async function restartSeconds(nodes: readonly ClusterNode[], cluster: ClusterCommand): Promise<number> {
-  await cluster('kill', 'n1');
+async function restartSeconds({ grp, http }: LocalCluster): Promise<number> {
+  await grp('cluster', 'kill', 'n1');
   const from = performance.now();
-  await cluster('restart', 'n1');
+  await grp('cluster', 'restart', 'n1');
   // The command returns before the node has read its log.
-  while (!(await fetch(`${nodes[0]?.http}/readyz`)).ok) await setTimeout(20);
+  while (!(await fetch(`${http}/readyz`)).ok) await setTimeout(20);
   return (performance.now() - from) / 1_000;
 }
 
 /** Stores files with the names and attributes of S3 objects. In each turn, one server crashes and starts again. */
-async function measureObjects(nodes: readonly ClusterNode[], cluster: ClusterCommand): Promise<void> {
-  const client = filesOf(nodes);
+async function measureObjects(cluster: LocalCluster): Promise<void> {
+  const client = cluster.connectFiles();
   const put = (number: number): Promise<unknown> => {
     // In 7,300 directories in turn, so that the names do not arrive in their order.
     const name = `bucket/${2_000 + (number % 20)}/${Math.floor(number / 20) % 365}/${String(number).padStart(9, '0')}`;
@@ -187,42 +172,14 @@ async function measureObjects(nodes: readonly ClusterNode[], cluster: ClusterCom
   const grp = async (): Promise<readonly number[]> => {
     // After a start, a server reports its replicas, and then all write a snapshot.
     while ((await client.repairStatus().catch(() => undefined))?.idle !== true) await setTimeout(200);
-    while (((await watchIdle(pidsOf(nodes.slice(1)), 1_000))[1] ?? 0) > idlePercentMax);
-    return [await restartSeconds(nodes, cluster)];
+    while (((await watchIdle(cluster.pids.slice(1), 1_000))[1] ?? 0) > idlePercentMax);
+    return [await restartSeconds(cluster)];
   };
   await measureSides([{ what, unit: 's' }], { grp });
   await client.close();
 }
 
-function filesOf(nodes: readonly ClusterNode[]): DfsClient {
-  return new DfsClient({
-    servers: nodes.map(({ bind, ports }) => `${bind.slice(0, bind.lastIndexOf(':'))}:${ports['dfs']}`),
-  });
-}
-
-async function putFiles(nodes: readonly ClusterNode[]): Promise<readonly number[]> {
-  const client = filesOf(nodes);
-  await manyAtOnce(fileCount, (number) => client.put(`small/${number}`, randomBytes(100)));
-  await client.close();
-  return [residentMegabytes(pidsOf(nodes))];
-}
-
-async function manyAtOnce(count: number, write: (number: number) => Promise<unknown>, length = atOnce): Promise<void> {
-  let next = 0;
-  const worker = async (): Promise<void> => {
-    while (next < count) await write(next++);
-  };
-  await Promise.all(Array.from({ length }, worker));
-}
-
-function pidsOf(nodes: readonly ClusterNode[]): readonly number[] {
-  return nodes.map(({ pid }) => pid);
-}
-
-/** The memory of the largest of these processes. */
-function residentMegabytes(pids: readonly number[]): number {
-  const residentKiB = pids.map((pid) =>
-    Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]),
-  );
-  return (Math.max(...residentKiB) * 1_024) / megabyte;
+async function memoryWithFiles(cluster: LocalCluster): Promise<readonly number[]> {
+  await putFiles(cluster, fileCount);
+  return [residentMegabytes(cluster.pids)];
 }

@@ -37,6 +37,8 @@ export const sections: readonly Section[] = [
   },
   { name: 'sim-swim', of: 'lab', args: ['1000', '20', '0'], isOneTurn: true },
   { name: 'node', of: 'cli', largeArgs: ['--keys', '1000000', '--files', '0'] },
+  { name: 'node-start', of: 'cli' },
+  { name: 'growth', of: 'cli', isLong: true },
   { name: 'open-node', of: 'node', isLong: true },
   { name: 'chat-pages', of: 'node', isLong: true },
   { name: 'million', of: 'kv-server', isLong: true },

@@ -168,11 +168,7 @@ async function kv(): Promise<void> {
 
 /** Without pre-votes, the follower that was away would cause an election. */
 async function etcd(): Promise<void> {
-  const {
-    leader: leaderAddress,
-    term,
-    applied,
-  } = await startEtcd(folder, { hasTls: true, flags: ['--snapshot-count', '100', '--pre-vote'] });
+  const { leader: leaderAddress, term, applied } = await startEtcd(folder, ['--snapshot-count', '100', '--pre-vote']);
   const endpoint = await leaderAddress();
   const leader = hosts.find((host) => endpoint.startsWith(addressOf(host))) as number;
   const store = connectEtcd({ endpoints: [endpoint], logger });

@@ -77,7 +77,7 @@ async function kv(): Promise<Subject> {
 }
 
 async function etcd(): Promise<Subject> {
-  const { leader, term } = await startEtcd(folder, { hasTls: true });
+  const { leader, term } = await startEtcd(folder);
   const endpoint = await leader();
   const endpoints = hosts.map((host) => endpoint.replace(/^[^:]+/, addressOf(host)));
   const slowHost = hosts.find((host) => endpoint.startsWith(addressOf(host)) === (slow === 'leader')) as number;

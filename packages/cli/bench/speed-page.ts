@@ -2,27 +2,36 @@
 import { readFileSync } from 'node:fs';
 import { runText, type Run } from './sections.ts';
 
-/** The title of each row, in the order of the page, and the peers beside it. */
+/**
+ * The title of each row, in the order of the page, and the peers beside it. Only runs of 0.9.0 have the rows "with a
+ * cluster key".
+ */
 export const pageRows: readonly (readonly [what: string, ...peers: string[]])[] = [
   ['Membership: crash known to all of 5 members', 'Serf'],
+  ['Membership: crash known to all of 5 members, without a key', 'with a key'],
   ['Group of 4: agreed message of 100 bytes', 'corosync', 'NATS'],
+  ['Group of 4: agreed message of 100 bytes, without a key', 'with a key'],
   ['Group of 4: agreed message of 100 bytes, with a cluster key'],
   ['Group of 4: agreed message of 100 bytes, latency', 'corosync', 'NATS'],
   ['Group of 4: safe message of 100 bytes'],
   ['Group of 4: pause in deliveries after the leader is killed'],
   ['Messenger: one message reaches 100 clients, FIFO order', 'ngircd', 'bare sockets'],
   ['Log: write, 1 client, latency', 'etcd', 'NATS'],
+  ['Log: write, 64 clients', 'etcd'],
+  ['Log: write, 64 clients, without a key', 'etcd', 'with a key'],
   ['Log: write, 64 clients, only grp waits for fsync', 'NATS'],
   ['Log: write, 64 clients, with a cluster key'],
   ['Log: pause in writes after the leader is killed', 'etcd'],
   ['Chat: message, 64 clients', 'etcd'],
+  ['Chat: message, 64 clients, without a key', 'etcd', 'with a key'],
   ['Key-value store: put, 1 client, latency', 'etcd', 'NATS'],
   ['Key-value store: put, 64 clients', 'etcd', 'NATS'],
+  ['Key-value store: put, 64 clients, without a key', 'etcd', 'with a key'],
   ['Key-value store: put, 64 clients, p99 latency', 'etcd', 'NATS'],
   ['Key-value store: put, 1,000 clients', 'etcd'],
   ['Key-value store: get, 64 clients', 'etcd', 'NATS'],
   ['Key-value store: hand over a lock, 1 client', 'etcd'],
-  ['Command: grp kv get', 'etcdctl', 'Node.js with oclif'],
+  ['Command: grp kv get', 'etcdctl', 'without a key', 'Node.js with oclif'],
   ['In the process: openKv, put on the leader, latency', 'etcd3 on etcd'],
   ['In the process: openKv with a thread, put on the leader, latency'],
   ['Files: put 4 KiB, 32 at once', 'Ceph'],
@@ -31,6 +40,7 @@ export const pageRows: readonly (readonly [what: string, ...peers: string[]])[] 
   ['Files: get 1 MiB through S3, 4 at once'],
   ['Files: put 512 MiB', 'Ceph'],
   ['Files: get 512 MiB', 'Ceph'],
+  ['Files: get 512 MiB, without a key', 'with a key'],
   ['Files: get 512 MiB with a cluster key'],
   ['Memory: idle node with the key-value store', 'etcd'],
   // Only a run with --long has the others.
@@ -44,7 +54,7 @@ export const pageRows: readonly (readonly [what: string, ...peers: string[]])[] 
   ['Files: fill a new server, 2,500 files of 200 KB', 'repair'],
   ['Files: put while a new server is filled, p99', 'repair'],
   ['Files: get while a new server is filled, p99', 'repair'],
-  ['RTT 1 ms: put, 1 client at the leader, latency', 'etcd with TLS'],
+  ['RTT 1 ms: put, 1 client at the leader, latency', 'etcd'],
   ['RTT 80 ms: put, 1,000 clients', 'etcd'],
   ['10 Mbit/s: put of 700 KB', 'etcd'],
   ['10 Mbit/s: key-value store, backlog after an outage', 'etcd'],

@@ -87,12 +87,13 @@ export interface Driver {
 }
 
 /** Runs grp nodes with the default settings, and follows each node's HTTP event stream. */
-export function grpDriver(dir: string, version: string): Driver {
-  const clientOf = ({ control }: Slot): NodeClient => NodeClient.local(`http://${host}:${control}`, 5_000);
+export function grpDriver(dir: string, version: string, keyFile?: string): Driver {
+  const clientOf = ({ control }: Slot): Promise<NodeClient> =>
+    NodeClient.open({ url: `http://${host}:${control}`, timeoutMs: 5_000, keyFile });
   const listen = async (slot: Slot, pid: number, onNews: (news: News) => void): Promise<void> => {
     await untilReady(dir, slot.name, { pid, startTicks: lookUp(pid)?.startTicks ?? null }, { timeoutMs: readyMs });
     const kinds = ['join', 'suspect', 'down', 'leave'];
-    const events = await clientOf(slot).events({ kinds, signal: new AbortController().signal });
+    const events = await (await clientOf(slot)).events({ kinds, signal: new AbortController().signal });
     const follow = async (): Promise<void> => {
       for await (const { type, member } of events) {
         if (member !== undefined) {
@@ -113,7 +114,7 @@ export function grpDriver(dir: string, version: string): Driver {
       for (const folder of [files.folder, dirname(files.log)]) mkdirSync(folder, { recursive: true });
       rmSync(files.ready, { force: true });
       const join = seed === undefined ? [] : [`${host}:${seed}`];
-      const options = { name, roles: ['swim'], bind: `${host}:${port}`, http: `${host}:${control}`, join };
+      const options = { name, roles: ['swim'], bind: `${host}:${port}`, http: `${host}:${control}`, join, keyFile };
       const output = { logFormat: 'pretty', logFile: files.log, readyFile: files.ready };
       writeFileSync(files.options, JSON.stringify({ options, joinTimeoutMs: readyMs, ...output }));
       // Limit V8's young generation to the size that `grp cluster up` gives such a node. It affects the memory figure.
@@ -124,11 +125,11 @@ export function grpDriver(dir: string, version: string): Driver {
       return { pid, kill, ended: exitCode, ready: listen(slot, pid, onNews) };
     },
     async alive(slot) {
-      const { members } = await clientOf(slot).ask(swimApi.members, {});
+      const { members } = await (await clientOf(slot)).ask(swimApi.members, {});
       return members.filter(({ status }) => status === 'alive').map(({ name }) => name);
     },
     async sent(slot) {
-      const { total } = await clientOf(slot).ask(swimApi.bandwidth, {});
+      const { total } = await (await clientOf(slot)).ask(swimApi.bandwidth, {});
       return { packets: total.packetsOut, ipBytes: total.bytesOut };
     },
   };
@@ -162,7 +163,8 @@ export function serfVersion(): string | undefined {
 }
 
 /** Runs Serf agents with the LAN profile, and parses the events from their logs. */
-export function serfDriver(dir: string, version: string): Driver {
+export function serfDriver(dir: string, version: string, keyFile?: string): Driver {
+  const encryption = keyFile === undefined ? [] : [`-encrypt=${readFileSync(keyFile, 'utf8')}`];
   mkdirSync(dir, { recursive: true });
   return {
     system: 'serf',
@@ -170,7 +172,7 @@ export function serfDriver(dir: string, version: string): Driver {
     start({ name, port, control }, seed, onNews) {
       const places = [`-node=${name}`, `-bind=${host}:${port}`, `-rpc-addr=${host}:${control}`];
       const join = seed === undefined ? [] : [`-join=${host}:${seed}`];
-      const command = ['serf', 'agent', ...places, '-profile=lan', '-log-level=info', ...join];
+      const command = ['serf', 'agent', ...places, '-profile=lan', '-log-level=info', ...encryption, ...join];
       const stdio = ['ignore', 'pipe', 'pipe'] as const;
       const { child, kill, exitCode } = startGuarded(command, { env: {}, keepsTerminal: false, stdio });
       const log = createWriteStream(resolve(dir, `${name}.log`), { flags: 'a' });

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { startPeer } from '@grp/testkit/bench/measuring';
 import { delaysOf } from '@grp/testkit/bench/timing';
 import { figureOf, inTurns, ratioOf, steadinessOf, tableText } from '@grp/testkit/bench/turns';
 import { changesText, joined, notesIn, pageWith, sections } from '../bench/sections.ts';
@@ -79,6 +80,22 @@ test('the runs of a section that measures one turn become one row', () => {
 test('of what a section prints, only missing peers and faults are shown', () => {
   const notes = ['Ceph is not measured: it is not installed', 'Fault: 3 requests to etcd failed'];
   expect(notesIn(['after 1 s: 5 entries in all lists', ...notes, ''].join('\n'))).toEqual(notes);
+});
+
+test('a peer that fails to start is stopped and noted, and one that starts keeps running', async () => {
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  const stopped: string[] = [];
+  const start = (name: string, refusal?: string): Promise<string | undefined> =>
+    startPeer(name, async (onFailure) => {
+      onFailure.defer(() => void stopped.push(name));
+      if (refusal !== undefined) throw new Error(refusal);
+      return name;
+    });
+
+  expect([await start('NATS', 'no suitable peers\nfor placement'), await start('etcd')]).toEqual([undefined, 'etcd']);
+  expect(stopped).toEqual(['NATS']);
+  expect(notesIn(write.mock.calls.join(''))).toEqual(['NATS is not measured: no suitable peers for placement']);
 });
 
 test('a row has changed only if its range has left the earlier one', () => {

@@ -1,15 +1,13 @@
-// Three nodes with the file store on loopback, for as long as a measurement lasts.
+// Three nodes with the file store on loopback, for as long as a measurement lasts. By default, they have a cluster key.
 import { randomBytes } from 'node:crypto';
-import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
-import { Keyring, systemRandom } from '@grp/core';
-import { nodeAead, sealStreams } from '@grp/transport-udp';
-import { dialStreams } from '@grp/transport-udp/internal';
-import { BenchProcess, freePorts, startNodes } from '@grp/testkit/bench/measuring';
+import { writeKeyFile } from '@grp/testkit/bench/encryption';
+import { BenchProcess, freePorts, runCommand, startNodes } from '@grp/testkit/bench/measuring';
 import { DfsClient } from '../src/nodejs/index.ts';
 import type { BareResponses, BareLoad, BarePlan } from './bare-process.ts';
 
@@ -25,8 +23,8 @@ const idleWithinMs = 180_000;
 export interface Cluster {
   readonly pids: readonly number[];
   readonly client: DfsClient;
-  /** The HTTP API of the first node. */
-  readonly url: string;
+  /** Runs the `grp` command against the first node, and returns its output. */
+  readonly grp: (...args: readonly string[]) => Promise<string>;
   readonly s3Ports: readonly number[];
   /** Stops the node n3, and starts it again with an empty directory. */
   readonly empty: () => Promise<void>;
@@ -56,24 +54,15 @@ export async function withBench(measure: (bench: Bench) => Promise<void>): Promi
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(name, () => over.abort());
   const ends: (() => Promise<unknown>)[] = [];
 
-  const startCluster: Bench['startCluster'] = async ({ hasKey = false, flags = [] } = {}) => {
+  const startCluster: Bench['startCluster'] = async ({ hasKey = true, flags = [] } = {}) => {
     const dir = join(folder, `cluster-${ends.length}`);
-    const key = randomBytes(32);
-    const keyFile = join(dir, 'cluster.key');
     mkdirSync(dir);
-    writeFileSync(keyFile, key.toString('base64'), { mode: 0o600 });
+    const keyFile = hasKey ? writeKeyFile(dir) : undefined;
+    const keyFlags = keyFile === undefined ? [] : ['--key-file', keyFile];
     const allBases = await freePorts(4, portsPerNode);
     const bases = allBases.slice(0, 3);
     const joins = bases.flatMap((port) => ['--join', `127.0.0.1:${port}`]);
-    const common = [
-      '--role',
-      'swim,dfs',
-      '--expect',
-      '3',
-      ...joins,
-      ...flags,
-      ...(hasKey ? ['--key-file', keyFile] : []),
-    ];
+    const common = ['--role', 'swim,dfs', '--expect', '3', ...joins, ...flags, ...keyFlags];
     const start = (index: number) => {
       const name = `n${index + 1}`;
       mkdirSync(join(dir, name));
@@ -92,11 +81,7 @@ export async function withBench(measure: (bench: Bench) => Promise<void>): Promi
     };
     const add = (): void => void nodes.push(start(3));
     const servers = bases.map((port) => `127.0.0.1:${port + dfsAboveBase}`);
-    const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [key] });
-    const client = new DfsClient({
-      servers,
-      ...(hasKey && { streams: sealStreams({ streams: dialStreams(), keyring }) }),
-    });
+    const client = new DfsClient({ servers, keyFile });
     signal.addEventListener('abort', () => void client.close());
     const idle = async (): Promise<void> => {
       for (const endsAt = performance.now() + idleWithinMs; performance.now() < endsAt; await pause(20)) {
@@ -108,8 +93,9 @@ export async function withBench(measure: (bench: Bench) => Promise<void>): Promi
     };
     await idle();
     const url = `http://127.0.0.1:${(bases[0] ?? 0) + httpAboveBase}`;
+    const grp: Cluster['grp'] = (...args) => runCommand(...args, '--node', url, ...keyFlags);
     const s3Ports = bases.map((port) => port + s3AboveBase);
-    return { pids: nodes.flatMap(({ pids }) => pids), client, url, s3Ports, idle, empty, add, stop };
+    return { pids: nodes.flatMap(({ pids }) => pids), client, grp, s3Ports, idle, empty, add, stop };
   };
 
   try {

@@ -1,10 +1,11 @@
 // Puts and gets of a store with three replicas on disk, over loopback, beside Debian's Ceph on the same disk if it is installed.
-// Gets of larger files also stand beside the limit of Node.js, which is measured with `--alone`, too.
+// grp has a cluster key, S3 uses TLS, and Ceph runs in its secure mode.
+// Gets of larger files also stand beside the limit of Node.js without encryption, which is measured with `--alone`, too.
 // npm run bench -- dfs [--turns 5] [--alone] [--only small,middle,large] [--large-mib 512] [--reads lease|majority] [--json]
 import { parseArgs } from 'node:util';
 import { figureOf, inTurns, tableText, turnOptions, type Figure, type Turns } from '@grp/testkit/bench/turns';
 import type { DfsClient } from '../src/nodejs/index.ts';
-import { startCeph, whyNoCeph, type Ceph } from '@grp/testkit/bench/ceph';
+import { startSecureCeph, whyNoCeph, type Ceph } from '@grp/testkit/bench/ceph';
 import type { Key } from '@grp/testkit/s3-client';
 import { Connection } from '@grp/testkit/s3-connection';
 import {
@@ -44,7 +45,7 @@ await withBench(async (bench) => {
   const whyNot = values.alone ? undefined : whyNoCeph(folder);
   if (whyNot !== undefined) process.stderr.write(`Ceph is not measured: ${whyNot}\n`);
   const [ceph, cluster] = await Promise.all([
-    values.alone || whyNot !== undefined ? undefined : startCeph(folder, signal),
+    values.alone || whyNot !== undefined ? undefined : startSecureCeph(folder, signal),
     startCluster({ flags: ['--dfs-reads', values.reads] }),
   ]);
   const table: Figure[] = [];
@@ -133,11 +134,11 @@ async function middleFigures(cluster: Cluster, ceph: Ceph | undefined, limit: Li
 }
 
 /** Creates a bucket, whose objects are the files in the directory with its name. Gets go round the nodes. */
-async function openBucket({ url, s3Ports }: Cluster, bucket: string, atOnce: number) {
-  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"user":"bench"}' };
-  const key = (await (await fetch(`${url}/v1/dfs/key`, request)).json()) as Key;
+async function openBucket({ grp, s3Ports }: Cluster, bucket: string, atOnce: number) {
+  const key = JSON.parse(await grp('dfs', 'key', 'bench', '--json')) as Key;
+  const ca = await grp('node', 'ca');
   const free = s3Ports.map((port) =>
-    Array.from({ length: atOnce }, () => new Connection({ port, key, keptBytesMax: 0 })),
+    Array.from({ length: atOnce }, () => new Connection({ port, key, ca, keptBytesMax: 0 })),
   );
   const send = async (method: string, path: string, index: number): Promise<void> => {
     const ofNode = free[index % free.length] as Connection[];
@@ -155,22 +156,22 @@ async function openBucket({ url, s3Ports }: Cluster, bucket: string, atOnce: num
 
 async function largeFigures(
   bench: Bench,
-  plain: Cluster,
+  keyed: Cluster,
   ceph: Ceph | undefined,
   limit: Limit,
 ): Promise<readonly Figure[]> {
   const size = `${largeMib} MiB`;
   const bytes = largeMib * mebibyte;
   const count = Math.ceil(bytes / stripes.bytes);
-  const keyed = await bench.startCluster({ hasKey: true });
+  const plain = await bench.startCluster({ hasKey: false });
   const once = { atOnce: 1, count: 1 };
   // The last replica and the deletion of the version before must not fall into the turn of another side.
   const put = ({ client, idle }: Cluster): Promise<number> =>
     measureRate(once, () => client.put('large', contentOf(bytes), { keep: 1 })).finally(idle);
   const get = ({ client }: Cluster): Promise<number> => measureRate(once, () => drain(client, 'large'));
-  const { key: keyPuts = [], ...puts } = await inTurns(turns, {
-    grp: () => put(plain),
-    key: () => put(keyed),
+  const { plain: plainPuts = [], ...puts } = await inTurns(turns, {
+    grp: () => put(keyed),
+    plain: () => put(plain),
     Ceph:
       ceph &&
       (async (turn) => {
@@ -185,18 +186,18 @@ async function largeFigures(
   await cephGet?.();
   const into = new Uint8Array(bytes).fill(1);
   const intoSame = (): Promise<number> =>
-    measureRate(once, () => plain.client.read('large', { verify: 'frames', into }));
+    measureRate(once, () => keyed.client.read('large', { verify: 'frames', into }));
   await intoSame();
   const bare = (): Promise<number> => limit({ ...once, mib: largeMib, fileMib: largeMib, memory: 'new' });
   for (let round = 0; round < 2; round++) await bare();
-  const sides = { grp: () => get(plain), bare, same: intoSame, key: () => get(keyed), Ceph: cephGet };
-  const { key: keyGets = [], same = [], bare: bareGets = [], ...gets } = await inTurns(turns, sides);
+  const sides = { grp: () => get(keyed), bare, same: intoSame, plain: () => get(plain), Ceph: cephGet };
+  const { plain: plainGets = [], same = [], bare: bareGets = [], ...gets } = await inTurns(turns, sides);
   return [
     throughput(`put ${size}`, puts, bytes),
     throughput(`get ${size}`, { ...gets, [limitName]: bareGets }, bytes),
     throughput(`get ${size} into the same memory`, { ...gets, grp: same }, bytes),
-    throughput(`put ${size} with a cluster key`, { grp: keyPuts }, bytes),
-    throughput(`get ${size} with a cluster key`, { grp: keyGets }, bytes),
+    throughput(`put ${size}, without a key`, { grp: plainPuts, 'with a key': puts['grp'] ?? [] }, bytes),
+    throughput(`get ${size}, without a key`, { grp: plainGets, 'with a key': gets['grp'] ?? [] }, bytes),
   ];
 }
 

@@ -1,13 +1,14 @@
 // corosync in the same run: as many daemons as members, each in a network namespace on one bridge, with a small driver of
 // ours (gms-corosync.c) beside each. Needs root, `ip`, `unshare`, `gcc`, corosync and the headers of libcpg.
 import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { readCpuSeconds, load, ratesOf, type MemberFigures } from '@grp/testkit/bench/measuring';
+import { readCpuSeconds, load, ratesOf, startPeer, type MemberFigures } from '@grp/testkit/bench/measuring';
 import type { Cell, CellFigures, CellTimes, Members } from './gms-members.ts';
 
 /** Of a driver and its daemon. */
@@ -36,29 +37,36 @@ export function corosyncMissing(): string | undefined {
   return existsSync(header) ? undefined : `there is no ${header} (Debian: apt-get install libcpg-dev)`;
 }
 
-/** Builds the driver and starts the daemons, which stay from turn to turn. After `end` or this process, nothing is left. */
-export function openCorosync(count: number, times: CellTimes): Members {
+/**
+ * Builds the driver and starts the daemons, which stay from turn to turn. After `end` or this process, nothing is left.
+ * Returns undefined if they don't form a ring.
+ */
+export function openCorosync(count: number, times: CellTimes): Promise<Members | undefined> {
   const dir = mkdtempSync(join(tmpdir(), 'grp-bench-cpg-'));
   const remove = (): void => {
     clearUp();
     rmSync(dir, { recursive: true, force: true });
   };
   process.once('exit', remove);
-  const [driver, config] = [join(dir, 'gms-corosync'), join(dir, 'corosync.conf')];
-  run('gcc', '-O2', '-o', driver, source, '-lcpg');
-  layOut(count);
-  writeFileSync(config, configOf(count));
-  const daemons = Array.from({ length: count }, (_, index) => startDaemon(index + 1, config));
-  return {
-    turn: async (cell) => figuresOf(cell, await drive(driver, cell, times, daemons)),
-    async end() {
-      const running = children.filter(({ exitCode, signalCode }) => exitCode === null && signalCode === null);
-      const ends = running.map((child) => once(child, 'exit'));
-      process.off('exit', remove);
-      remove();
-      await Promise.all(ends);
-    },
+  const end = async (): Promise<void> => {
+    const running = children.filter(({ exitCode, signalCode }) => exitCode === null && signalCode === null);
+    const ends = running.map((child) => once(child, 'exit'));
+    process.off('exit', remove);
+    remove();
+    await Promise.all(ends);
   };
+  return startPeer('corosync', async (onFailure) => {
+    onFailure.defer(end);
+    const [driver, config, keyFile] = [join(dir, 'gms-corosync'), join(dir, 'corosync.conf'), join(dir, 'authkey')];
+    run('gcc', '-O2', '-o', driver, source, '-lcpg');
+    layOut(count);
+    writeFileSync(keyFile, randomBytes(256), { mode: 0o400 });
+    writeFileSync(config, configOf(count, keyFile));
+    const daemons = Array.from({ length: count }, (_, index) => startDaemon(index + 1, config));
+    const turn: Members['turn'] = async (cell) => figuresOf(cell, await drive(driver, cell, times, daemons));
+    await turn({ members: count, payloadBytes: 100, window: 1 });
+    return { turn, end };
+  });
 }
 
 function clearUp(): void {
@@ -88,13 +96,15 @@ function addSpace(name: string): string {
   return space;
 }
 
-function configOf(count: number): string {
+/** Only the transport knet can encrypt. */
+function configOf(count: number, keyFile: string): string {
+  const crypto = `  crypto_cipher: aes256\n  crypto_hash: sha256\n  keyfile: ${keyFile}`;
   const nodes = Array.from({ length: count }, (_, index) => {
     const host = index + 1;
     return `  node {\n    ring0_addr: 10.78.0.${host}\n    nodeid: ${host}\n    name: h${host}\n  }`;
   });
   return [
-    'totem {\n  version: 2\n  cluster_name: grp\n  transport: udpu\n  crypto_cipher: none\n  crypto_hash: none\n}',
+    `totem {\n  version: 2\n  cluster_name: grp\n  transport: knet\n${crypto}\n}`,
     `nodelist {\n${nodes.join('\n')}\n}`,
     'logging {\n  to_stderr: no\n  to_logfile: no\n  to_syslog: no\n}\n',
   ].join('\n');

@@ -1,7 +1,8 @@
 // One measured member in a process of its own, on UDP over loopback; forked by `gms-members.ts`, which tells it what to do.
-import { Keyring, systemClock, systemRandom, type NodeId } from '@grp/core';
+import { systemClock, systemRandom, type NodeId } from '@grp/core';
 import { createLinks, sealTransport } from '@grp/link';
-import { nodeAead, openNetwork, sealStreams } from '@grp/transport-udp';
+import { openNetwork, sealStreams } from '@grp/transport-udp';
+import { newKeyring } from '@grp/testkit/bench/encryption';
 import { createGroup, createHeartbeatDetector, type Group } from '../src/index.ts';
 import type { Responses, MemberPlan, Sending } from './gms-members.ts';
 
@@ -31,9 +32,9 @@ interface Opened {
 }
 
 async function openGroup(): Promise<Opened> {
-  const { name, delivery, seeds, hasKey = false } = plan;
+  const { name, delivery, seeds, hasKey = true } = plan;
   const network = await openNetwork({ bind: '127.0.0.1:0', connect: true });
-  const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [new Uint8Array(32).fill(7)] });
+  const keyring = newKeyring();
   const transport = hasKey ? sealTransport({ transport: network.transport, keyring }) : network.transport;
   const streams = hasKey ? sealStreams({ streams: network.streams, keyring }) : network.streams;
   const defer = setImmediate;
@@ -66,7 +67,7 @@ async function openNode(): Promise<Opened> {
   const { name, delivery, seeds } = plan;
   const { createNode } = (await import(new URL('../../node/src/index.ts', import.meta.url).href)) as NodePackage;
   const own = { name, bind: '127.0.0.1:0', http: '127.0.0.1:0', join: seeds, delivery };
-  const node = await createNode({ roles: ['swim', 'gms'], ...own });
+  const node = await createNode({ roles: ['swim', 'gms'], keyring: newKeyring(), ...own });
   await node.start();
   await node.ready();
   const { gms } = node;

@@ -26,7 +26,7 @@ export interface MemberPlan {
   readonly delivery: DeliveryLevel;
   /** `node`: a whole node with the roles swim and gms; `group`: the group alone with its own detector; `nats`: a client. */
   readonly kind: 'group' | 'node' | 'nats';
-  /** Members of the kind `group` encrypt what they send. */
+  /** If false, a member of the kind `group` runs without encryption. */
   readonly hasKey?: boolean;
   /** Base addresses of nodes, group addresses, or the address of NATS. */
   readonly seeds: readonly string[];

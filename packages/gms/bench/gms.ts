@@ -1,11 +1,10 @@
 // Throughput, latency and failover of groups on loopback, also beside corosync and NATS JetStream: `npm run bench -- gms
 // [--quick] [--json] [--against corosync,nats] [--sizes 3,4,8] [--turns 5] [--runs KILLS] [--dir DIR]`. Tables, or one JSON
-// document; exit code 8 when a promise was not kept.
+// document; exit code 8 when a promise was not kept. All systems encrypt, except in the row "without a key".
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { atLeast, atMost, report, type Promised } from '@grp/testkit/bench/measuring';
-import { hasNats, startNats } from '@grp/testkit/bench/nats';
+import { atLeast, atMost, report, stoppedWith, type Promised } from '@grp/testkit/bench/measuring';
+import { startNats } from '@grp/testkit/bench/nats';
 import { figureOf, inTurns, medianTurn, turnOptions, type Figure, type Turns } from '@grp/testkit/bench/turns';
 import type { DeliveryLevel } from '../src/index.ts';
 import { corosyncMissing, openCorosync } from './gms-corosync.ts';
@@ -52,21 +51,20 @@ async function measureSize(members: number, folder: string): Promise<void> {
   const systems: Record<string, Members['turn']> = {
     agreed: turnOf(await openMembers(members, plan, { kind: 'group', delivery: 'agreed' })),
     safe: turnOf(await openMembers(members, plan, { kind: 'group', delivery: 'safe' })),
-    key: turnOf(await openMembers(members, plan, { kind: 'group', delivery: 'agreed', hasKey: true })),
+    plain: turnOf(await openMembers(members, plan, { kind: 'group', delivery: 'agreed', hasKey: false })),
   };
-  if (peers.includes('corosync') && whyNoCorosync === undefined) {
-    systems['corosync'] = turnOf(openCorosync(members, plan));
-  }
-  if (peers.includes('nats') && hasNats()) {
-    const nats = stack.adopt(await startNats(3, folder), (servers) => servers.stop());
-    await nats.create('group');
-    const seeds = [await nats.leaderOf('group')];
+  const ring =
+    peers.includes('corosync') && whyNoCorosync === undefined ? await openCorosync(members, plan) : undefined;
+  if (ring !== undefined) systems['corosync'] = turnOf(ring);
+  const nats = peers.includes('nats') ? stoppedWith(stack, await startNats(3, folder, 'group')) : undefined;
+  if (nats !== undefined) {
+    const seeds = [await nats.leader()];
     systems['NATS'] = turnOf(await openMembers(members, plan, { kind: 'nats', delivery: 'agreed', seeds }, nats.pids));
   }
   for (const [index, load] of loads.entries()) {
     const cell = { members, ...load };
     const isWanted = (name: string): boolean =>
-      name === 'key' ? index === 0 : name !== 'safe' || !values.table || cell.payloadBytes === 100;
+      name === 'plain' ? index === 0 : name !== 'safe' || !values.table || cell.payloadBytes === 100;
     const wanted = Object.entries(systems).filter(([name]) => isWanted(name));
     const sides = Object.fromEntries(wanted.map(([name, turn]) => [name, () => turn(cell)]));
     // V8 needs about a second of CPU time in each member to compile its code, and again for a new kind of load.
@@ -78,7 +76,7 @@ async function measureSize(members: number, folder: string): Promise<void> {
 
 function note(
   cell: Cell,
-  { agreed = [], safe = [], key = [], corosync: ring = [], NATS = [] }: Turns<CellFigures>,
+  { agreed = [], safe = [], plain = [], corosync: ring = [], NATS = [] }: Turns<CellFigures>,
 ): void {
   const isLatency = cell.window === 1;
   const middleOf = (turns: readonly CellFigures[]): CellFigures =>
@@ -87,7 +85,7 @@ function note(
   own.push({ ...middleOf(agreed), delivery: 'agreed' });
   if (safe.length > 0) own.push({ ...middleOf(safe), delivery: 'safe' });
   if (ring.length > 0) corosync.push(middleOf(ring));
-  faults.push(...[agreed, safe, key].flat().flatMap((turn) => turn.faults));
+  faults.push(...[agreed, safe, plain].flat().flatMap((turn) => turn.faults));
   for (const fault of [ring, NATS].flat().flatMap((turn) => turn.faults)) progress(`Fault: of a peer: ${fault}`);
 
   const row = (level: string, detail: string, turns: Turns<CellFigures>, field?: 'perCpuSecond'): void => {
@@ -96,9 +94,9 @@ function note(
     table.push(figureOf(quantity, turns, (turn) => turn[field ?? (isLatency ? 'p50Us' : 'perSecond')]));
   };
   row('agreed', '', { grp: agreed, corosync: ring, NATS });
-  if (key.length > 0) {
+  if (plain.length > 0) {
     row('agreed', ', per CPU-second', { grp: agreed, corosync: ring, NATS }, 'perCpuSecond');
-    row('agreed', ', with a cluster key', { grp: key, 'no key': agreed });
+    row('agreed', ', without a key', { grp: plain, 'with a key': agreed });
   }
   if (safe.length > 0) row('safe', '', { grp: safe, NATS });
 }
@@ -128,7 +126,7 @@ function progress(text: string): void {
 }
 
 await report({ name: 'gms', isJson: values.json, dir: values.dir, plan }, async (folder) => {
-  for (const size of plan.sizes) await measureSize(size, join(folder, String(size)));
+  for (const size of plan.sizes) await measureSize(size, folder);
   const { gapsMs, ...failover } = await measureFailover({ members: 4, kills: plan.kills });
   const what = 'Group of 4: pause in deliveries after the leader is killed';
   table.push({ what, unit: 'ms', isLessBetter: true, grp: gapsMs });

@@ -2,10 +2,10 @@
 // `npm run bench -- embedded [--rows put,get,lock,thread-put,thread-get,propose] [--seconds 0.4] [--warm-up 5]
 //   [--turns 5] [--alone] [--json]`
 // Each system has three servers in processes of their own. Where grp's caller is on the leader or on a follower, that of
-// etcd is connected to it.
+// etcd is connected to it. grp has a cluster key, and etcd uses TLS.
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
-import { isInstalled, report } from '@grp/testkit/bench/measuring';
+import { report } from '@grp/testkit/bench/measuring';
 import { figureOf, inTurns, turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { startEtcdCallers, startGroup, type Program } from './embedding-group.ts';
 
@@ -43,7 +43,7 @@ async function warmUp(callers: Callers | undefined, call: string, seconds: numbe
 
 await report({ name: 'embedded', isJson: values.json, dir: values.dir, plan }, async (folder) => {
   await using stack = new AsyncDisposableStack();
-  const etcd = !values.alone && isInstalled('etcd') ? await startEtcdCallers(folder, stack) : undefined;
+  const etcd = values.alone ? undefined : await startEtcdCallers(folder, stack);
   await warmUp(etcd, 'put', plan.warmUp);
   const table: Figure[] = [];
   for (const [opener, own] of Map.groupBy(rows, (row) => row.opener)) {

@@ -1,6 +1,8 @@
-// Three programs, each in a process of its own, and each with one server of a group inside.
+// Three programs, each in a process of its own, and each with one server of a group inside. They have a cluster key.
 import { join } from 'node:path';
-import { BenchProcess, freePorts, startEtcd } from '@grp/testkit/bench/measuring';
+import { writeKeyFile, type ClientTls } from '@grp/testkit/bench/encryption';
+import { startEtcd } from '@grp/testkit/bench/etcd';
+import { BenchProcess, freePorts, stoppedWith } from '@grp/testkit/bench/measuring';
 import type { Durations } from '@grp/testkit/bench/timing';
 import { until } from '@grp/testkit/until';
 
@@ -10,6 +12,7 @@ export interface ProgramPlan {
   /** By name. */
   readonly addresses: Readonly<Record<string, string>>;
   readonly dataDir: string;
+  readonly keyFile: string;
   /** It joins a running store, and gets no vote. */
   readonly isNew?: boolean;
   readonly snapshotBytes?: number | undefined;
@@ -27,6 +30,8 @@ export interface Status {
 export interface Responses {
   readonly ready: object;
   readonly status: Status;
+  /** How a holder of the cluster key connects. */
+  readonly tls: { readonly tls: ClientTls };
   /** One call after the other, for a while. */
   readonly calls: Durations;
   /** Writes at a fixed rate and watches the event loop, until `stop`. */
@@ -61,13 +66,20 @@ export function busyKey(write: number, keyCount: number): string {
   return keyOf(((write % busyKeyCount) * 7_919) % keyCount);
 }
 
+export interface Endpoint {
+  readonly address: string;
+  readonly tls: ClientTls | undefined;
+}
+
 export type EmbeddingGroup = Awaited<ReturnType<typeof startGroup>>;
 
 export async function startGroup(folder: string, shared: Pick<ProgramPlan, 'opener' | 'snapshotBytes'>) {
   const ports = await freePorts(3, portCount);
   const addresses = Object.fromEntries(ports.map((port, index) => [`n${index + 1}`, `127.0.0.1:${port}`]));
+  const keyFile = writeKeyFile(folder);
   const start = async (name: string, own: Partial<ProgramPlan> = {}): Promise<Program> => {
-    const plan: ProgramPlan = { ...shared, name, addresses, dataDir: join(folder, `${shared.opener}-${name}`), ...own };
+    const dataDir = join(folder, `${shared.opener}-${name}`);
+    const plan: ProgramPlan = { ...shared, name, addresses, dataDir, keyFile, ...own };
     const program: Program = new BenchProcess(new URL('./embedding-program.ts', import.meta.url), plan);
     await program.response('ready');
     return program;
@@ -89,8 +101,11 @@ export async function startGroup(folder: string, shared: Pick<ProgramPlan, 'open
     all,
     leader,
     follower,
-    /** Where the leader of a store serves etcd's API. */
-    endpoint: `127.0.0.1:${(ports[2] as number) + etcdPortOffset}`,
+    /** Where and how the leader of a store serves etcd's API. */
+    endpoint: async (): Promise<Endpoint> => ({
+      address: `127.0.0.1:${(ports[2] as number) + etcdPortOffset}`,
+      tls: (await leader.ask('tls')).tls,
+    }),
     /** Resolves when the new server's store responds. */
     async add(name: string): Promise<Program> {
       const [port] = await freePorts(1, portCount);
@@ -106,9 +121,10 @@ export async function startGroup(folder: string, shared: Pick<ProgramPlan, 'open
   };
 }
 
-/** Three servers of etcd, and a program for each that uses it through the npm package `etcd3`. */
+/** Three servers of etcd, and a program for each that uses it through the npm package `etcd3`. Undefined without etcd. */
 export async function startEtcdCallers(folder: string, stack: AsyncDisposableStack) {
-  const etcd = stack.adopt(await startEtcd(3, folder), (cluster) => cluster.stop());
+  const etcd = stoppedWith(stack, await startEtcd(3, folder));
+  if (etcd === undefined) return undefined;
   const at = await etcd.leader();
   const start = async (index: number): Promise<Program> => {
     const script = new URL('../../kv/bench/etcd3-caller.ts', import.meta.url);

@@ -9,7 +9,7 @@ import { asking, probe, statusOf } from './probe-role.ts';
 const plan = JSON.parse(process.argv[2] ?? '{}') as ProgramPlan;
 const key = `key-${process.pid}`;
 
-async function withRaft({ name: id, addresses: servers, dataDir }: ProgramPlan): Promise<void> {
+async function withRaft({ name: id, addresses: servers, dataDir, keyFile }: ProgramPlan): Promise<void> {
   const items = new Map<string, string>();
   const stateMachine = {
     apply: (command: { readonly key: string; readonly value: string }) => items.set(command.key, command.value).size,
@@ -19,19 +19,20 @@ async function withRaft({ name: id, addresses: servers, dataDir }: ProgramPlan):
       for (const item of saved) items.set(...item);
     },
   };
-  const server = await openRaft({ id, servers, dataDir, stateMachine });
+  const server = await openRaft({ id, servers, dataDir, keyFile, stateMachine });
   respondWith({
     status: () => statusOf(server.raft),
     calls: ({ forMs }: { readonly forMs: number }) => timeCalls(() => server.propose({ key, value }), forMs),
   });
 }
 
-async function withKv({ opener, name, addresses, dataDir, isNew, snapshotBytes }: ProgramPlan): Promise<void> {
+async function withKv({ opener, name, addresses, dataDir, keyFile, isNew, snapshotBytes }: ProgramPlan): Promise<void> {
   const kv = await openKv({
     name,
     bind: addresses[name],
     join: Object.values(addresses),
     dataDir,
+    keyFile,
     roles: [probe()],
     thread: opener === 'openKv with a thread',
     ...(isNew === true ? { neverVote: true } : { expect: 3 }),
@@ -46,6 +47,7 @@ async function withKv({ opener, name, addresses, dataDir, isNew, snapshotBytes }
   await calls.put();
   respondWith({
     status: asking('status'),
+    tls: asking('tls'),
     calls: ({ call, forMs }: { readonly call: keyof typeof calls; readonly forMs: number }) =>
       timeCalls(calls[call], forMs),
     start({ perSecond, keyCount }: { readonly perSecond: number; readonly keyCount: number }) {

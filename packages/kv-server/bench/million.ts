@@ -13,15 +13,15 @@
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { ByteWriter } from '@grp/core/wire';
+import { startEtcd } from '@grp/testkit/bench/etcd';
 import { connectAll, Http2Client, putRequest } from '@grp/testkit/bench/http2-client';
 import {
   atMost,
-  isInstalled,
   measureLoads,
   pause,
   report,
   round,
-  startEtcd,
+  stoppedWith,
   throughputOf,
   type Cluster,
 } from '@grp/testkit/bench/measuring';
@@ -29,7 +29,15 @@ import { writesTo } from '@grp/testkit/bench/raft-cluster';
 import { sendAtRate, type Durations } from '@grp/testkit/bench/timing';
 import { figureOf, inTurns, median, turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { until } from '@grp/testkit/until';
-import { busyKey, keyOf, startGroup, value, type EmbeddingGroup, type Program } from './embedding-group.ts';
+import {
+  busyKey,
+  keyOf,
+  startGroup,
+  value,
+  type EmbeddingGroup,
+  type Endpoint,
+  type Program,
+} from './embedding-group.ts';
 
 const [allParts, allEvents] = [
   ['loop', 'rate', 'thread'],
@@ -88,8 +96,8 @@ async function askAgain(client: Http2Client, method: string, request: Uint8Array
 }
 
 /** Writes the keys with small values, in transactions. */
-async function fill(endpoint: string): Promise<void> {
-  const client = new Http2Client(endpoint);
+async function fill({ address, tls }: Endpoint): Promise<void> {
+  const client = new Http2Client(address, tls);
   const nested = (tag: number, message: Uint8Array): Uint8Array =>
     Buffer.concat([new ByteWriter().varint(tag).varint(message.length).finish(), message]);
   const firsts = Array.from({ length: Math.ceil(keyCount / keysPerTxn) }, (_, txn) => txn * keysPerTxn).values();
@@ -214,9 +222,9 @@ async function halfOfMaximum(etcd: Cluster): Promise<number> {
 }
 
 /** Puts at this rate for as long as `last` takes. */
-async function putsAt(endpoint: string, perSecond: number, last: () => Promise<unknown>, send = ask) {
+async function putsAt({ address, tls }: Endpoint, perSecond: number, last: () => Promise<unknown>, send = ask) {
   const connections = 8;
-  const clientOf = connectAll(endpoint, connections);
+  const clientOf = connectAll(address, connections, tls);
   const from = performance.now();
   const stop = sendAtRate(perSecond, (number) =>
     send(clientOf(number), 'Put', putRequest(busyKey(number, keyCount), value.length)),
@@ -230,18 +238,21 @@ async function putsAt(endpoint: string, perSecond: number, last: () => Promise<u
 
 async function measureRate(group: EmbeddingGroup, folder: string) {
   await using stack = new AsyncDisposableStack();
-  const hasEtcd = !values.alone && isInstalled('etcd');
-  const etcd = hasEtcd ? stack.adopt(await startEtcd(3, folder), (cluster) => cluster.stop()) : undefined;
-  const endpointOf = async ({ endpoints, leader }: Cluster): Promise<string> => endpoints[await leader()] as string;
+  const etcd = values.alone ? undefined : stoppedWith(stack, await startEtcd(3, folder));
+  const endpointOf = async ({ endpoints, leader, tls }: Cluster): Promise<Endpoint> => ({
+    address: endpoints[await leader()] as string,
+    tls,
+  });
   if (etcd !== undefined) await fill(await endpointOf(etcd));
   const perSecond = Number(values.rate ?? (etcd === undefined ? defaultRate : await halfOfMaximum(etcd)));
-  await putsAt(group.endpoint, perSecond, () => pause(2_000));
+  const endpoint = await group.endpoint();
+  await putsAt(endpoint, perSecond, () => pause(2_000));
   let lastMs = 0;
   const counts: { readonly elections: number }[] = [];
   const ownTurn = async () => {
     const before = await group.elections();
     const { commitIndex } = await group.leader.ask('status');
-    const turn = await putsAt(group.endpoint, perSecond, () =>
+    const turn = await putsAt(endpoint, perSecond, () =>
       Promise.all([pause(plan.shortestMs), ...group.all.map((program) => snapshotWith(program, commitIndex + 1))]),
     );
     counts.push({ elections: (await group.elections()) - before });
@@ -270,7 +281,7 @@ async function measureRate(group: EmbeddingGroup, folder: string) {
 
 async function withFilled<Result>(folder: string, opener: Opener, measure: (group: EmbeddingGroup) => Promise<Result>) {
   await using group = await startGroup(folder, { opener, snapshotBytes: plan.snapshotBytes });
-  await fill(group.endpoint);
+  await fill(await group.endpoint());
   // Now all servers have the same snapshot, so the next one is due at the same entry, as in a cluster that nobody disturbs.
   await Promise.all(group.all.map(takeSnapshot));
   return await measure(group);

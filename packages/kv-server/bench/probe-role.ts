@@ -38,11 +38,12 @@ function scrubbingOnDemand(clock: Clock): () => Promise<void> {
     });
 }
 
-function deedsOf({ clock, host }: InternalRoleContext) {
+function deedsOf({ clock, host, clients }: InternalRoleContext) {
   const scrub = scrubbingOnDemand(clock);
   const group = () => host.groups()[0] as HostedGroup;
   return {
     status: async () => statusOf(group().raft),
+    tls: async () => ({ tls: clients.keyHolderTls() }),
     async snapshot() {
       group().raft.snapshot();
       return statusOf(group().raft);

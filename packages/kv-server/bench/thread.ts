@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 import { percentile } from '@grp/host/internal';
-import { atLeast, atMost, isInstalled, report, round } from '@grp/testkit/bench/measuring';
+import { atLeast, atMost, report, round } from '@grp/testkit/bench/measuring';
 import { figureOf, inTurns, median, ratioOf, turnOptions, type Figure } from '@grp/testkit/bench/turns';
 import { startEtcdCallers, startGroup, type Program } from './embedding-group.ts';
 
@@ -50,7 +50,7 @@ async function busyTurn({ all }: { readonly all: readonly Program[] }, blockMs: 
 
 async function measureBusy(folder: string) {
   await using stack = new AsyncDisposableStack();
-  const etcd = !values.alone && isInstalled('etcd') ? await startEtcdCallers(folder, stack) : undefined;
+  const etcd = values.alone ? undefined : await startEtcdCallers(folder, stack);
   const plain = values.alone ? undefined : stack.use(await startGroup(folder, { opener: 'openKv' }));
   const own = stack.use(await startGroup(folder, { opener: 'openKv with a thread' }));
   for (const { all } of [own, plain, etcd].flatMap((side) => side ?? [])) {

@@ -1,10 +1,10 @@
 // A program that uses etcd through the npm package `etcd3`, one call at a time; forked by `kv-server/bench/embedding-group.ts`.
-import { Etcd3 } from 'etcd3';
 import { respondWith } from '@grp/testkit/bench/measuring';
 import { pacedCalls, timeCalls, type Pace } from '@grp/testkit/bench/timing';
+import { connectEtcd3 } from './etcd3-client.ts';
 
 const { target, value } = JSON.parse(process.argv[2] ?? '{}') as { readonly target: string; readonly value: string };
-const client = new Etcd3({ hosts: `http://${target}` });
+const client = connectEtcd3(target);
 const key = `key-${process.pid}`;
 const calls = {
   put: () => client.put(key).value(value).exec(),

@@ -44,7 +44,7 @@ async function watched(clientOf: (index: number) => Http2Client, plan: KvLoadPla
 }
 
 /** The same as `watched`, through the client that a program would use. */
-async function watchedByProgram({ what, target, watchers, valueBytes }: KvLoadPlan): Promise<LoadWrite> {
+async function watchedByProgram({ what, target, watchers, valueBytes, keyFile }: KvLoadPlan): Promise<LoadWrite> {
   const [key, value] = [`key-${process.pid}`, 'x'.repeat(valueBytes)];
   let missing = watchers;
   let onComplete = (): void => {};
@@ -54,7 +54,7 @@ async function watchedByProgram({ what, target, watchers, valueBytes }: KvLoadPl
 
   let write: () => Promise<unknown>;
   if (what === 'kv.watch') {
-    const kv = connectKv({ servers: [target] });
+    const kv = connectKv({ servers: [target], keyFile });
     const fromRevision = (await kv.put(key, value)) + 1;
     const follow = async (): Promise<void> => {
       for await (const _ of kv.watch(key, { fromRevision })) heard();
@@ -62,8 +62,8 @@ async function watchedByProgram({ what, target, watchers, valueBytes }: KvLoadPl
     for (let count = 0; count < watchers; count++) void follow();
     write = () => kv.put(key, value);
   } else {
-    const { Etcd3 } = await import('etcd3');
-    const client = new Etcd3({ hosts: target });
+    const { connectEtcd3 } = await import('./etcd3-client.ts');
+    const client = connectEtcd3(target);
     for (let count = 0; count < watchers; count++) (await client.watch().key(key).create()).on('put', heard);
     write = () => client.put(key).value(value).exec();
   }
@@ -108,9 +108,9 @@ function txn(client: Http2Client, index: number, valueBytes: number): LoadWrite 
 }
 
 async function writesOf(plan: KvLoadPlan): Promise<readonly LoadWrite[]> {
-  const { what, target, clients, connections, valueBytes } = plan;
+  const { what, target, clients, connections, valueBytes, keyFile, tls } = plan;
   if (what === 'connectKv') {
-    const kv = connectKv({ servers: [target] });
+    const kv = connectKv({ servers: [target], keyFile });
     const content = 'x'.repeat(valueBytes);
     return Array.from({ length: clients }, (_, index) => (done: (isOk: boolean) => void) => {
       kv.put(`key-${process.pid}-${index}`, content).then(
@@ -120,7 +120,7 @@ async function writesOf(plan: KvLoadPlan): Promise<readonly LoadWrite[]> {
     });
   }
   if (what === 'kv.watch' || what === 'etcd3.watch') return [await watchedByProgram(plan)];
-  const clientOf = connectAll(target, connections);
+  const clientOf = connectAll(target, connections, tls);
   if (what === 'watch') return [await watched(clientOf, plan)];
   if (what === 'lock') return [await handedOver(clientOf(0))];
   if (what === 'get') {

@@ -13,7 +13,7 @@ import { openMessenger } from '@grp/messenger';
 import { createTracker } from '@grp/tracker';
 import { nodeCrypto } from '@grp/tracker/internal/node';
 import { openNetwork } from '@grp/transport-udp';
-import { endingWithUs, freePorts, percentile } from '@grp/testkit/bench/measuring';
+import { endingWithUs, freePorts, percentile, startPeer } from '@grp/testkit/bench/measuring';
 import { figureOf, inTurns, medianTurn, turnOptions } from '@grp/testkit/bench/turns';
 
 /** Messengers in one of the two orders, IRC, or bare sockets: its name, and how to open a client. */
@@ -210,7 +210,9 @@ const systems: System[] = [
 const program = ['/usr/sbin/ngircd', '/usr/local/sbin/ngircd'].find((place) => existsSync(place));
 const [port = 0] = await freePorts(1);
 const stopIrc = program === undefined || values.alone ? undefined : startIrc(program, port);
-if (stopIrc !== undefined) systems.push(['ngircd', (nick) => openIrc(port, nick)]);
+const probe = stopIrc && (await startPeer('ngircd', () => openIrc(port, 'probe')));
+await probe?.close();
+if (probe !== undefined) systems.push(['ngircd', (nick) => openIrc(port, nick)]);
 const turnsOf = (turns: number, size: number, count: number) =>
   inTurns(
     turns,

@@ -1,23 +1,27 @@
 // Raft beside etcd and NATS JetStream, in turns on one disk, with an fsync before each response and each server in its
-// own process: `npm run bench -- raft [--full] [--json] [--sizes 3,5] [--clients 1,64,1000] [--over
-// native,grpc,etcd,nats] [--seconds 1] [--turns 5] [--kills 10] [--dir DIR] [--alone]`. A few minutes; with --full,
-// half an hour. Tables, or one JSON document; exit code 8 when a guarantee was violated.
+// own process. grp has a cluster key, and all clients and peers use TLS. `npm run bench -- raft [--full] [--json]
+// [--sizes 3,5] [--clients 1,64,1000] [--over native,grpc,etcd,nats] [--seconds 1] [--turns 5] [--kills 10] [--dir DIR]
+// [--alone]`. A few minutes; with --full, half an hour. Tables, or one JSON document; exit code 8 when a guarantee was
+// violated.
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { systemClock } from '@grp/core';
 import { until } from '@grp/testkit/until';
+import { sealStreams } from '@grp/transport-udp';
 import { dialStreams } from '@grp/transport-udp/internal';
 import { encodeMapCommand, RaftClient } from '../src/index.ts';
+import { newKeyring } from '@grp/testkit/bench/encryption';
+import { startEtcd } from '@grp/testkit/bench/etcd';
 import { Http2Client, putRequest } from '@grp/testkit/bench/http2-client';
 import {
   atLeast,
   atMost,
-  isInstalled,
   measureLoads,
+  measureWithoutKey,
   pause,
   percentile,
   report,
-  startEtcd,
+  stoppedWith,
   warmUp,
   writeFiguresOf,
   writeOptions,
@@ -29,7 +33,7 @@ import {
   type Promised,
   type WriteRow,
 } from '@grp/testkit/bench/measuring';
-import { hasNats, startNats } from '@grp/testkit/bench/nats';
+import { startNats } from '@grp/testkit/bench/nats';
 import { startRaft, writesTo } from '@grp/testkit/bench/raft-cluster';
 import { figureOf, inTurns, type Figure, type Turns } from '@grp/testkit/bench/turns';
 
@@ -45,17 +49,15 @@ const plan = {
   over: (values.over ?? `${values.table ? '' : 'native,'}grpc${values.alone ? '' : ',etcd,nats'}`).split(','),
   kills: Number(values.kills ?? (values.table ? values.turns : values.full ? 50 : 10)),
 };
-const hasEtcd = plan.over.includes('etcd') && isInstalled('etcd');
+const wantsEtcd = plan.over.includes('etcd');
 const writes: WriteRow[] = [];
 const table: Figure[] = [];
 
 async function measureSize(servers: number, folder: string): Promise<void> {
   await using stack = new AsyncDisposableStack();
-  const kept = <One extends Pick<Cluster, 'stop'>>(cluster: One): One => stack.adopt(cluster, () => cluster.stop());
-  const raft = kept(await startRaft(servers, join(folder, 'raft')));
-  const etcd = hasEtcd ? kept(await startEtcd(servers, folder)) : undefined;
-  const nats = plan.over.includes('nats') && hasNats() ? kept(await startNats(servers, folder)) : undefined;
-  await nats?.create('log');
+  const raft = stoppedWith(stack, await startRaft(servers, join(folder, `raft-${servers}`)));
+  const etcd = wantsEtcd ? stoppedWith(stack, await startEtcd(servers, folder)) : undefined;
+  const nats = plan.over.includes('nats') ? stoppedWith(stack, await startNats(servers, folder, 'log')) : undefined;
   const openLoads = async (clients: number): Promise<Loads> => ({
     grp: plan.over.includes('grpc') ? await writesTo(raft, 'grpc', clients) : undefined,
     RaftClient: plan.over.includes('native') ? await writesTo(raft, 'native', clients) : undefined,
@@ -69,23 +71,24 @@ async function measureSize(servers: number, folder: string): Promise<void> {
     writes.push(...writeRowsOf({ servers, clients }, turns, { grp: 'grpc', RaftClient: 'native', NATS: 'nats' }));
     table.push(...writeFiguresOf(what, clients, turns));
   }
-  if (!plan.over.includes('grpc')) return;
-  const keyed = kept(await startRaft(servers, join(folder, 'key'), { hasKey: true }));
-  const lax = nats && kept(await startNats(servers, join(folder, 'lax'), { hasFsync: false }));
-  await lax?.create('log');
-  await warmUp((clients) => writesTo(keyed, 'grpc', clients));
+  if (!plan.over.includes('grpc') || !plan.clients.includes(64)) return;
+
+  const lax = nats && stoppedWith(stack, await startNats(servers, folder, 'log', { hasFsync: false }));
+  if (lax !== undefined) {
+    const loads = { grp: await writesTo(raft, 'grpc', 64), NATS: await lax.load('publish', 64) };
+    const quantity = { what: `${what}, 64 clients, only grp waits for fsync`, unit: '/s' };
+    table.push(figureOf(quantity, await measureLoads(plan, loads), throughputOf));
+  }
+
+  const plain = stoppedWith(stack, await startRaft(servers, join(folder, `plain-${servers}`), { hasKey: false }));
+  const plainEtcd = etcd && stoppedWith(stack, await startEtcd(servers, folder, { hasTls: false }));
+  await warmUp((clients) => writesTo(plain, 'grpc', clients));
   const loads = {
-    withKey: await writesTo(keyed, 'grpc', 64),
-    plain: await writesTo(raft, 'grpc', 64),
-    lax: await lax?.load('publish', 64),
+    grp: await writesTo(plain, 'grpc', 64),
+    etcd: plainEtcd && (await writesTo(plainEtcd, 'etcd', 64)),
+    keyed: await writesTo(raft, 'grpc', 64),
   };
-  const turns = await measureLoads(plan, loads);
-  const row = (detail: string, grp: keyof typeof loads, peer: string, theirs: keyof typeof loads): Figure => {
-    const sides = { grp: turns[grp] ?? [], [peer]: turns[theirs] ?? [] };
-    return figureOf({ what: `${what}, 64 clients, ${detail}`, unit: '/s' }, sides, throughputOf);
-  };
-  table.push(row('with a cluster key', 'withKey', 'no key', 'plain'));
-  if (lax !== undefined) table.push(row('only grp waits for fsync', 'plain', 'NATS', 'lax'));
+  table.push(await measureWithoutKey(what, plan, loads));
 }
 
 // How long nobody can write when the leader dies, or leaves in good order.
@@ -122,9 +125,10 @@ async function measureGap(
 
 async function measureGaps(folder: string): Promise<Turns<number>> {
   await using stack = new AsyncDisposableStack();
-  const raft = stack.adopt(await startRaft(3, join(folder, 'raft')), (cluster) => cluster.stop());
-  const etcd = stack.adopt(hasEtcd ? await startEtcd(3, folder) : undefined, (cluster) => cluster?.stop());
-  const streams = stack.adopt(dialStreams(), (dialed) => dialed.close());
+  const raft = stoppedWith(stack, await startRaft(3, join(folder, 'gaps')));
+  const etcd = wantsEtcd ? stoppedWith(stack, await startEtcd(3, folder)) : undefined;
+  const streams = sealStreams({ streams: dialStreams(), keyring: newKeyring() });
+  stack.defer(() => streams.close());
   const writeToRaft: StartWriting = (_leader, note) => {
     const client = new RaftClient({ streams, clock: systemClock() }, { servers: raft.endpoints, timeoutMs: 20_000 });
     let count = 0;
@@ -139,7 +143,7 @@ async function measureGaps(folder: string): Promise<Turns<number>> {
   };
   const writeToEtcd: StartWriting = (leader, note) => {
     const followers = etcd?.endpoints.filter((_, index) => index !== leader) ?? [];
-    const clients = followers.map((endpoint) => new Http2Client(endpoint));
+    const clients = followers.map((endpoint) => new Http2Client(endpoint, etcd?.tls));
     const puts = clients.map((client) => client.repeated('/etcdserverpb.KV/Put', putRequest('key', 256)));
     const timer = setInterval(() => puts.forEach((put) => put((isOk) => isOk && note())), 5);
     return () => {
@@ -187,8 +191,8 @@ function judge(rows: readonly WriteRow[], gaps: readonly GapFigures[]): readonly
 }
 
 await report({ name: 'raft', isJson: values.json, dir: values.dir, plan }, async (folder) => {
-  for (const size of plan.sizes) await measureSize(size, join(folder, String(size)));
-  const turns = plan.kills === 0 ? {} : await measureGaps(join(folder, 'gaps'));
+  for (const size of plan.sizes) await measureSize(size, folder);
+  const turns = plan.kills === 0 ? {} : await measureGaps(folder);
   const gaps = Object.entries(turns)
     .map(gapFiguresOf)
     .filter(({ count }) => count > 0);

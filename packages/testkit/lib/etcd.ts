@@ -1,5 +1,5 @@
 // Runs a real etcd cluster on loopback, for tests that use etcd as a store or compare grp with it. Benchmarks have
-// their own `startEtcd`, in bench/measuring.ts.
+// their own `startEtcd`, in bench/etcd.ts.
 import { execFile, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';

@@ -1,9 +1,10 @@
-// A minimal S3 client on a raw TCP socket, for benchmarks and soak tests. For many kinds of request, `node:http` takes
-// longer than the server does, which would make all servers seem equally fast.
+// A minimal S3 client on a raw TCP or TLS socket, for benchmarks and soak tests. For many kinds of request, `node:http`
+// takes longer than the server does, which would make all servers seem equally fast.
 //
 // The client implements just enough of HTTP/1.1. It has one request in flight at a time, and takes the length of a
 // response from `Content-Length`. If a response has a `Transfer-Encoding`, it closes the connection.
 import { connect, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import { sha256 } from '@grp/s3/internal';
 import { signedHeaders, type Key } from './s3-client.ts';
 
@@ -47,7 +48,7 @@ export class Connection {
   #bytes = 0;
   #kept: Buffer[] = [];
 
-  constructor({ host = '127.0.0.1', port, key, keptBytesMax = Infinity }: ConnectionOptions) {
+  constructor({ host = '127.0.0.1', port, key, ca, keptBytesMax = Infinity }: ConnectionOptions) {
     this.#host = `${host}:${port}`;
     this.#key = key;
     this.#keptBytesMax = keptBytesMax;
@@ -55,7 +56,8 @@ export class Connection {
       this.#receive(readBuffer.subarray(0, count));
       return true;
     };
-    this.#socket = connect({ host, port, noDelay: true, onread: { buffer: readBuffer, callback } });
+    const options = { host, port, onread: { buffer: readBuffer, callback } };
+    this.#socket = (ca === undefined ? connect(options) : connectTls({ ...options, ca })).setNoDelay();
     this.#socket.on('error', () => {});
     this.#socket.on('close', () => this.#waiting?.reject(new Error(`${this.#host} has closed the connection`)));
   }
@@ -107,6 +109,8 @@ export class Connection {
 interface ConnectionOptions {
   readonly host?: string | undefined;
   readonly port: number;
+  /** If set, the connection uses TLS, and trusts this CA. */
+  readonly ca?: string;
   readonly key: Key;
   /** How many bytes of each response body to keep. The rest is only counted. By default, the whole body is kept. */
   readonly keptBytesMax?: number;

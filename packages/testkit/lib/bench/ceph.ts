@@ -9,6 +9,7 @@ import { createWriteStream, mkdirSync, statfsSync, writeFileSync } from 'node:fs
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { until } from '../until.ts';
+import { startPeer } from './measuring.ts';
 
 /**
  * A workload of objects of `bytes` each, with `atOnce` requests in flight. It ends after `count` objects or `seconds`.
@@ -21,6 +22,7 @@ interface Load {
 }
 
 const osds = ['0', '1', '2'];
+const parties = ['cluster', 'service', 'client'];
 const osdGiB = 6;
 // The monitor's port is below 32,768, where the ephemeral ports begin, so that no outgoing connection can occupy it.
 const address = '[v2:127.0.0.1:17800/0]';
@@ -37,19 +39,43 @@ export function whyNoCeph(folder: string): string | undefined {
   return free < wanted ? `${folder} has ${free} GiB of room, and ${wanted} are needed` : undefined;
 }
 
-function configOf(folder: string, fsid: string): string {
+/** Secure mode encrypts all connections with AES-GCM. It gets its session keys from the authentication, cephx. */
+function secureSettings(folder: string): readonly string[] {
+  return [
+    `keyring = ${folder}/keyring`,
+    ...parties.flatMap((who) => [
+      `auth_${who}_required = cephx`,
+      `ms_${who}_mode = secure`,
+      `ms_mon_${who}_mode = secure`,
+    ]),
+  ];
+}
+
+const plainSettings: readonly string[] = [
+  ...parties.map((who) => `auth_${who}_required = none`),
+  // By default, the S3 gateway encrypts its messages to the monitor, which would require a key.
+  'ms_mon_client_mode = crc',
+];
+
+/** Writes one keyring for the monitor, the OSDs and the client. The monitor imports it when it is created. */
+async function writeKeyring(folder: string): Promise<void> {
+  const rights = ['mon', 'osd', 'mgr'].flatMap((service) => ['--cap', service, 'allow *']);
+  writeFileSync(join(folder, 'keyring'), '', { mode: 0o600 });
+  for (const name of ['mon.', 'client.admin', ...osds.map((id) => `osd.${id}`)]) {
+    await promisify(execFile)('ceph-authtool', [join(folder, 'keyring'), '--gen-key', '-n', name, ...rights]);
+  }
+}
+
+function configOf(folder: string, fsid: string, isSecure: boolean): string {
   return [
     '[global]',
     `fsid = ${fsid}`,
     'mon_initial_members = a',
     `mon_host = ${address}`,
-    // Turn off authentication, which makes Ceph faster, and listen only on loopback, where no other machine can
-    // connect.
-    ...['cluster', 'service', 'client'].map((who) => `auth_${who}_required = none`),
+    ...(isSecure ? secureSettings(folder) : plainSettings),
+    // Listen only on loopback, where no other machine can connect.
     ...['public', 'cluster'].map((which) => `${which}_network = 127.0.0.0/8`),
     'ms_bind_msgr1 = false',
-    // By default, the S3 gateway encrypts its messages to the monitor, which would require a key.
-    'ms_mon_client_mode = crc',
     // Allow all three replicas to be on the same host.
     'osd_crush_chooseleaf_type = 0',
     'osd_pool_default_size = 3',
@@ -84,15 +110,24 @@ export interface Ceph {
   readonly remove: (name: string) => Promise<unknown>;
 }
 
+/** Like `startCeph`, in secure mode. Returns undefined if the cluster fails to start. */
+export function startSecureCeph(parent: string, signal: AbortSignal): Promise<Ceph | undefined> {
+  return startPeer('Ceph', (onFailure) => {
+    const failed = onFailure.adopt(new AbortController(), (controller) => controller.abort());
+    return startCeph(parent, AbortSignal.any([signal, failed.signal]), { isSecure: true });
+  });
+}
+
 /**
  * Starts a cluster in a subdirectory of `parent`. Its daemons are killed when `signal` aborts or this process exits.
  */
-export async function startCeph(parent: string, signal: AbortSignal): Promise<Ceph> {
+export async function startCeph(parent: string, signal: AbortSignal, { isSecure = false } = {}): Promise<Ceph> {
   const folder = join(parent, 'ceph');
   mkdirSync(folder);
   const config = ['-c', join(folder, 'ceph.conf')];
   const fsid = randomUUID();
-  writeFileSync(join(folder, 'ceph.conf'), configOf(folder, fsid));
+  writeFileSync(join(folder, 'ceph.conf'), configOf(folder, fsid, isSecure));
+  if (isSecure) await writeKeyring(folder);
   const run = async (command: string, ...args: readonly string[]): Promise<string> => {
     // Commands need a timeout, because a client would wait forever for an OSD that has died.
     const end = { signal, timeout: 120_000, killSignal: 'SIGKILL', maxBuffer: 16_777_216 } as const;

@@ -1,5 +1,5 @@
-// A minimal gRPC client for benchmarks, which speaks HTTP/2 directly on a TCP socket. The same client drives grp's
-// streams and etcd's unary calls.
+// A minimal gRPC client for benchmarks, which speaks HTTP/2 directly on a TCP or TLS socket. The same client drives
+// grp's streams and etcd's unary calls.
 //
 // It does as little work per call as possible, so that a benchmark measures the server rather than the client. grpc-js
 // needs 120 µs of CPU time per unary call, which on two cores would halve the throughput of any server. This client
@@ -12,6 +12,7 @@
 // A "benchmark client" (`LoadWrite`) is a function that sends one request and passes its outcome to a callback.
 // measuring.ts calls many of them in a loop to generate load.
 import { connect, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import { parseAddress } from '@grp/core/internal';
 import { ByteWriter } from '@grp/core/wire';
 import {
@@ -24,6 +25,7 @@ import {
   settings,
   literalHeader,
 } from '@grp/grpc/internal';
+import type { ClientTls } from './encryption.ts';
 import type { LoadWrite } from './measuring.ts';
 
 /** The flow control window that the client offers, about 1 GiB, so that the server does not have to wait for it. */
@@ -51,10 +53,11 @@ interface OpenCall extends CallHandlers {
   window: number;
 }
 
-/** One HTTP/2 connection without TLS. */
+/** One HTTP/2 connection. */
 export class Http2Client {
   readonly #socket: Socket;
   readonly #authority: string;
+  readonly #scheme: 'http' | 'https';
   readonly #calls = new Map<number, OpenCall>();
   /** The id of the next stream. HTTP/2 gives clients the odd ids. */
   #nextStream = 1;
@@ -71,9 +74,12 @@ export class Http2Client {
   #blocked: { readonly stream: number; readonly frame: Buffer }[] = [];
 
   /** @param address `host:port` */
-  constructor(address: string) {
+  constructor(address: string, tls?: ClientTls) {
     this.#authority = address;
-    this.#socket = connect({ ...parseAddress(address), noDelay: true });
+    this.#scheme = tls === undefined ? 'http' : 'https';
+    const at = parseAddress(address);
+    this.#socket = tls === undefined ? connect(at) : connectTls({ ...at, ...tls, ALPNProtocols: ['h2'] });
+    this.#socket.setNoDelay();
     // `FrameReader` was written for servers, so it expects the stream to begin with the client's preface.
     this.#in.push(preface);
     this.#socket.on('data', (bytes) => {
@@ -96,7 +102,7 @@ export class Http2Client {
   headers(path: string, metadata: Readonly<Record<string, string>> = {}): Buffer {
     const all = {
       ':method': 'POST',
-      ':scheme': 'http',
+      ':scheme': this.#scheme,
       ':path': path,
       ':authority': this.#authority,
       'content-type': 'application/grpc',
@@ -272,8 +278,8 @@ function frame(type: number, frameFlags: number, stream: number, content: Uint8A
 }
 
 /** Opens a pool of connections. Returns a function that assigns them round-robin to clients, by the client's index. */
-export function connectAll(address: string, connections: number): (client: number) => Http2Client {
-  const pool = Array.from({ length: connections }, () => new Http2Client(address));
+export function connectAll(address: string, connections: number, tls?: ClientTls): (client: number) => Http2Client {
+  const pool = Array.from({ length: connections }, () => new Http2Client(address, tls));
   return (client) => pool[client % pool.length] as Http2Client;
 }
 

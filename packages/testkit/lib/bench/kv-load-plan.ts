@@ -14,5 +14,7 @@ export interface KvLoadPlan extends LoadShare {
   readonly what: 'put' | 'get' | 'watch' | 'lock' | 'txn' | 'connectKv' | 'kv.watch' | 'etcd3.watch';
   /** The server's HTTP API for `connectKv` and `kv.watch`, and otherwise its gRPC address. */
   readonly target: string;
+  /** The file with the cluster key, for `connectKv` and `kv.watch`. */
+  readonly keyFile?: string | undefined;
   readonly watchers: number;
 }

@@ -5,23 +5,24 @@
 //   one request in flight, and sends the next as soon as it has the response.
 // - Helpers that turn measurements into table rows (`writeRowsOf`, `writeFiguresOf`) and multicast rates (`ratesOf`).
 // - Reporting. `report` runs a benchmark, prints its results and fails if a performance target was missed.
-// - An etcd cluster to compare grp with (`startEtcd`).
+// - Starting and stopping the systems that grp is compared with (`startPeer`, `stoppedWith`).
 //
 // Some terms are used throughout. A "plan" is the JSON object of parameters that a child process gets as its argument.
 // A "side" is one of the systems being compared. A "turn" is one short measurement of one side; the sides alternate, as
 // turns.ts explains. A "cell" is one combination of parameters, such as 3 servers and 64 clients. A "figure" is a
 // measured value, and a `Figure` is a row of the summary table. In names such as `writeRowsOf`, "write" is a noun: one
 // request of a client, which is usually a write to the store.
-import { fork, spawn, spawnSync, type ChildProcess } from 'node:child_process';
+import { execFile, fork, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { on } from 'node:events';
 import { closeSync, createWriteStream, fdatasyncSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { parseArgs } from 'node:util';
+import { promisify, type parseArgs } from 'node:util';
+import { causeText } from '@grp/core/internal';
 import { readCpuSeconds, load, machineOf, percentile, round } from '@grp/host/internal';
 import { freePorts } from '../free-ports.ts';
-import { until } from '../until.ts';
+import type { ClientTls } from './encryption.ts';
 import { figureOf, inTurns, medianTurn, tableText, turnOptions, type Figure, type Turns } from './turns.ts';
 
 // `load` returns the machine's load average. It is unrelated to `Load`, which describes the generated traffic.
@@ -142,6 +143,11 @@ export function startNodes(folder: string, nodes: readonly (readonly string[])[]
   return { pids: children.flatMap(({ pid }) => pid ?? []), stop };
 }
 
+/** Runs the `grp` command from the sources, and returns its output. */
+export async function runCommand(...args: readonly string[]): Promise<string> {
+  return (await promisify(execFile)(process.execPath, [...process.execArgv, commandLine, ...args])).stdout;
+}
+
 /** One benchmark client. Each call sends one request, and calls `done` with its outcome. */
 export type LoadWrite = (done: (isOk: boolean) => void) => void;
 
@@ -164,6 +170,8 @@ export interface LoadShare {
   readonly clients: number;
   readonly connections: number;
   readonly valueBytes: number;
+  /** Undefined if the servers run without encryption. */
+  readonly tls?: ClientTls | undefined;
 }
 
 /**
@@ -393,6 +401,19 @@ export function writeFiguresOf(what: string, clients: number, turns: Turns<CellF
   return clients === 64 ? [throughput, latency('p99 latency', 'p99Ms')] : [throughput];
 }
 
+/**
+ * Returns the row that shows what encryption costs with 64 clients. `grp` and `etcd` run without encryption, and `keyed`
+ * is grp with its key.
+ */
+export async function measureWithoutKey(
+  what: string,
+  plan: Parameters<typeof measureLoads>[0],
+  { keyed, ...plain }: { readonly grp: Load; readonly etcd: Load | undefined; readonly keyed: Load },
+): Promise<Figure> {
+  const turns = await measureLoads(plan, { ...plain, 'with a key': keyed });
+  return figureOf({ what: `${what}, 64 clients, without a key`, unit: '/s' }, turns, throughputOf);
+}
+
 export function clientsText(clients: number): string {
   return clients === 1 ? '1 client' : `${clients.toLocaleString('en-US')} clients`;
 }
@@ -514,6 +535,8 @@ export function pause(ms: number): Promise<void> {
 /** A running group of servers, each in its own process. The functions identify a server by its index in `endpoints`. */
 export interface Cluster {
   readonly endpoints: readonly string[];
+  /** How its gRPC clients connect. Undefined if it runs without encryption. */
+  readonly tls: ClientTls | undefined;
   readonly pids: readonly number[];
   readonly leader: () => Promise<number>;
   readonly kill: (index: number) => Promise<void>;
@@ -522,63 +545,28 @@ export interface Cluster {
 }
 
 /**
- * Starts an etcd cluster and waits until it has a leader. It keeps etcd's defaults for durability and timing: an fsync
- * for every write, heartbeats every 100 ms and an election timeout of 1,000 ms.
+ * Starts a system that grp is compared with. If that fails, it prints the reason and returns undefined, so that the
+ * benchmark loses only that system's cells.
+ * @param start adds what it has started to `onFailure`, which is disposed of only if `start` rejects
  */
-export async function startEtcd(size: number, folder: string): Promise<Cluster> {
-  // The first half of the ports is for clients, and the second half for the traffic between the servers.
-  const ports = await freePorts(size * 2);
-  const peers = Array.from({ length: size }, (_, index) => `e${index}=http://127.0.0.1:${ports[size + index]}`);
-  const children: (ChildProcess | undefined)[] = [];
-  const endpoints = Array.from({ length: size }, (_, index) => `127.0.0.1:${ports[index]}`);
-  const start = (index: number, state: 'new' | 'existing'): void => {
-    const [client, peer] = [`http://${endpoints[index]}`, `http://127.0.0.1:${ports[size + index]}`];
-    const names = ['--name', `e${index}`, '--data-dir', join(folder, `etcd-${index}`)];
-    const clientUrls = ['--listen-client-urls', client, '--advertise-client-urls', client];
-    const peerUrls = ['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer];
-    const cluster = ['--initial-cluster', peers.join(','), '--initial-cluster-state', state, '--log-level', 'error'];
-    // Raise etcd's storage quota to 8 GiB, because it refuses writes once the quota is reached.
-    const args = [...names, ...clientUrls, ...peerUrls, ...cluster, '--quota-backend-bytes', '8589934592'];
-    children[index] = endingWithUs(spawn('etcd', args, { stdio: 'ignore' }));
-  };
-  for (let index = 0; index < size; index++) start(index, 'new');
+export async function startPeer<Peer>(
+  name: string,
+  start: (onFailure: AsyncDisposableStack) => Promise<Peer>,
+): Promise<Peer | undefined> {
+  const onFailure = new AsyncDisposableStack();
+  try {
+    return await start(onFailure);
+  } catch (cause) {
+    process.stderr.write(`${name} is not measured: ${causeText(cause).replaceAll('\n', ' ')}\n`);
+    await onFailure.disposeAsync();
+    return undefined;
+  }
+}
 
-  const kill = async (index: number): Promise<void> => {
-    const child = children[index];
-    children[index] = undefined;
-    if (child !== undefined) await over(child, () => child.kill('SIGKILL'));
-  };
-  const leads = async (index: number): Promise<boolean> => {
-    try {
-      const url = `http://${endpoints[index]}/v3/maintenance/status`;
-      const status = (await (await fetch(url, { method: 'POST', body: '{}' })).json()) as {
-        readonly header?: { readonly member_id?: string };
-        readonly leader?: string;
-      };
-      return status.leader !== undefined && status.leader === status.header?.member_id;
-    } catch {
-      return false; // The server is not listening yet.
-    }
-  };
-  const leader = (): Promise<number> =>
-    until(
-      async () => {
-        for (const [index, child] of children.entries()) if (child !== undefined && (await leads(index))) return index;
-        return undefined;
-      },
-      'a leader of etcd',
-      20_000,
-    );
-
-  await leader();
-  return {
-    endpoints,
-    get pids() {
-      return children.flatMap((child) => child?.pid ?? []);
-    },
-    leader,
-    kill,
-    restart: async (index) => start(index, 'existing'),
-    stop: async () => void (await Promise.all(endpoints.map((_, index) => kill(index)))),
-  };
+/** Stops these servers when `stack` is disposed of, and returns them. They are undefined if a peer has not started. */
+export function stoppedWith<Servers extends Pick<Cluster, 'stop'> | undefined>(
+  stack: AsyncDisposableStack,
+  servers: Servers,
+): Servers {
+  return stack.adopt(servers, () => servers?.stop());
 }

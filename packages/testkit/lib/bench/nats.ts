@@ -2,15 +2,17 @@
 // multicast groups. Each of the three corresponds to one JetStream stream, which has a replica on every server.
 //
 // For a fair comparison, the servers run with `sync_interval: always` by default. A write to a file-backed stream is
-// then acknowledged only after a majority has synced it to disk, as in grp.
+// then acknowledged only after a majority has synced it to disk, as in grp. The servers use mutual TLS with each other
+// and with their clients.
 import { spawn, spawnSync } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { jetstreamManager, StorageType } from '@nats-io/jetstream';
+import { jetstreamManager, StorageType, type JetStreamManager } from '@nats-io/jetstream';
 import { Kvm } from '@nats-io/kv';
 import { connect, type NatsConnection } from '@nats-io/transport-node';
 import { until } from '../until.ts';
-import { endingWithUs, freePorts, over, type Load, type LoadShare } from './measuring.ts';
+import { mutualTls, writeCertificate } from './encryption.ts';
+import { endingWithUs, freePorts, over, startPeer, type Load, type LoadShare } from './measuring.ts';
 
 export interface NatsLoadPlan extends LoadShare {
   /**
@@ -27,7 +29,7 @@ export const natsStreams = { log: 'log', bucket: 'KV_bench', group: 'group' } as
 type StreamKind = keyof typeof natsStreams;
 
 /** Whether NATS 2.10 or later is installed. Earlier versions cannot wait for an fsync before they respond. */
-export function hasNats(): boolean {
+function hasNats(): boolean {
   const { stdout, status } = spawnSync('nats-server', ['--version'], { encoding: 'utf8' });
   if (status !== 0) return false;
   const isOld = /v(1\.|2\.\d\.)/.test(stdout);
@@ -37,82 +39,100 @@ export function hasNats(): boolean {
   return !isOld;
 }
 
+/** A running cluster with one stream. */
+export interface Nats {
+  readonly pids: readonly number[];
+  /** Waits until the stream has a leader and all its replicas are up to date. Returns the leader's address. */
+  readonly leader: () => Promise<string>;
+  /** Describes a load in which `clients` clients send requests to the stream's leader. Values are 256 bytes long. */
+  readonly load: (what: NatsLoadPlan['what'], clients: number) => Promise<Load>;
+  readonly stop: () => Promise<void>;
+}
+
 /**
- * Starts `size` servers with their data below `parent`, and waits until the cluster accepts a connection.
+ * Starts `size` servers with their data below `parent`, and creates a stream. Returns undefined if NATS is not installed,
+ * fails to start or refuses the stream.
  * @param options.hasFsync If false, NATS keeps its default: it responds first, and syncs its files every two minutes.
  */
-export async function startNats(size: number, parent: string, { hasFsync = true } = {}) {
+export async function startNats(
+  size: number,
+  parent: string,
+  kind: StreamKind,
+  { hasFsync = true } = {},
+): Promise<Nats | undefined> {
+  if (!hasNats()) return undefined;
+  return startPeer('NATS', async (started) => {
+    const { endpoints, children } = await spawnServers(size, parent, hasFsync);
+    for (const child of children) started.defer(() => over(child, () => child.kill('SIGKILL')));
+    const attempt = () => connect({ servers: endpoints, tls: mutualTls }).catch(() => undefined);
+    const connection = started.adopt(await until(attempt, 'NATS accepts clients', 20_000), (one) => one.close());
+    const manager = await jetstreamManager(connection, { checkAPI: false, timeout: 2_000 });
+
+    // NATS refuses to create a stream until its servers have elected a leader, so retry.
+    let refusal: unknown;
+    await until(
+      () => addStream(connection, manager, kind, size).catch((cause: unknown) => void (refusal = cause)),
+      `NATS creates the stream ${natsStreams[kind]}`,
+      60_000,
+      () => ({ refusal: String(refusal), endedServers: children.filter(({ exitCode }) => exitCode !== null).length }),
+    );
+    const leader = (): Promise<string> =>
+      until(async () => {
+        const { cluster } = (await manager.streams.info(natsStreams[kind]).catch(() => undefined)) ?? {};
+        const isWhole = cluster?.replicas?.filter(({ current }) => current).length === size - 1;
+        return isWhole && cluster.leader ? endpoints[Number(cluster.leader.slice(1))] : undefined;
+      }, `a leader of the stream ${natsStreams[kind]} of NATS`);
+    await leader();
+
+    const pids = children.flatMap(({ pid }) => pid ?? []);
+    const script = new URL('./nats-load.ts', import.meta.url);
+    return {
+      pids,
+      leader,
+      load: async (what, clients) => ({
+        script,
+        plan: { what, clients, target: await leader(), valueBytes: 256 },
+        pids,
+      }),
+      stop: () => started.disposeAsync(),
+    };
+  });
+}
+
+async function spawnServers(size: number, parent: string, hasFsync: boolean) {
   const addresses = (await freePorts(size * 2)).map((port) => `127.0.0.1:${port}`);
   const [endpoints, routes] = [addresses.slice(0, size), addresses.slice(size)];
   const children = endpoints.map((listen, index) => {
-    const folder = join(parent, `nats-${index}`);
-    mkdirSync(folder, { recursive: true });
+    const folder = mkdtempSync(join(parent, 'nats-'));
+    const { cert, key } = writeCertificate(folder);
+    const tls = { cert_file: cert, key_file: key, ca_file: cert, verify: true };
     const config = {
       server_name: `n${index}`,
       listen,
+      tls,
       jetstream: { store_dir: folder, ...(hasFsync && { sync_interval: 'always' }) },
-      cluster: { name: 'bench', listen: routes[index], routes: routes.map((route) => `nats://${route}`) },
+      cluster: { name: 'bench', listen: routes[index], routes: routes.map((route) => `nats://${route}`), tls },
     };
     writeFileSync(join(folder, 'nats.conf'), JSON.stringify(config, undefined, 2));
     const args = ['-c', join(folder, 'nats.conf'), '-l', join(folder, 'nats.log')];
     return endingWithUs(spawn('nats-server', args, { stdio: 'ignore' }));
   });
-  const pids = children.flatMap(({ pid }) => pid ?? []);
-  const connection = await until(
-    () => connect({ servers: endpoints }).catch(() => undefined),
-    'NATS accepts clients',
-    20_000,
-  );
-  const manager = await jetstreamManager(connection, { checkAPI: false, timeout: 2_000 });
-  /** Waits until a stream has a leader and all its replicas are up to date. Returns the leader's address. */
-  const findLeader = (kind: StreamKind): Promise<string> =>
-    until(async () => {
-      const { cluster } = (await manager.streams.info(natsStreams[kind]).catch(() => undefined)) ?? {};
-      const isWhole = cluster?.replicas?.filter(({ current }) => current).length === size - 1;
-      return isWhole && cluster.leader ? endpoints[Number(cluster.leader.slice(1))] : undefined;
-    }, `a leader of the stream ${natsStreams[kind]} of NATS`);
-  const add = (kind: StreamKind): Promise<unknown> => {
-    if (kind === 'bucket') return new Kvm(connection).create('bench', { replicas: size, storage: StorageType.File });
-    // grp's multicast groups keep messages in memory, and only until all members have them. Approximate that with a
-    // bounded in-memory stream.
-    const limits =
-      kind === 'group' ? { storage: StorageType.Memory, max_msgs: 100_000 } : { storage: StorageType.File };
-    return manager.streams.add({ name: kind, subjects: [`${kind}.*`], num_replicas: size, ...limits });
-  };
-  return {
-    pids,
-    leaderOf: findLeader,
-    async create(kind: StreamKind): Promise<void> {
-      // NATS refuses to create a stream until its servers have elected a leader, so retry.
-      let refusal: unknown;
-      const attempt = (): Promise<unknown> => add(kind).catch((cause: unknown) => void (refusal = cause));
-      await until(attempt, `NATS creates the stream ${natsStreams[kind]}`).catch((cause: unknown) => {
-        const ended = children.filter(({ exitCode }) => exitCode !== null).length;
-        throw new Error(`NATS refuses with ${String(refusal)}, and ${ended} of its servers have ended`, { cause });
-      });
-      await findLeader(kind);
-    },
-    /** Describes a load in which `clients` clients send requests to the stream's leader. Values are 256 bytes long. */
-    async load(what: NatsLoadPlan['what'], clients: number): Promise<Load> {
-      const target = await findLeader(what === 'publish' ? 'log' : 'bucket');
-      return {
-        script: new URL('./nats-load.ts', import.meta.url),
-        plan: { what, clients, target, valueBytes: 256 },
-        pids,
-      };
-    },
-    async stop(): Promise<void> {
-      await connection.close();
-      await Promise.all(children.map((child) => over(child, () => child.kill('SIGKILL'))));
-    },
-  };
+  return { endpoints, children };
+}
+
+function addStream(on: NatsConnection, manager: JetStreamManager, kind: StreamKind, size: number): Promise<unknown> {
+  if (kind === 'bucket') return new Kvm(on).create('bench', { replicas: size, storage: StorageType.File });
+  // grp's multicast groups keep messages in memory, and only until all members have them. Approximate that with a
+  // bounded in-memory stream.
+  const limits = kind === 'group' ? { storage: StorageType.Memory, max_msgs: 100_000 } : { storage: StorageType.File };
+  return manager.streams.add({ name: kind, subjects: [`${kind}.*`], num_replicas: size, ...limits });
 }
 
 /**
  * Connects to one server. Stack traces are turned off, because capturing one would cost more than the request itself.
  */
 export function connectNats(address: string): Promise<NatsConnection> {
-  return connect({ servers: address, noAsyncTraces: true, ignoreClusterUpdates: true });
+  return connect({ servers: address, tls: mutualTls, noAsyncTraces: true, ignoreClusterUpdates: true });
 }
 
 /**

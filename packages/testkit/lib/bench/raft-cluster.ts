@@ -1,6 +1,7 @@
 // Starts a group of grp's Raft servers for a benchmark, and describes the write load to put on it. Each server is a
 // process that runs raft-member.ts, and the load comes from processes that run raft-load.ts.
 import { until } from '../until.ts';
+import { mutualTls } from './encryption.ts';
 import { BenchProcess, type Cluster, freePorts, type Load, type LoadShare } from './measuring.ts';
 
 export interface RaftMemberPlan {
@@ -8,7 +9,7 @@ export interface RaftMemberPlan {
   readonly folder: string;
   readonly addresses: Readonly<Record<string, string>>;
   readonly grpcAddress: string;
-  /** Whether the servers encrypt the traffic between them. */
+  /** Whether the servers use a cluster key on the Raft port, and TLS for gRPC. */
   readonly hasKey: boolean;
 }
 
@@ -25,7 +26,7 @@ interface RaftCluster extends Cluster {
 }
 
 /** Starts `size` servers with their data in `folder`, and waits until the leadership is stable. */
-export async function startRaft(size: number, folder: string, { hasKey = false } = {}): Promise<RaftCluster> {
+export async function startRaft(size: number, folder: string, { hasKey = true } = {}): Promise<RaftCluster> {
   const ports = await freePorts(size * 2);
   const endpoints = ports.slice(0, size).map((port) => `127.0.0.1:${port}`);
   const grpcEndpoints = ports.slice(size).map((port) => `127.0.0.1:${port}`);
@@ -62,6 +63,7 @@ export async function startRaft(size: number, folder: string, { hasKey = false }
   return {
     endpoints,
     grpcEndpoints,
+    tls: hasKey ? mutualTls : undefined,
     get pids() {
       return servers.flatMap((server) => server?.pid ?? []);
     },
@@ -89,5 +91,5 @@ export async function writesTo(cluster: Cluster | RaftCluster, over: LoadPlan['o
   const endpoints = over === 'grpc' && 'grpcEndpoints' in cluster ? cluster.grpcEndpoints : cluster.endpoints;
   const targets = over === 'native' ? endpoints : [endpoints[await cluster.leader()]];
   const script = new URL('./raft-load.ts', import.meta.url);
-  return { script, plan: { over, targets, clients, valueBytes: 256 }, pids: cluster.pids };
+  return { script, plan: { over, targets, clients, valueBytes: 256, tls: cluster.tls }, pids: cluster.pids };
 }

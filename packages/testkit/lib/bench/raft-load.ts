@@ -2,14 +2,16 @@
 // raft-cluster.ts. It runs its share of the clients, each of which sends its next write as soon as the last one is
 // done.
 import { systemClock } from '@grp/core';
+import { sealStreams } from '@grp/transport-udp';
 import { dialStreams } from '@grp/transport-udp/internal';
 import { encodeMapCommand, RaftClient } from '@grp/raft';
+import { newKeyring } from './encryption.ts';
 import { connectAll, putRequest } from './http2-client.ts';
 import { runLoad, type LoadWrite } from './measuring.ts';
 import type { LoadPlan } from './raft-cluster.ts';
 
 const plan = JSON.parse(process.argv[2] ?? '{}') as LoadPlan;
-const { over, targets, clients, connections, valueBytes } = plan;
+const { over, targets, clients, connections, valueBytes, tls } = plan;
 const keys = Array.from({ length: clients }, (_, index) => `key-${process.pid}-${index}`.padEnd(16, '.').slice(0, 16));
 
 function commandOf(key: string): Uint8Array {
@@ -18,7 +20,8 @@ function commandOf(key: string): Uint8Array {
 
 /** Returns clients that share one `RaftClient`, which sends all their writes over a single stream. */
 function native(): LoadWrite[] {
-  const client = new RaftClient({ streams: dialStreams(), clock: systemClock() }, { servers: targets });
+  const streams = tls === undefined ? dialStreams() : sealStreams({ streams: dialStreams(), keyring: newKeyring() });
+  const client = new RaftClient({ streams, clock: systemClock() }, { servers: targets });
   return keys.map((key) => {
     const command = commandOf(key);
     return (done) =>
@@ -30,7 +33,7 @@ function native(): LoadWrite[] {
 }
 
 function overHttp2(): LoadWrite[] {
-  const clientOf = connectAll(targets[0] as string, connections);
+  const clientOf = connectAll(targets[0] as string, connections, tls);
   return keys.map((key, index) => {
     const client = clientOf(index);
     if (over === 'etcd') return client.repeated('/etcdserverpb.KV/Put', putRequest(key, valueBytes));

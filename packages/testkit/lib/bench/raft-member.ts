@@ -1,19 +1,20 @@
 // One Raft server of a benchmark, which raft-cluster.ts forks. Its state machine is the key-value map that the role
 // `raft` also uses. Clients reach it either with the native protocol, on the Raft port, or through a gRPC stream.
 import { join } from 'node:path';
-import { Keyring, silentLogger, systemClock, systemRandom, type Address } from '@grp/core';
+import { silentLogger, systemClock, type Address } from '@grp/core';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
-import { nodeAead, openNetwork, sealStreams } from '@grp/transport-udp';
+import { openNetwork, sealStreams } from '@grp/transport-udp';
 import { GrpcServer, status } from '@grp/grpc';
 import { createRaft, MapStateMachine, RaftNetwork } from '@grp/raft';
+import { cert, key } from '../certificate.ts';
+import { newKeyring } from './encryption.ts';
 import type { RaftMemberPlan } from './raft-cluster.ts';
 
 const { id, folder, addresses, grpcAddress, hasKey } = JSON.parse(process.argv[2] ?? '{}') as RaftMemberPlan;
 const clock = systemClock();
 const { streams: plain } = await openNetwork({ bind: addresses[id] as string });
-const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [new Uint8Array(32).fill(7)] });
-const streams = hasKey ? sealStreams({ streams: plain, keyring, clock }) : plain;
+const streams = hasKey ? sealStreams({ streams: plain, keyring: newKeyring(), clock }) : plain;
 const log = await openLog({ disk: nodeDisk(join(folder, id)), clock });
 const network = new RaftNetwork({ streams, clock, logger: silentLogger });
 const bootstrap = { voters: Object.keys(addresses), addresses };
@@ -31,6 +32,7 @@ const failed = new Uint8Array([9]);
 // The gRPC server has one method. It takes a stream of commands, and responds in the order in which they complete.
 const server = new GrpcServer({
   clock,
+  tls: hasKey ? { cert, key, ca: cert } : undefined,
   requestBytesMax: 1_000_000,
   errorOf: (cause) => ({ code: status.INTERNAL, details: String(cause) }),
   methods: new Map([
