@@ -6,7 +6,7 @@
 //
 // A "varint" is the variable-length integer of Protocol Buffers. Each byte holds seven bits of the value, lowest bits
 // first, and has its top bit (0x80) set if another byte follows. For example, 300 is 0xAC 0x02.
-import { textIn, hexIn, joined } from './bytes.ts';
+import { freeMemory, textIn, hexIn, joined } from './bytes.ts';
 
 const nothing = new Uint8Array(0);
 /** The maximum nesting depth of messages. Other Protocol Buffers decoders have the same limit. */
@@ -218,21 +218,28 @@ export interface FrameReaderOptions {
    * views of the chunks where possible.
    */
   readonly copies?: boolean;
+  /**
+   * If true, the chunks that lie entirely inside a large frame are freed once that frame has been put together. The
+   * caller must then not use a chunk after its next call of `push`.
+   */
+  readonly freesChunks?: boolean;
 }
 
 /** Splits a byte stream into length-prefixed frames. It buffers only the frame that is still incomplete. */
 export class FrameReader {
   readonly #frameBytesMax: number;
   readonly #copies: boolean;
+  readonly #freesChunks: boolean;
   /** The bytes received so far of the header or frame body that is incomplete. `#pendingBytes` is their total. */
   #chunks: Uint8Array[] = [];
   #pendingBytes = 0;
   /** The length of the unfinished frame, once its header has arrived. */
   #frameBytes: number | undefined;
 
-  constructor(frameBytesMax: number, { copies = false }: FrameReaderOptions = {}) {
+  constructor(frameBytesMax: number, { copies = false, freesChunks = false }: FrameReaderOptions = {}) {
     this.#frameBytesMax = frameBytesMax;
     this.#copies = copies;
+    this.#freesChunks = freesChunks;
   }
 
   /** How many bytes of the incomplete frame have arrived, including its header. */
@@ -278,6 +285,8 @@ export class FrameReader {
   #complete(last: Uint8Array): Uint8Array {
     if (this.#pendingBytes === 0) return last;
     const piece = joined([...this.#chunks, last]);
+    // A chunk that also holds an earlier frame is here only as a view of its end, which `freeMemory` leaves alone.
+    if (this.#freesChunks) for (const chunk of this.#chunks) freeMemory(chunk);
     this.#chunks = [];
     this.#pendingBytes = 0;
     return piece;

@@ -6,10 +6,12 @@
 //
 // A "varint" is the variable-length integer of Protocol Buffers. Each byte holds seven bits of the value, lowest bits
 // first, and has its top bit (0x80, the "continuation bit") set if another byte follows. For example, 300 is 0xAC 0x02.
-import { utf8 } from './bytes.ts';
+import { freeMemory, utf8 } from './bytes.ts';
 
 /** Values below this limit need at most seven bytes as a varint, and fit into a number. */
 const smallVarintLimit = 1n << 49n;
+/** The room that is left after a field that has made the buffer grow, so that a few more fields do not double it. */
+const spareBytes = 256;
 
 /**
  * Appends numbers, strings and bytes to a buffer that grows as needed. Fixed-size numbers are big-endian unless the
@@ -18,10 +20,13 @@ const smallVarintLimit = 1n << 49n;
 export class ByteWriter {
   #bytes: Uint8Array;
   #length = 0;
+  /** Whether nobody else can refer to `#bytes`, so that the writer may free them when it has outgrown them. */
+  #isPrivate: boolean;
 
   /** @param begin the expected size in bytes, or an existing buffer to write into until it is full */
   constructor(begin: number | Uint8Array = 256) {
     this.#bytes = typeof begin === 'number' ? new Uint8Array(begin) : begin;
+    this.#isPrivate = typeof begin === 'number';
   }
 
   /** The number of bytes written. */
@@ -170,6 +175,7 @@ export class ByteWriter {
 
   /** Returns a view of everything that was written. Do not use the writer afterwards. */
   finish(): Uint8Array {
+    this.#isPrivate = false;
     return this.#bytes.subarray(0, this.#length);
   }
 
@@ -183,9 +189,11 @@ export class ByteWriter {
   #reserve(count: number): void {
     const needed = this.#length + count;
     if (needed <= this.#bytes.length) return;
-    const grown = new Uint8Array(Math.max(needed, 2 * this.#bytes.length));
+    const grown = new Uint8Array(Math.max(needed + spareBytes, 2 * this.#bytes.length));
     grown.set(this.#bytes.subarray(0, this.#length));
+    if (this.#isPrivate) freeMemory(this.#bytes);
     this.#bytes = grown;
+    this.#isPrivate = true;
   }
 }
 

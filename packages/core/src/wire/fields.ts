@@ -13,6 +13,7 @@
 import { invariant } from '../errors.ts';
 import { ByteReader } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
+import { freeBuffer } from './bytes.ts';
 
 /** The Protocol Buffers wire types: 0 is a varint, 1 is eight bytes, 2 is length-prefixed, and 5 is four bytes. */
 type WireType = 0 | 1 | 2 | 5;
@@ -348,7 +349,10 @@ export function hexes(number: number): Field<readonly string[]> {
 export function encodeShape<Value>(shape: Shape<Value>, value: Value): Uint8Array {
   const writer = new ByteWriter();
   shape.write(writer, value);
-  return writer.finish().slice(); // a view would keep the whole buffer in memory
+  const written = writer.finish();
+  const bytes = written.slice(); // a view would keep the whole buffer in memory
+  freeBuffer(written);
+  return bytes;
 }
 
 /** Decodes a message of this shape. Returns undefined if the bytes are malformed. */
