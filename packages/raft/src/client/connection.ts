@@ -189,7 +189,7 @@ export class ClientConnection {
     this.#requests = new frames.FrameSender((bytes) => {
       this.#sentThrough = this.#lastTicket;
       this.#ticksIdle = 0;
-      return stream.write(bytes);
+      return frames.handOver(stream, bytes);
     }, false);
     this.#requests.frame((writer) => writer.raw(frames.encodeClientHello(group, { wantsServers: true, label })));
   }

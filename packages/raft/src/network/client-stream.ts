@@ -26,7 +26,7 @@ export function serveStream(
   storeName: (() => string) | undefined,
 ) {
   const responses = new frames.FrameSender((bytes) => {
-    const hasRoom = stream.write(bytes);
+    const hasRoom = frames.handOver(stream, bytes);
     // Backpressure: if a client does not read its responses, stop reading its requests, so that unsent responses cannot
     // pile up in memory.
     if (!hasRoom) stream.pause();

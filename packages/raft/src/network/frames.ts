@@ -17,7 +17,7 @@
 //
 // This file also has `FrameSender`, which batches outgoing frames.
 import type { ByteStream } from '@grp/core';
-import { freeMemory, frameOf } from '@grp/core/internal';
+import { freeBuffer, frameOf } from '@grp/core/internal';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Command, LogIndex } from '../protocol/types.ts';
 import type { PayloadCodec } from '../protocol/payload.ts';
@@ -135,12 +135,15 @@ export class FrameSender {
 }
 
 /**
- * Writes a `FrameSender`'s buffer to a stream, and frees a large buffer as soon as it has been sent. Otherwise, while a
- * follower catches up, these buffers would pile up and trigger full garbage collections on the leader.
+ * Writes a `FrameSender`'s buffer to a stream, and frees a large buffer as soon as it has been sent. Otherwise, these
+ * buffers would pile up and trigger full garbage collections. Even a short write has a large buffer if it follows a
+ * long one.
  */
 export function handOver(stream: ByteStream, bytes: Uint8Array): boolean {
-  if (bytes.length < largeBytesMin || stream.give === undefined) return stream.write(bytes);
-  return stream.give(bytes, () => freeMemory(new Uint8Array(bytes.buffer)));
+  if (bytes.length >= largeBytesMin && stream.give !== undefined) return stream.give(bytes, () => freeBuffer(bytes));
+  const hasRoom = stream.write(bytes);
+  freeBuffer(bytes); // `write` has made a copy
+  return hasRoom;
 }
 
 const clientMagic = 0x67_72_70_63; // 'grpc', where the c stands for client

@@ -197,7 +197,7 @@ export class RaftNetwork {
    */
   #accept(stream: ByteStream): StreamHandlers {
     const { clock } = this.#ports;
-    const reader = new FrameReader(frames.frameBytesMax);
+    const reader = new FrameReader(frames.frameBytesMax, { freesChunks: true });
     let receiver: Receiver | undefined; // undefined until the first frame is complete
     let totalBytes = 0; // limits the size of that first frame
 

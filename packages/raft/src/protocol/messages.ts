@@ -367,9 +367,8 @@ export function encodeMessage(message: Message, payloads: PayloadCodec): Uint8Ar
 export class EntriesCodec {
   readonly #payloads: PayloadCodec;
   #entries: readonly Entry[] | undefined;
+  /** The encoding of `#entries`. It is only ever copied, so the next list can overwrite its buffer. */
   #bytes: Uint8Array = new Uint8Array(0);
-  /** The initial buffer size for the next list. It follows the recent sizes, to avoid growing the buffer. */
-  #sizeHint = 512;
 
   constructor(payloads: PayloadCodec) {
     this.#payloads = payloads;
@@ -381,11 +380,10 @@ export class EntriesCodec {
   }
 
   #encode(entries: readonly Entry[]): void {
-    const writer = new ByteWriter(this.#sizeHint).varint(entries.length);
+    const writer = new ByteWriter(new Uint8Array(this.#bytes.buffer)).varint(entries.length);
     for (const { term, payload } of entries) writer.varint(term).bytes(this.#payloads.encode(payload));
     this.#bytes = writer.finish();
     this.#entries = entries;
-    this.#sizeHint = Math.max(512, this.#bytes.length, this.#sizeHint >> 1);
   }
 }
 
