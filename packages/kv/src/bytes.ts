@@ -43,9 +43,18 @@ export function borrowedBytes(content: Content): Uint8Array {
   return content.length > textBytesMax ? bytesOf(content) : (scratchViews[scratch.write(content, 'latin1')] as Buffer);
 }
 
-/** Copies a value out of a larger buffer. A view would keep the whole buffer from being garbage collected. */
+/** A value may stay in the buffer of its command if the rest of that buffer is at most this share of the value. */
+const wastedShareMax = 1 / 64;
+
+/**
+ * Takes a value out of a command or a snapshot, whose bytes must never change afterwards. The value is copied, because
+ * a view would keep the whole buffer from being garbage collected, unless it nearly fills that buffer.
+ */
 export function contentAt(bytes: Buffer, from: number, to: number): Content {
-  return to - from <= textBytesMax ? bytes.toString('latin1', from, to) : new Uint8Array(bytes.subarray(from, to));
+  const length = to - from;
+  if (length <= textBytesMax) return bytes.toString('latin1', from, to);
+  const view = new Uint8Array(bytes.buffer, bytes.byteOffset + from, length);
+  return bytes.buffer.byteLength - length <= length * wastedShareMax ? view : view.slice();
 }
 
 export function contentOf(bytes: Uint8Array): Content {

@@ -264,15 +264,33 @@ function eachPlainPut(
 
 /** Writes a version of a key as a `SnapshotRecord`. The general encoder takes several times as long. */
 export function writeVersion(writer: ByteWriter, stored: StoredVersion): void {
-  const { key, createdRevision, revision, version, content, lease } = stored;
   writer.u8(snapshotRecordTags.version).nested(() => {
-    writer.u8(keyValueTags.key).varint(key.length).raw(borrowedBytes(key));
-    if (createdRevision !== 0) writer.u8(keyValueTags.createRevision).varint(createdRevision);
-    if (revision !== 0) writer.u8(keyValueTags.modRevision).varint(revision);
-    if (version !== 0) writer.u8(keyValueTags.version).varint(version);
-    if (content.length > 0) writer.u8(keyValueTags.value).bytes(borrowedBytes(content));
-    if (lease !== 0n) writer.u8(keyValueTags.lease).varint64(lease);
+    writeBeforeValue(writer, stored).raw(borrowedBytes(stored.content));
+    writeAfterValue(writer, stored);
   });
+}
+
+/** Returns the output of `writeVersion` in parts, one of which is the stored value itself. */
+export function versionInParts(stored: StoredVersion): readonly Uint8Array[] {
+  const before = writeBeforeValue(new ByteWriter(), stored).finish();
+  const value = stored.value;
+  const after = writeAfterValue(new ByteWriter(), stored).finish();
+  const head = new ByteWriter().u8(snapshotRecordTags.version).varint(before.length + value.length + after.length);
+  return [head.finish(), before, value, after];
+}
+
+/** Writes a `KeyValue` up to the tag and the length of its value. */
+function writeBeforeValue(writer: ByteWriter, stored: StoredVersion): ByteWriter {
+  const { key, createdRevision, revision, version, content } = stored;
+  writer.u8(keyValueTags.key).varint(key.length).raw(borrowedBytes(key));
+  if (createdRevision !== 0) writer.u8(keyValueTags.createRevision).varint(createdRevision);
+  if (revision !== 0) writer.u8(keyValueTags.modRevision).varint(revision);
+  if (version !== 0) writer.u8(keyValueTags.version).varint(version);
+  return content.length === 0 ? writer : writer.u8(keyValueTags.value).varint(content.length);
+}
+
+function writeAfterValue(writer: ByteWriter, { lease }: StoredVersion): ByteWriter {
+  return lease === 0n ? writer : writer.u8(keyValueTags.lease).varint64(lease);
 }
 
 /**

@@ -83,6 +83,7 @@ export class KvMachine {
   /**
    * Applies a committed command and returns its encoded response. An invalid command changes nothing and gets a refusal
    * as its response.
+   * @param command must never change afterwards, because the store may keep a large value in it without a copy
    * @param index the index of the log entry (default: one more than the previous index)
    */
   apply(command: Uint8Array, index?: number): Uint8Array {
@@ -225,6 +226,8 @@ interface Replicated {
 /** The versions of the snapshot format. Their records are the same, but the later one allows the skip command. */
 const snapshotFormats: readonly number[] = [1, skipLevel];
 const pieceBytes = 65_536;
+/** A value of this size is not copied into a piece of a snapshot. */
+const uncopiedBytesMin = 2 * pieceBytes;
 
 /**
  * Returns the current state in chunks of at most 64 KiB, which can be read while later commands are applied. The call
@@ -264,6 +267,13 @@ function recordsOf({ state, requests, level }: Replicated, versions: Iterable<St
 function* framed(records: Iterable<RecordContent | StoredVersion>): Generator<Uint8Array, void, void> {
   let writer = new ByteWriter(pieceBytes);
   for (const record of records) {
+    if (record instanceof StoredVersion && record.content.length >= uncopiedBytesMin) {
+      const parts = codec.versionInParts(record);
+      yield writer.u32(parts.reduce((sum, { length }) => sum + length, 0)).finish();
+      yield* parts;
+      writer = new ByteWriter(); // the next value is probably large too
+      continue;
+    }
     // Reserve the prefix, and fill it in once the record's length is known.
     const from = writer.u32(0).length;
     if (record instanceof StoredVersion) codec.writeVersion(writer, record);

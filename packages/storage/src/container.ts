@@ -13,7 +13,7 @@
 // This file also defines the "level mark". A "format level" is a version number for the content of log entries. The
 // mark looks like a container, and keeps older releases from opening a log whose level is too new for them.
 import type { Disk } from '@grp/core';
-import { checkValue, is, crc32 } from '@grp/core/internal';
+import { checkValue, is, crc32, freeMemory } from '@grp/core/internal';
 import { limitCheck, wholeCheck } from './checks.ts';
 import { storageError } from './errors.ts';
 import { getUint53, setUint53, viewOf } from './frame.ts';
@@ -103,6 +103,7 @@ export class ContainerWriter {
       from = to;
       if (this.#filled === chunkBytes) await this.#writeChunk();
     }
+    if (!fitsInChunk) freeMemory(bytes);
   }
 
   /** Resolves when the file is synced under its final name. Further calls return the result of the first. */
