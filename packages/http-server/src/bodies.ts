@@ -23,6 +23,8 @@ const busyError = defineErrors({
   },
 });
 
+export const protobufType = 'application/x-protobuf';
+
 interface BodyLimits {
   readonly clock: Clock;
   /** A client that takes longer to send its body is disconnected. Time spent waiting for room does not count. */
@@ -45,7 +47,8 @@ export function limitBodies(app: FastifyInstance, { clock, timeoutMs, allowance 
       clock,
       length,
       bytesMax: routeOptions.bodyLimit,
-      objectsMax: routeOptions.config.objectsMax,
+      // In a binary body, the bytes of `{` and `[` are just data.
+      objectsMax: isProtobuf(raw) ? undefined : routeOptions.config.objectsMax,
       errorOf: (refusal) => errorOf(refusal, request),
       onLarge: timer.restartAfter,
     });
@@ -57,6 +60,10 @@ export function limitBodies(app: FastifyInstance, { clock, timeoutMs, allowance 
       Readable.from(chunks, { objectMode: false }).on('error', () => {}),
     );
   });
+}
+
+function isProtobuf({ headers }: IncomingMessage): boolean {
+  return headers['content-type']?.split(';', 1)[0]?.trim().toLowerCase() === protobufType;
 }
 
 /** Disconnects the client unless its body ends within `timeoutMs`. */

@@ -26,7 +26,7 @@ import type { HostConfig, NodeListener } from '@grp/host';
 import { httpError, HttpStreams } from '@grp/host/api';
 import { listenError, refuseUnreadable } from '@grp/host/internal';
 import { fastify, type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
-import { limitBodies } from './bodies.ts';
+import { limitBodies, protobufType } from './bodies.ts';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
@@ -36,6 +36,8 @@ declare module 'fastify' {
     readonly streams?: boolean;
     /** The most objects and lists that a JSON body may have (default: no limit). */
     readonly objectsMax?: number;
+    /** The route also takes a body of Protocol Buffers, which its handler gets as a `Buffer`. */
+    readonly takesProtobuf?: boolean;
   }
 }
 
@@ -85,6 +87,12 @@ async function parseJson(_request: FastifyRequest, text: string): Promise<unknow
   } catch {
     throw httpError('NODE_BODY_INVALID', { context: { problem: 'it is not JSON' } });
   }
+}
+
+/** Refuses the body unless its route takes Protocol Buffers. A request without a route is left to `notFound`. */
+async function passProtobuf({ is404, routeOptions }: FastifyRequest, body: Buffer): Promise<Buffer> {
+  if (!is404 && routeOptions.config.takesProtobuf !== true) throw httpError('NODE_MEDIA_TYPE');
+  return body;
 }
 
 /** Responds to errors that occur before a route is found, such as a URL that cannot be decoded. */
@@ -234,6 +242,7 @@ export function createServer(options: ServerOptions) {
   // Fastify's JSON parser modifies `Error`, which fails under --frozen-intrinsics. Plain `JSON.parse` lacks Fastify's
   // protection against prototype pollution, but the built-in prototypes are frozen in that mode anyway.
   if (Object.isFrozen(Error)) app.addContentTypeParser('application/json', { parseAs: 'string' }, parseJson);
+  app.addContentTypeParser(protobufType, { parseAs: 'buffer' }, passProtobuf);
   options.guard?.(app);
   handleFailures(app, options);
 

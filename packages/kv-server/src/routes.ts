@@ -5,12 +5,15 @@
 // meant for a different store, applies the client's timeout, explains why the store is unavailable, and tracks the
 // progress of large requests. The protocol is described under "HTTP" in packages/kv/PROTOCOL.md.
 import { GrpError, type Clock } from '@grp/core';
-import { Arrival, isExpectedStore } from '@grp/core/internal';
+import { Arrival, freeMemory, isExpectedStore } from '@grp/core/internal';
 import { asDocument, streamsOf, type HttpReply, type HttpRequest, type Router } from '@grp/host/api';
 import { readClientTimeout, servePerRequest } from '@grp/host/internal';
 import type { HostedGroup } from '@grp/host/internal/raft';
 import {
+  answerBinaryRequest,
   answerKvRequest,
+  binaryRequestNames,
+  binaryType,
   jsonObjectsMax as objectsMax,
   kvError,
   kvRequestNames,
@@ -127,8 +130,9 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
   const { onRequest, advances } = watchAttempts(clock, (since) => log.reachesLeader(since));
   for (const name of kvRequestNames) {
     const right = readRequests.includes(name) ? 'read' : 'write';
-    const config = { summary: summaries[name] ?? '', right, objectsMax } as const;
-    app.post<{ Body: JsonObject | null }>(
+    const takesProtobuf = binaryRequestNames.includes(name);
+    const config = { summary: summaries[name] ?? '', right, objectsMax, takesProtobuf } as const;
+    app.post<{ Body: JsonObject | Buffer | null }>(
       `/v1/kv/${name}`,
       { bodyLimit, config, onRequest },
       async (request, reply) => {
@@ -138,7 +142,14 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
         const disk = watchDisk(group, clock, signal);
         const options = { signal: disk.signal, timeoutMs: Math.min(ms * timeoutShare, timeoutMsMax), position };
         try {
-          return asDocument(`kv.${name}`, await answerKvRequest(service, { name, body: request.body ?? {} }, options));
+          const { body } = request;
+          if (!Buffer.isBuffer(body)) {
+            return asDocument(`kv.${name}`, await answerKvRequest(service, { name, body: body ?? {} }, options));
+          }
+          const response = await answerBinaryRequest(service, { name, body }, options);
+          freeMemory(body); // Raft has its own copy of each command
+          reply.type(binaryType);
+          return response;
         } catch (cause) {
           // If the request failed because the store is unavailable, try to give a more specific reason: a full disk,
           // the removal of this server from the group, or whatever the group reports when the timeout has expired.

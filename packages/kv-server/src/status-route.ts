@@ -1,7 +1,7 @@
 import { asDocument, get } from '@grp/host/api';
 import type { HostedGroup, ServerAddresses } from '@grp/host/internal/raft';
 import type { KvMember } from '@grp/kv';
-import type { KvMachine, KvService } from '@grp/kv/internal';
+import { binaryType, type KvMachine, type KvService } from '@grp/kv/internal';
 import type { KvLog } from './kv-log.ts';
 
 /** The parts of one server of the store. */
@@ -46,6 +46,7 @@ export const kvApi = {
         position: service.position,
         storeId: group.manager.storeName,
         servers,
+        contentTypes: ['application/json', binaryType],
         ...(advances !== undefined && { advances }),
       });
     },

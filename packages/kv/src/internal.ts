@@ -4,6 +4,7 @@ export { skipLostRevisions } from './clock-revisions.ts';
 export { kvError } from './errors.ts';
 export type { EtcdCluster } from './etcd/ports.ts';
 export { EtcdServer } from './etcd/server.ts';
+export { answerBinaryRequest, binaryRequestNames, binaryType } from './http/binary.ts';
 export { answerKvRequest, jsonObjectsMax, kvRequestNames, type JsonObject } from './http/documents.ts';
 export { httpTransport } from './http/transport.ts';
 export { watchLines } from './http/watch-lines.ts';

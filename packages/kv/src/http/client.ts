@@ -5,7 +5,7 @@
 // - `execute` combines concurrent writes into batches where it can.
 // - `#ask` limits the number of concurrent requests. It has a separate queue for each "lane", or class of request.
 // - `#call` chooses a server, retries at other servers, and "hedges": if a server is slow, it asks a second one too.
-// - `#exchange` makes one attempt through the `KvTransport`.
+// - `#exchange` makes one attempt. It sends bytes if the server's status has offered that, and JSON otherwise.
 //
 // A write can therefore reach several servers. It still takes effect only once, because all its attempts carry the same
 // request id. The store remembers only recent ids, so each attempt also carries a "position": a log index that was
@@ -71,20 +71,14 @@ import { codeOf } from '../client/following.ts';
 import { lateError } from '../client/options.ts';
 import { encodeCommand, isRenewal, type CommandRequest } from '../codec.ts';
 import { forgottenError, kvError } from '../errors.ts';
-import { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest, RangeResponse } from '../messages.ts';
-import {
-  parseResult,
-  commandDocument,
-  parseMessage,
-  revisionOf,
-  jsonOf,
-  type JsonObject,
-  type WatchLine,
-} from './documents.ts';
+import { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest } from '../messages.ts';
+import { binaryType, decodeResponse } from './binary.ts';
+import { jsonOf, parseAtRevision, type JsonObject, type WatchLine } from './documents.ts';
 import { StoreChangeListeners } from '../store-change.ts';
 import { Positions, type Positioned } from './positions.ts';
 import { RequestQueue } from './request-queue.ts';
-import { jsonFrom, type KvTransport, type TransportOptions } from './transport.ts';
+import { batchRequest, commandRequest, rangeRequest, type HttpRequest } from './requests.ts';
+import { jsonFrom, type KvTransport, type PostBytes, type TransportOptions } from './transport.ts';
 import { WatchStreams, type OpenedStream } from './watch-streams.ts';
 
 /** The servers that a client knows, including those it has discovered. The lease thread starts its client from this. */
@@ -100,6 +94,8 @@ export interface KnownServers {
 interface KvHttpOptions extends KnownServers {
   readonly logger?: OpenOptions['logger'];
   readonly transport: KvTransport;
+  /** Without this function, all requests are JSON. An application's own transport has none. */
+  readonly postBytes?: PostBytes | undefined;
   readonly timeoutMs?: number | undefined;
   readonly clock?: Clock | undefined;
   readonly random?: Random | undefined;
@@ -110,12 +106,19 @@ interface KvHttpOptions extends KnownServers {
 /** The fields of `/v1/kv/status` that the client uses. */
 interface StatusDocument extends Positioned {
   readonly storeId?: string;
+  /** The content types in which the server takes requests. Servers up to 0.9.0 take only JSON, and do not say so. */
+  readonly contentTypes?: readonly string[];
   readonly servers?: readonly ({
     readonly id: string;
     readonly leader: boolean;
     /** The `host:port` of the member's HTTP API, if it is known. */
     readonly http: string | null;
   } & Partial<Pick<KvMember, 'name' | 'address' | 'alive'>>)[];
+}
+
+/** The response to one attempt. It has no result if `isTooOld` is set. */
+interface Reply<Result> extends Positioned {
+  result(): Result;
 }
 
 const timeoutMsDefault = 10_000;
@@ -234,6 +237,8 @@ export class KvHttpClient implements KvBackend {
   #statusRoundAt = -Infinity;
   /** The servers whose status has been requested in the current round. */
   readonly #statusAskedOf = new Set<string>();
+  /** The servers whose last status has offered binary requests, unless they have refused one since. */
+  readonly #takingBytes = new Set<string>();
   /** When the client last warned that the servers have no room for more watches. */
   #fullWarnedAt = -Infinity;
   /** The greatest revision returned by a command or range read. Watches use it to detect a restored store. */
@@ -294,12 +299,7 @@ export class KvHttpClient implements KvBackend {
       waitingBytesMax,
       // HTTP requests can overtake each other, so if a batch is split, each part waits for the previous response.
       sendsPartsInTurn: true,
-      propose: async (batch) => {
-        const commands = Buffer.from(batch.buffer, batch.byteOffset, batch.length).toString('base64');
-        const response = await this.#ask('batch', { commands }, {}, { lane, isWrite: !isRenewal(batch) });
-        const { answers } = response as { readonly answers: string };
-        return Buffer.from(answers, 'base64');
-      },
+      propose: async (batch) => this.#ask(batchRequest(batch), {}, { lane, isWrite: !isRenewal(batch) }),
     });
   }
 
@@ -324,29 +324,24 @@ export class KvHttpClient implements KvBackend {
       return this.#noteRevision(unwrapResult<Request>(await response));
     }
 
-    const [name, body] = commandDocument(request, requestId ?? this.#newRequestId());
-    const kind = { lane, isWrite: isWrite(request) };
-    return this.#noteRevision(parseResult(request, await this.#ask(name, body, { signal, timeoutMs }, kind)));
+    const asked = commandRequest(request, requestId ?? this.#newRequestId());
+    return this.#noteRevision(await this.#ask(asked, { signal, timeoutMs }, { lane, isWrite: isWrite(request) }));
   }
 
   async range(request: RangeRequest, options?: ReadOptions) {
     const lane = request.serializable ? 'local' : 'usual';
-    const document = await this.#ask('range', jsonOf(RangeRequest, request), options, { lane });
-    return this.#noteRevision({
-      revision: revisionOf(document),
-      value: parseMessage(RangeResponse, withoutEnvelope(document), /* ignoresUnknown */ true),
-    });
+    return this.#noteRevision(await this.#ask(rangeRequest(request), options, { lane }));
   }
 
   async timeToLive(request: LeaseTimeToLiveRequest, options?: ReadOptions) {
-    const document = await this.#ask('lease-time-to-live', jsonOf(LeaseTimeToLiveRequest, request), options);
-    const value = parseMessage(LeaseTimeToLiveResponse, withoutEnvelope(document), /* ignoresUnknown */ true);
-    return { revision: revisionOf(document), value };
+    const body = (): object => jsonOf(LeaseTimeToLiveRequest, request);
+    const resultOf = (document: object) => parseAtRevision(LeaseTimeToLiveResponse, document);
+    return this.#ask({ name: 'lease-time-to-live', json: { body, resultOf } }, options);
   }
 
   async leases(options?: ReadOptions): Promise<readonly bigint[]> {
-    const { leases } = (await this.#ask('leases', {}, options)) as { readonly leases: readonly string[] };
-    return leases.map(BigInt);
+    const resultOf = (document: object) => (document as { readonly leases: readonly string[] }).leases.map(BigInt);
+    return this.#ask({ name: 'leases', json: { body: () => ({}), resultOf } }, options);
   }
 
   async members({ signal, timeoutMs = this.#timeoutMs }: ReadOptions = {}): Promise<readonly KvMember[]> {
@@ -393,18 +388,23 @@ export class KvHttpClient implements KvBackend {
 
   /**
    * Waits for a free slot in the request's lane, posts the request to `/v1/kv/<name>` with failover, and returns the
-   * first response.
+   * result in the first response.
    */
-  #ask(name: string, body: object, options: ReadOptions = {}, kind: RequestKind = { lane: 'usual' }): Promise<object> {
+  #ask<Result>(
+    request: HttpRequest<Result>,
+    options: ReadOptions = {},
+    kind: RequestKind = { lane: 'usual' },
+  ): Promise<Result> {
+    const { name } = request;
     const { timeoutMs = this.#timeoutMs } = options;
     const signal = kind.isWrite === true ? this.#untilLeasesEnd(options.signal) : options.signal;
     const { lane } = kind;
-    const send = async (leftMs: Millis): Promise<object> => {
-      const write = kind.isWrite === true ? this.#positions.beginWrite() : undefined;
-      const ask = (server: string, attemptSignal: AbortSignal, onProgress?: () => void): Promise<Positioned> => {
-        const post = async (position?: number): Promise<Positioned> => {
+    const send = async (leftMs: Millis): Promise<Result> => {
+      const write = kind.isWrite === true ? this.#positions.beginWrite<Reply<Result>>() : undefined;
+      const ask = (server: string, attemptSignal: AbortSignal, onProgress?: () => void): Promise<Reply<Result>> => {
+        const post = async (position?: number): Promise<Reply<Result>> => {
           const attemptOptions = { signal: attemptSignal, timeoutMs: leftMs, onProgress, position };
-          const response = await this.#exchange(server, name, body, attemptOptions);
+          const response = await this.#exchange(server, request, attemptOptions);
           // Even a server without a leader answers a local read, so the position in that response may be stale.
           if (lane !== 'local') this.#positions.note(response);
           return response;
@@ -414,10 +414,7 @@ export class KvHttpClient implements KvBackend {
         const status = (): Promise<StatusDocument> =>
           this.#status(server, { signal: attemptSignal, timeoutMs: leftMs });
         const read = (): Promise<Positioned> =>
-          this.#exchange(server, 'range', jsonOf(RangeRequest, cheapestRead()), {
-            signal: attemptSignal,
-            timeoutMs: leftMs,
-          });
+          this.#exchange(server, rangeRequest(cheapestRead()), { signal: attemptSignal, timeoutMs: leftMs });
         const probe = (): Promise<Positioned | undefined> =>
           this.#probe(server, { signal: attemptSignal, timeoutMs: leftMs });
         return write === undefined ? post() : write({ server, signal: attemptSignal, status, read, probe, send: post });
@@ -425,7 +422,7 @@ export class KvHttpClient implements KvBackend {
       const response = await this.#call(signal, leftMs, lane === 'renewal' ? this.#withAttemptTimeout(ask) : ask);
       // An earlier attempt may have taken effect, but the leader may have forgotten its id. The outcome is unknown.
       if (response.isTooOld === true) throw forgottenError();
-      return response;
+      return response.result();
     };
 
     // Batches bypass the queue, because a batcher limits its own rate. Queueing would leave many small batches that
@@ -444,19 +441,55 @@ export class KvHttpClient implements KvBackend {
    * leader's `isTooOld` refusal contains its position. Returns undefined if the leader accepts position 0.
    */
   async #probe(server: string, options: TransportOptions): Promise<Positioned | undefined> {
-    const [name, body] = commandDocument({ case: 'leaseRevoke', value: { ID: 0n } }, this.#newRequestId());
-    return this.#exchange(server, name, body, { ...options, position: 0 }).catch((cause: unknown) => {
+    const request = commandRequest({ case: 'leaseRevoke', value: { ID: 0n } }, this.#newRequestId());
+    return this.#exchange(server, request, { ...options, position: 0 }).catch((cause: unknown) => {
       if (codeOf(cause) !== 'KV_LEASE_NOT_FOUND') throw cause;
       return undefined;
     });
   }
 
   /** Posts one request to one server, and parses the response. */
-  async #exchange(server: string, name: string, body: object, options: TransportOptions): Promise<Positioned> {
-    const response: Positioned = await jsonFrom(await this.#post(server, name, body, options));
+  async #exchange<Result>(
+    server: string,
+    request: HttpRequest<Result>,
+    options: TransportOptions,
+  ): Promise<Reply<Result>> {
+    const binaryReply = this.#takingBytes.has(server) ? await this.#exchangeBytes(server, request, options) : undefined;
+    const reply = binaryReply ?? (await this.#exchangeJson(server, request, options));
     this.#refreshServers(server);
     this.#store.used();
-    return response;
+    return reply;
+  }
+
+  async #exchangeJson<Result>(
+    server: string,
+    { name, json }: HttpRequest<Result>,
+    options: TransportOptions,
+  ): Promise<Reply<Result>> {
+    const document = await jsonFrom(await this.#post(server, name, json.body(), options));
+    const { position, isTooOld = false }: Positioned = document;
+    return { position, isTooOld, result: () => json.resultOf(document) };
+  }
+
+  /** Returns undefined if the request has to be sent as JSON instead. It has then had no effect. */
+  async #exchangeBytes<Result>(
+    server: string,
+    { name, binary }: HttpRequest<Result>,
+    options: TransportOptions,
+  ): Promise<Reply<Result> | undefined> {
+    const { postBytes } = this.#options;
+    if (binary === undefined || postBytes === undefined) return undefined;
+    try {
+      const body = await postBytes(server, `/v1/kv/${name}`, binary.body(), this.#forPost(server, options));
+      const response = decodeResponse(body);
+      return { position: response.position, isTooOld: response.isTooOld, result: () => binary.resultOf(response) };
+    } catch (cause) {
+      // Status 415 means that the content type was refused. The server may have been downgraded since its last status,
+      // or the address may be that of a proxy in front of servers of different releases.
+      if (!(cause instanceof GrpError) || cause.context['status'] !== 415) throw cause;
+      this.#takingBytes.delete(server);
+      return undefined;
+    }
   }
 
   /**
@@ -697,9 +730,13 @@ export class KvHttpClient implements KvBackend {
   }
 
   #post(server: string, name: string, body: object, options: TransportOptions): Promise<AsyncIterable<string>> {
+    return this.#transport.post(server, `/v1/kv/${name}`, body, this.#forPost(server, options));
+  }
+
+  /** Like `#withStore`, but while the client holds leases, every address must have its store. */
+  #forPost(server: string, options: TransportOptions): TransportOptions {
     const storeId = this.#holders.isEmpty ? undefined : this.#store.id;
-    const withStore = storeId === undefined ? this.#withStore(server, options) : { ...options, storeId };
-    return this.#transport.post(server, `/v1/kv/${name}`, body, withStore);
+    return storeId === undefined ? this.#withStore(server, options) : { ...options, storeId };
   }
 
   /** Adds the store id that the server must have, if the client expects one at this address. */
@@ -708,8 +745,13 @@ export class KvHttpClient implements KvBackend {
     return storeId === undefined ? options : { ...options, storeId };
   }
 
+  /** Reads a server's status, and notes whether it takes binary requests. */
   async #status(server: string, options: TransportOptions): Promise<StatusDocument> {
-    return jsonFrom(await this.#transport.get(server, '/v1/kv/status', this.#withStore(server, options)));
+    const lines = await this.#transport.get(server, '/v1/kv/status', this.#withStore(server, options));
+    const status: StatusDocument = await jsonFrom(lines);
+    if (status.contentTypes?.includes(binaryType) === true) this.#takingBytes.add(server);
+    else this.#takingBytes.delete(server);
+    return status;
   }
 
   /** Returns a request id of 16 random bytes. */
@@ -747,10 +789,4 @@ function classifyFailure(server: string, cause: unknown): Setback {
     isLasting,
     mayBeDone: !mayRetry(cause, { canFailOver: true }),
   };
-}
-
-/** Removes the fields `schema` and `revision`, which the server adds to the response message. */
-function withoutEnvelope(document: object): JsonObject {
-  const { schema: _schema, revision: _revision, ...rest } = document as JsonObject;
-  return rest;
 }

@@ -16,7 +16,7 @@ import { Kv } from '../client/kv.ts';
 import { clockCheck, randomCheck } from '../client/options.ts';
 import { kvError } from '../errors.ts';
 import { KvHttpClient, type KnownServers } from './client.ts';
-import { httpTransport, transportChecks, type HttpTransportOptions, type KvTransport } from './transport.ts';
+import { defaultTransport, transportChecks, type HttpTransportOptions, type KvTransport } from './transport.ts';
 
 /** The options of `connectKv`. */
 export interface KvClientOptions extends OpenOptions {
@@ -110,7 +110,7 @@ export function connectKv(given: KvClientOptions): Kv {
     ...(transport === undefined
       ? withDefaultPort(entries.map(addressOf), random)
       : { servers: entries.map(addressOf) }),
-    transport: transport ?? httpTransport(access),
+    ...(transport === undefined ? defaultTransport(access) : { transport }),
     timeoutMs,
     clock,
     random,

@@ -1,7 +1,7 @@
 // The JSON documents of the HTTP API (`POST /v1/kv/<name>`), for both its servers and its clients. See PROTOCOL.md.
 //
 // A server passes each request to `answerKvRequest`. A client builds a command with `commandDocument`, and reads the
-// response with `parseResult`. `WatchLine` describes the lines of a watch response.
+// response with `parseAtRevision`. `WatchLine` describes the lines of a watch response.
 //
 // The documents are the messages of kv.proto in the JSON form of Protocol Buffers: bytes are base64, 64-bit integers
 // are strings, and fields with default values are omitted. `jsonOf` and `messageOfJson` convert to and from that form.
@@ -10,7 +10,7 @@
 import type { GrpErrorInit, Millis } from '@grp/core';
 import { create } from '@grp/core/internal';
 import type { Shape, Field } from '@grp/core/wire';
-import type { Carried, ExecuteOptions, KvBackend } from '../backend.ts';
+import type { AtRevision, ExecuteOptions, KvBackend } from '../backend.ts';
 import type { CommandRequest } from '../codec.ts';
 import { kvError } from '../errors.ts';
 import * as kv from '../messages.ts';
@@ -18,7 +18,7 @@ import { isTooOld } from '../positioned-log.ts';
 import { sizeOfJsonTxn, type TxnSize } from '../txn-size.ts';
 
 /** A backend that may be a server, which knows the limits of a transaction (see `KvService.checkTxnSize`). */
-interface ServingBackend extends KvBackend {
+export interface ServingBackend extends KvBackend {
   checkTxnSize?(size: TxnSize, options: ExecuteOptions): Promise<void> | undefined;
 }
 
@@ -26,7 +26,7 @@ interface ServingBackend extends KvBackend {
 type CommandKind = Exclude<CommandRequest['case'], undefined | 'leaseExpiry'>;
 
 /** For each kind of command: the last segment of its route, and its request and response messages. */
-const commands: Readonly<
+export const commands: Readonly<
   Record<CommandKind, readonly [name: string, request: Shape<object>, response: Shape<object>]>
 > = {
   put: ['put', kv.PutRequest, kv.PutResponse],
@@ -38,7 +38,7 @@ const commands: Readonly<
   leaseKeepAlive: ['lease-keep-alive', kv.LeaseKeepAliveRequest, kv.LeaseKeepAliveResponse],
 };
 const otherRoutes = ['batch', 'range', 'lease-time-to-live', 'leases'] as const;
-const requestIdBytes = 16;
+export const requestIdBytes = 16;
 /** The interval between heartbeats on a watch stream. A client that misses several moves to another server. */
 export const signOfLifeMs = 1_500;
 /** The maximum number of watches in one request. */
@@ -95,9 +95,7 @@ async function responseTo(
   if (name === 'leases') return { leases: (await backend.leases(options)).map(String) };
 
   // Every other request is a single command.
-  const entry = Object.entries(commands).find(([, [route]]) => route === name);
-  if (entry === undefined) throw invalid(`there is no request ${name}`);
-  const [kind, [, request, response]] = entry;
+  const [kind, request, response] = commandNamed(name);
   const checking = kind === 'txn' ? backend.checkTxnSize?.(sizeOfJsonTxn(rest), options) : undefined;
   if (checking !== undefined) await checking;
   const command = { case: kind, value: parseMessage(request, rest) } as unknown as CommandRequest;
@@ -105,18 +103,27 @@ async function responseTo(
   return { revision, ...jsonOf(response, value as object) };
 }
 
-/** Returns the route name and the JSON body with which a client sends a command. */
-export function commandDocument(request: CommandRequest, requestId: Uint8Array): readonly [name: string, body: object] {
-  const [name, shape] = commands[request.case as CommandKind];
-  return [name, { ...jsonOf(shape, request.value as object), requestId: Buffer.from(requestId).toString('base64') }];
+/**
+ * Returns the kind of command that a route executes, and its messages.
+ * @throws GrpError KV_REQUEST_INVALID
+ */
+export function commandNamed(name: string): readonly [kind: string, request: Shape<object>, response: Shape<object>] {
+  const entry = Object.entries(commands).find(([, [route]]) => route === name);
+  if (entry === undefined) throw invalid(`there is no request ${name}`);
+  const [kind, [, request, response]] = entry;
+  return [kind, request, response];
 }
 
-/** Parses the JSON response to a command. The server adds `schema` and `revision` to the fields of the message. */
-export function parseResult<Request extends CommandRequest>(request: Request, document: object): Carried<Request> {
-  const [, , response] = commands[request.case as CommandKind];
-  const { schema: _, revision, ...rest } = document as JsonObject;
-  const value = parseMessage(response, rest, /* ignoresUnknown */ true);
-  return { revision: Number(revision), value } as unknown as Carried<Request>;
+/** Returns the JSON body with which a client sends a command. */
+export function commandDocument(request: CommandRequest, requestId: Uint8Array): object {
+  const [, shape] = commands[request.case as CommandKind];
+  return { ...jsonOf(shape, request.value as object), requestId: Buffer.from(requestId).toString('base64') };
+}
+
+/** Parses a JSON response. The server adds `revision`, `schema` and `position` to the fields of the message. */
+export function parseAtRevision<Value extends object>(shape: Shape<Value>, document: object): AtRevision<Value> {
+  const { revision = 0, ...rest } = document as JsonObject;
+  return { revision: Number(revision), value: parseMessage(shape, rest, /* ignoresUnknown */ true) };
 }
 
 /**
@@ -159,10 +166,6 @@ export function parseMessage<Value extends object>(shape: Shape<Value>, json: ob
   } catch (cause) {
     throw invalid(cause instanceof Error ? cause.message.slice(0, 300) : 'its JSON is not understood');
   }
-}
-
-export function revisionOf(document: object): number {
-  return Number((document as { readonly revision?: unknown }).revision ?? 0);
 }
 
 /** Decodes a request id. `RangeRequest.key` is used only to parse the base64. */

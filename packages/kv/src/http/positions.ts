@@ -16,7 +16,7 @@ import { kvError } from '../errors.ts';
 
 /** The fields that a server adds to its responses. */
 export interface Positioned {
-  readonly position?: number;
+  readonly position?: number | undefined;
   /** True if the leader has refused the attempt because the attempt's position is too old to rule out a duplicate. */
   readonly isTooOld?: boolean;
 }
@@ -28,7 +28,7 @@ interface Status extends Positioned {
 }
 
 /** One attempt at a write, at one server. */
-interface Attempt {
+interface Attempt<Response extends Positioned = Positioned> {
   readonly server: string;
   readonly signal: AbortSignal;
   /** Asks the server for its position. */
@@ -41,7 +41,7 @@ interface Attempt {
    */
   readonly probe: () => Promise<Positioned | undefined>;
   /** Sends the write itself. It must pass the response to `Positions.note`. */
-  readonly send: (position: number | undefined) => Promise<Positioned>;
+  readonly send: (position: number | undefined) => Promise<Response>;
 }
 
 /**
@@ -76,7 +76,7 @@ export class Positions {
    * The write moves to a newer position only while none of its attempts is in doubt. For example, it may do so after a
    * refused connection, but not while an unresponsive server has a copy of the write.
    */
-  beginWrite(): (attempt: Attempt) => Promise<Positioned> {
+  beginWrite<Response extends Positioned>(): (attempt: Attempt<Response>) => Promise<Response> {
     let position: number | undefined;
     /** The number of attempts that are in flight, or have ended with an unknown outcome. */
     let doubtCount = 0;

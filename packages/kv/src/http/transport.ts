@@ -1,12 +1,13 @@
 // The lowest layer of the HTTP client: sends one request to one node, and returns the response as lines. Failover and
 // retries are in client.ts. `KvTransport` is the interface, which applications can implement themselves, and
-// `httpTransport` is the default implementation on `node:http` and `node:https`.
+// `httpTransport` is the default implementation on `node:http` and `node:https`. For its own transport, `connectKv`
+// also gets a function that posts bytes (binary.ts).
 //
 // `httpTransport` also reports progress while a large request or response is being transferred, so that the client does
 // not mistake a slow link for a dead server. For a response, it counts the bytes that arrive. A long request gets a
 // random "attempt" id, with which the transport polls the server's status until the response begins. See
 // docs/adr/0038-progress-is-not-silence.md.
-import type { ClientRequest } from 'node:http';
+import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { SecureContextOptions } from 'node:tls';
 import { GrpError, systemClock, type ErrorKind } from '@grp/core';
 import { TokenFile } from '@grp/core/internal/text';
@@ -24,10 +25,12 @@ import {
   type OptionChecks,
   Arrival,
   isStoreName,
+  joined,
   causeText,
   requireEncryption,
 } from '@grp/core/internal';
 import { isKvErrorCode, kvError } from '../errors.ts';
+import { binaryType } from './binary.ts';
 import { KeyFile } from './key-file.ts';
 import { linesOf, responseLines } from './lines.ts';
 
@@ -62,6 +65,17 @@ export interface KvTransport {
   post(server: string, path: string, body: object, options: TransportOptions): Promise<AsyncIterable<string>>;
   get(server: string, path: string, options: TransportOptions): Promise<AsyncIterable<string>>;
 }
+
+/** Like `KvTransport.post`, for a binary request. It resolves with the whole body of the response. */
+export type PostBytes = (
+  server: string,
+  path: string,
+  body: Uint8Array,
+  options: TransportOptions,
+) => Promise<Uint8Array>;
+
+/** The body of a request: the text of its JSON, or its bytes. */
+type Body = string | Uint8Array;
 
 /** The options of `httpTransport`. */
 export interface HttpTransportOptions {
@@ -117,6 +131,17 @@ const headerValue = /^[\t\x20-\x7e\x80-\xff]*$/;
  * @throws GrpError KV_OPTION_INVALID if `tokenFile` cannot be read, or if the options name more than one way to log in
  */
 export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
+  return defaultTransport(given).transport;
+}
+
+/**
+ * Like `httpTransport`, but also returns `postBytes`. That function is not a method of the transport, because an
+ * application that wraps the transport's `post` expects to see all requests.
+ */
+export function defaultTransport(given: HttpTransportOptions): {
+  readonly transport: KvTransport;
+  readonly postBytes: PostBytes;
+} {
   const { errorOf = refusalOf, insecure, ...login } = checkOptions('httpTransport', given, transportChecks);
   const keyFile = openKeyFile(login);
   const tokenFile = openTokenFile(login);
@@ -130,13 +155,12 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
     server: string,
     path: string,
     requestOptions: TransportOptions,
-    body?: object,
+    body?: Body,
     polledAttempt?: string,
-  ): Promise<AsyncIterable<string>> =>
-    new Promise<AsyncIterable<string>>((resolve, reject) => {
+  ): Promise<Response> =>
+    new Promise<Response>((resolve, reject) => {
       checkValue('httpTransport', 'the server', server, serverCheck);
       checkValue('httpTransport', 'the path', path, is.string);
-      if (body !== undefined) checkValue('httpTransport', 'the body', body, bodyCheck);
       const {
         signal,
         timeoutMs = Infinity,
@@ -150,16 +174,15 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       if (token !== undefined && !headerValue.test(token)) throw invalidToken();
       if (token !== undefined && tls === false) refusePlainToken(server, insecure);
 
-      const text = body === undefined ? undefined : JSON.stringify(body);
       const reportProgress = onProgress && guarded(warn, 'onProgress', onProgress);
-      const isLong = reportProgress !== undefined && (text?.length ?? 0) >= longBodyLength;
+      const isLong = reportProgress !== undefined && (body?.length ?? 0) >= longBodyLength;
       const attempt = isLong ? crypto.randomUUID() : polledAttempt;
-      const headers = headersOf({ attempt, hasBody: body !== undefined, token, storeId, position, timeoutMs });
+      const headers = headersOf({ attempt, body, token, storeId, position, timeoutMs });
       const options = { method: body === undefined ? 'GET' : 'POST', headers, signal, ...(tls !== true && tls) };
 
       const sent = httpModule(url).request(url, options, (response) => {
         const { statusCode = 0 } = response;
-        if (statusCode === 200) resolve(responseLines(response, reportProgress && reportBytes(reportProgress)));
+        if (statusCode === 200) resolve({ response, onBytes: reportProgress && reportBytes(reportProgress) });
         else if (statusCode === 401 && tokenFile?.renew(token) === true) {
           // The file now has a different token, so retry with that.
           response.resume();
@@ -180,19 +203,51 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       }
       if (isLong) {
         const askStatus = (stopPolling: AbortSignal) =>
-          send(tls, server, '/v1/kv/status', { signal: stopPolling }, undefined, attempt);
+          send(tls, server, '/v1/kv/status', { signal: stopPolling }, undefined, attempt).then(linesIn);
         void pollProgress(sent, askStatus, reportProgress);
       }
-      sent.end(text);
+      sent.end(body);
     });
-  const request = (server: string, path: string, options: TransportOptions, body?: object) =>
+  const request = (server: string, path: string, options: TransportOptions, body?: Body) =>
     keyFile === undefined
       ? send(login.tls ?? false, server, path, options, body)
       : keyFile.use(server, (tls) => send(tls, server, path, options, body));
   return {
-    post: (server, path, body, options) => request(server, path, options, body),
-    get: (server, path, options) => request(server, path, options),
+    transport: {
+      async post(server, path, body, options) {
+        if (body !== undefined) checkValue('httpTransport', 'the body', body, bodyCheck);
+        return linesIn(await request(server, path, options, JSON.stringify(body)));
+      },
+      get: async (server, path, options) => linesIn(await request(server, path, options)),
+    },
+    postBytes: async (server, path, body, options) => bytesIn(await request(server, path, options, body)),
   };
+}
+
+/** A response with status 200, whose body has not been read yet. */
+interface Response {
+  readonly response: IncomingMessage;
+  /** Call this with the length of each chunk of the body, to report the progress. */
+  readonly onBytes: ((count: number) => void) | undefined;
+}
+
+function linesIn({ response, onBytes }: Response): AsyncIterable<string> {
+  return responseLines(response, onBytes);
+}
+
+async function bytesIn({ response, onBytes }: Response): Promise<Uint8Array> {
+  // Many texts, and even an empty body, would pass as Protocol Buffers, so the page of a proxy must be refused here.
+  if (response.headers['content-type'] !== binaryType) {
+    response.destroy();
+    throw new Error(`its response is not ${binaryType}`);
+  }
+  const chunks: Uint8Array[] = [];
+  for await (const { buffer, byteOffset, length } of response as AsyncIterable<Buffer>) {
+    onBytes?.(length);
+    // The application gets values of the same class as the body, and that is a plain Uint8Array with JSON too.
+    chunks.push(new Uint8Array(buffer, byteOffset, length));
+  }
+  return joined(chunks);
 }
 
 /**
@@ -218,17 +273,17 @@ function openKeyFile({ keyFile, token, tokenFile, tls }: HttpTransportOptions): 
 interface HeaderValues {
   /** The id with which the client asks about the progress of a long request. */
   readonly attempt: string | undefined;
-  readonly hasBody: boolean;
+  readonly body: Body | undefined;
   readonly token: string | undefined;
   readonly storeId: string | undefined;
   readonly position: number | undefined;
   readonly timeoutMs: number;
 }
 
-function headersOf({ attempt, hasBody, token, storeId, position, timeoutMs }: HeaderValues): Record<string, string> {
+function headersOf({ attempt, body, token, storeId, position, timeoutMs }: HeaderValues): Record<string, string> {
   return {
     ...(attempt !== undefined && { 'grp-attempt': attempt }),
-    ...(hasBody && { 'content-type': 'application/json' }),
+    ...(body !== undefined && { 'content-type': typeof body === 'string' ? 'application/json' : binaryType }),
     ...(token !== undefined && { authorization: `Bearer ${token}` }),
     ...(storeId !== undefined && { 'grp-store': storeId }),
     ...(position !== undefined && { 'grp-position': `${position}` }),
