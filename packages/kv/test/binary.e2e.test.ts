@@ -22,7 +22,10 @@ async function serve(how: { offers: boolean; bytes: 'taken' | 'refused' | 'page'
   const server = createServer(async (request, response) => {
     const name = request.url?.slice('/v1/kv/'.length) ?? '';
     const body = await buffer(request);
-    if (name === 'status') return void response.end(JSON.stringify(how.offers ? { contentTypes: [binaryType] } : {}));
+    if (name === 'status') {
+      response.end(JSON.stringify(how.offers ? { contentTypes: [binaryType] } : {}));
+      return;
+    }
 
     const isBinary = request.headers['content-type'] === binaryType;
     seen.push(`${name} ${isBinary ? 'bytes' : 'json'}`);

@@ -142,14 +142,31 @@ export function defaultTransport(given: HttpTransportOptions): {
   readonly transport: KvTransport;
   readonly postBytes: PostBytes;
 } {
+  const request = requester(given);
+  return {
+    transport: {
+      async post(server, path, body, options) {
+        if (body !== undefined) checkValue('httpTransport', 'the body', body, bodyCheck);
+        return linesIn(await request(server, path, options, JSON.stringify(body)));
+      },
+      get: async (server, path, options) => linesIn(await request(server, path, options)),
+    },
+    postBytes: async (server, path, body, options) => bytesIn(await request(server, path, options, body)),
+  };
+}
+
+/** Sends a POST if there is a `body`, and otherwise a GET. Rejects unless the response has status 200. */
+type Requester = (server: string, path: string, options: TransportOptions, body?: Body) => Promise<Response>;
+
+/** @throws GrpError KV_OPTION_INVALID */
+function requester(given: HttpTransportOptions): Requester {
   const { errorOf = refusalOf, insecure, ...login } = checkOptions('httpTransport', given, transportChecks);
   const keyFile = openKeyFile(login);
   const tokenFile = openTokenFile(login);
   // A token that was read from a file often ends with a line break.
   const fixedToken = login.token?.toString().trimEnd();
 
-  // Sends a POST if there is a `body`, and otherwise a GET. `polledAttempt` is set only for a progress poll, and is the
-  // id of the long request that the poll asks about.
+  // `polledAttempt` is set only for a progress poll, and is the id of the long request that the poll asks about.
   const send = (
     tls: NonNullable<HttpTransportOptions['tls']>,
     server: string,
@@ -208,20 +225,10 @@ export function defaultTransport(given: HttpTransportOptions): {
       }
       sent.end(body);
     });
-  const request = (server: string, path: string, options: TransportOptions, body?: Body) =>
+  return (server, path, options, body) =>
     keyFile === undefined
       ? send(login.tls ?? false, server, path, options, body)
       : keyFile.use(server, (tls) => send(tls, server, path, options, body));
-  return {
-    transport: {
-      async post(server, path, body, options) {
-        if (body !== undefined) checkValue('httpTransport', 'the body', body, bodyCheck);
-        return linesIn(await request(server, path, options, JSON.stringify(body)));
-      },
-      get: async (server, path, options) => linesIn(await request(server, path, options)),
-    },
-    postBytes: async (server, path, body, options) => bytesIn(await request(server, path, options, body)),
-  };
 }
 
 /** A response with status 200, whose body has not been read yet. */
