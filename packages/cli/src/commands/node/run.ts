@@ -14,7 +14,6 @@
 // such as kv, which each keep a Raft group. A node "was a member before" if its data directory remembers other members
 // from an earlier run, so that it needs no seed.
 import { dirname } from 'node:path';
-import { setFlagsFromString } from 'node:v8';
 import { type LogLevel, systemClock } from '@grp/core';
 import { defined, seedBindHint, withResolvers } from '@grp/core/internal';
 import { readsFlags } from '@grp/host/api';
@@ -24,17 +23,9 @@ import { consoleFolder } from '../console/page.ts';
 import { cliError } from '../../frame/errors.ts';
 import { toGrpError, armSignals } from '../../frame/exit.ts';
 import { waitFor } from '../../frame/wait.ts';
-import { isBusy } from '../../entry.ts';
+import { limitGarbage, optimizeEarly } from './engine.ts';
 import { whenPresent } from './late-start.ts';
 import type { TerminalView } from './terminal-view.ts';
-
-/**
- * How much the heap may grow, in percent, before V8 runs the next full garbage collection. By default, V8 lets the heap
- * grow to a multiple of the live data if the machine has room, but a node shares its machine with other programs. A
- * file server (dfs) gets more room, because with the usual value it would spend a third of its time collecting garbage.
- * Nodes with a role that needs still more room (see `isBusy`) keep V8's default.
- */
-const garbagePercent = { usual: 20, dfs: 60 };
 
 /**
  * Everything that is needed to run a node process. `cluster up` stores it as JSON, so it contains no secrets, only the
@@ -123,9 +114,7 @@ export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
   const { onReady, view } = hooks;
   const defaultLevel = hooks.isLogHidden === true ? 'silent' : 'info';
   const { roles } = spec.options;
-  if (!isBusy(roles)) {
-    setFlagsFromString(`--heap-growing-percent=${garbagePercent[roles.includes('dfs') ? 'dfs' : 'usual']}`);
-  }
+  limitGarbage(roles);
   const interruption = armSignals();
   // Handle SIGHUP from the start, because by default it would kill the process. It is ignored until the node exists.
   let reload = async (): Promise<void> => {};
@@ -165,6 +154,7 @@ export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
         const ready = readyDocument(node);
         if (spec.readyFile !== undefined) await writeReady(spec.readyFile, ready);
         onReady(ready, node);
+        optimizeEarly(roles);
         return true;
       });
 
