@@ -27,8 +27,11 @@ const frameHeaderBytes = 4;
 export const frameBytesMax = 33_554_432;
 /** Writes of at least this size are handed to the stream without being copied. */
 const largeBytesMin = 16_384;
-/** The limit for the initial size of a `FrameSender`'s buffer. It has room for a chunk of a snapshot. */
-const sizeHintMax = 1_048_576;
+/**
+ * The limit for the initial size of a `FrameSender`'s buffer. A large entry is usually followed by a short message, for
+ * which a large buffer would be cleared in vain.
+ */
+const sizeHintMax = 65_536;
 const magic = 0x67_72_70_72; // 'grpr'
 const wireVersion = 1;
 
