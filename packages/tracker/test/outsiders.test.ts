@@ -1,0 +1,48 @@
+// What people learn about a group that they are not in, or in which they have no role.
+import { expect, test } from 'vitest';
+import type { CommandName } from '../src/index.ts';
+import { adminToken, trackerWorld, type Chatter } from './support/world.ts';
+
+/** Ann owns the group and is in it. Bob is outside. */
+async function meet() {
+  const party = await trackerWorld();
+  const { add, settle } = party;
+  const ask = ({ client }: Chatter, name: CommandName, body = {}): Promise<string> =>
+    settle(client.request(name, { group: 'tea', ...body })).then(
+      () => 'done',
+      ({ code }: { code: string }) => code,
+    );
+  const [ann, bob] = [await add('ann'), await add('bob')];
+  await ask(ann, 'join', { create: true });
+  return { ...party, ask, ann, bob };
+}
+
+const steps = {
+  joins: ({ ask, bob }) => ask(bob, 'join'),
+  leaves: ({ ask, bob }) => ask(bob, 'leave'),
+  'is invited': ({ ask, ann }) => ask(ann, 'invite', { nick: 'bob' }),
+  'is kicked': ({ ask, ann }) => ask(ann, 'kick', { nick: 'bob' }),
+  'gets a voice': ({ ask, ann }) => ask(ann, 'role', { nick: 'bob', role: 'voice' }),
+  'becomes a moderator': ({ ask, ann }) => ask(ann, 'role', { nick: 'bob', role: 'moderator' }),
+  'becomes an administrator': ({ settle, bob }) =>
+    settle(bob.client.request('admin', { token: adminToken })).then(() => 'done'),
+} satisfies Record<string, (party: Awaited<ReturnType<typeof meet>>) => Promise<string>>;
+
+test.each<readonly [story: (keyof typeof steps)[], isVisible: boolean, join: string]>([
+  [[], false, 'TRACKER_GROUP_UNKNOWN'],
+  [['joins'], true, 'done'],
+  [['joins', 'leaves'], false, 'TRACKER_GROUP_UNKNOWN'],
+  [['is invited'], true, 'TRACKER_GROUP_FULL'],
+  [['joins', 'gets a voice', 'is kicked'], false, 'TRACKER_GROUP_UNKNOWN'],
+  [['joins', 'becomes a moderator', 'leaves'], true, 'done'],
+  [['becomes an administrator'], true, 'TRACKER_GROUP_FULL'],
+])('the list, a lookup and a join agree about a secret group, for somebody who %j', async (story, isVisible, join) => {
+  const party = await meet();
+  const { ask, settle, ann, bob } = party;
+  for (const step of story) expect(await steps[step](party)).toBe('done');
+  await ask(ann, 'policy', { secret: true, limit: 1 });
+
+  expect((await settle(bob.client.request('groups', {}))).groups).toHaveLength(isVisible ? 1 : 0);
+  expect(await ask(bob, 'members')).toBe(isVisible ? 'done' : 'TRACKER_GROUP_UNKNOWN');
+  expect(await ask(bob, 'join')).toBe(join);
+});
