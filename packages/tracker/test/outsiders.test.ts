@@ -46,3 +46,20 @@ test.each<readonly [story: (keyof typeof steps)[], isVisible: boolean, join: str
   expect(await ask(bob, 'members')).toBe(isVisible ? 'done' : 'TRACKER_GROUP_UNKNOWN');
   expect(await ask(bob, 'join')).toBe(join);
 });
+
+test.each([
+  ['kick', {}],
+  ['role', { role: 'voice' }],
+  ['role', { role: 'member' }],
+] as const)('the error of %s %j tells only a moderator whether the nick is a member', async (name, body) => {
+  const { ask, ann, bob } = await meet();
+  const errors = async () => [
+    await ask(bob, name, { nick: 'ann', ...body }),
+    await ask(bob, name, { nick: 'nobody', ...body }),
+  ];
+  expect(await errors()).toEqual(['TRACKER_NOT_MEMBER', 'TRACKER_NOT_MEMBER']);
+  await ask(bob, 'join');
+  expect(await errors()).toEqual(['TRACKER_NOT_ALLOWED', 'TRACKER_NOT_ALLOWED']);
+  await ask(ann, 'role', { nick: 'bob', role: 'moderator' });
+  expect(await errors()).toEqual(['TRACKER_NOT_ALLOWED', 'TRACKER_MEMBER_UNKNOWN']);
+});
