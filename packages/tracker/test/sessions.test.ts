@@ -284,3 +284,15 @@ test('a join that close interrupts fails, also if the response of the tracker is
   }
   expect([...outcomes]).toEqual(['TRACKER_CLIENT_STOPPED', 'joined before close']);
 });
+
+test('nicksMax limits the reserved nicks, however many others are in use', async () => {
+  const { add } = await trackerWorld({ config: { nicksMax: 2 } });
+  for (const guest of ['eve', 'joe', 'kim']) await add(guest);
+  const isReserved: boolean[] = [];
+  for (const nick of ['ann', 'bob', 'coco']) {
+    const { client } = await add(nick, { reserve: true });
+    expect(client.state).toBe('ready');
+    isReserved.push(client.session?.nickToken !== undefined);
+  }
+  expect(isReserved).toEqual([true, true, false]);
+});
