@@ -3,9 +3,13 @@ import { once } from 'node:events';
 import { createServer, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { systemClock } from '@grp/core';
+import { create, encodeShape } from '@grp/core/internal';
+import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, onTestFinished, test } from 'vitest';
 import { Channels } from '../src/client/channels.ts';
+import { ChatClient } from '../src/client/client.ts';
 import { Trust } from '../src/client/security.ts';
+import { Message, methods } from '../src/messages.ts';
 
 /** A gRPC server that holds back each response until the test calls `respond`. It never answers `ListServers`. */
 async function heldServer() {
@@ -40,6 +44,8 @@ async function heldServer() {
 }
 
 const patience = { timeout: 5_000 };
+/** Keeps a client from repeating a request that is held back. */
+const slowRetries = { attemptMs: 60_000, hedgeMs: 60_000 };
 
 test('a connection that is still opening at close() does not stay open', async () => {
   const server = await heldServer();
@@ -52,4 +58,49 @@ test('a connection that is still opening at close() does not stay open', async (
 
   expect(await attempt).toMatchObject({ outcome: 'unreached' });
   await expect.poll(() => server.connections(), patience).not.toContain(true);
+});
+
+test('a call after close() keeps its connection when the earlier calls end, until the next close()', async () => {
+  const server = await heldServer();
+  const client = new ChatClient({ servers: [server.address], config: slowRetries });
+  const earlier = client.whoAmI();
+  await server.waitFor(1);
+  client.close();
+  const later = client.whoAmI();
+  await server.waitFor(2);
+  await server.respond();
+  await earlier;
+  await server.respond();
+  await later;
+  await Promise.all([client.whoAmI(), server.respond()]);
+  expect(server.connections()).toEqual([true]);
+
+  client.close();
+  await expect.poll(() => server.connections(), patience).toEqual([false]);
+});
+
+test('a call with several requests finishes on its connection, which closes then, even after two close()', async () => {
+  const server = await heldServer();
+  const client = new ChatClient({ servers: [server.address], config: slowRetries });
+  const history = client.history('general', { limit: 1, markRead: true });
+  await server.waitFor(1);
+  client.close();
+  client.close();
+  const [, , page] = methods.history;
+  await server.respond(encodeShape(page, create(page, { messages: [create(Message, { sequence: 1 })], read: 0 })));
+  await server.respond(); // the response to `MarkRead`
+  expect(await history).toMatchObject([{ sequence: 1 }]);
+  await expect.poll(() => server.connections(), patience).toEqual([false]);
+});
+
+test('close() fails a call that does not finish in time, and then closes its connection', async () => {
+  const server = await heldServer();
+  const clock = new ManualClock();
+  const client = new ChatClient({ servers: [server.address], clock, config: slowRetries });
+  const failure = client.whoAmI().catch((cause: unknown) => cause);
+  await server.waitFor(1);
+  client.close();
+  clock.advanceSync(3_000);
+  expect(await failure).toMatchObject({ code: 'CHAT_UNREACHABLE', context: { problem: 'the client was closed' } });
+  await expect.poll(() => server.connections(), patience).toEqual([false]);
 });
