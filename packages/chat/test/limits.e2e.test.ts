@@ -94,3 +94,14 @@ test('a client of commit ea23c49 gets all rooms at once, ours gets them in pages
   expect(await client.unread()).toEqual([]);
   client.close();
 }, 60_000);
+
+test('streamsMax does not limit the clients that have no stream', async () => {
+  server = await new TestServer({ config: { streamsMax: 1 } }).start();
+  const token = await server.arrive('ann');
+  const clients = Array.from({ length: 4 }, () => new ChatClient({ servers: [`127.0.0.1:${server.port}`], token }));
+  try {
+    for (const client of clients) expect(await client.whoAmI({ timeoutMs: 5_000 })).toBe('ann');
+  } finally {
+    for (const client of clients) client.close();
+  }
+});

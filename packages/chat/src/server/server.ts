@@ -209,7 +209,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
     tls: options.tls,
     listener,
     requestBytesMax: config.messageBytesMax,
-    connectionsMax: connectionsPerStream * config.streamsMax,
+    connectionsMax: config.streamsMax + spareConnections,
     methods: new Map([
       ...onlyForOwnStore(log, unaryMethods(unary, options.trustsVisitor)),
       ...onlyForOwnStore(log, new Map([[`/${serviceName}/Converse`, (call) => converse(streamCallOf(call))]])),
@@ -527,8 +527,11 @@ function streamMethod(
   };
 }
 
-/** A client uses one connection for its stream and another for unary calls. */
-const connectionsPerStream = 2;
+/**
+ * How many connections the server accepts beyond one for each stream. They are for clients without a stream, such as a
+ * bot that only sends or a health check, and let a client with one stream too many learn that the server is busy.
+ */
+const spareConnections = 10_000;
 
 /** @throws StatusError if the bytes are invalid */
 function decode<Request>(shape: Shape<Request>, bytes: Uint8Array): Request {
