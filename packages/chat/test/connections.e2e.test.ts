@@ -104,3 +104,23 @@ test('close() fails a call that does not finish in time, and then closes its con
   expect(await failure).toMatchObject({ code: 'CHAT_UNREACHABLE', context: { problem: 'the client was closed' } });
   await expect.poll(() => server.connections(), patience).toEqual([false]);
 });
+
+test.each<readonly [name: string, attemptMs: number, call: (client: ChatClient) => Promise<unknown>]>([
+  ['whoAmI', 100, (client) => client.whoAmI()],
+  ['send', 100, (client) => client.send('general', 'hello')],
+  ['search', 400, (client) => client.search('hello')],
+  ['register', 400, (client) => client.register('ann', 'password')],
+  ['login', 400, (client) => client.login('ann', 'password')],
+  ['changePassword', 400, (client) => client.changePassword('old', 'new')],
+  ['deleteAccount', 400, (client) => client.deleteAccount('password')],
+])('with an attemptMs of 100, an attempt of %s waits for %i ms', async (_, attemptMs, call) => {
+  const server = await heldServer();
+  const clock = new ManualClock();
+  const client = new ChatClient({ servers: [server.address], clock, config: { attemptMs: 100, timeoutMs: 1_000 } });
+  onTestFinished(() => client.close());
+  const failure = call(client).catch((cause: unknown) => cause);
+  await server.waitFor(1);
+  await clock.advance(attemptMs);
+  clock.advanceSync(1_000);
+  expect(String(await failure)).toContain(`no response within ${attemptMs} ms`);
+});

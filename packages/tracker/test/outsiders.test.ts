@@ -1,11 +1,11 @@
-// What people learn about a group that they are not in, or in which they have no role.
+// What people learn about a group that they are not in, and how they are kept out of it.
 import { expect, test } from 'vitest';
 import type { CommandName } from '../src/index.ts';
-import { adminToken, trackerWorld, type Chatter } from './support/world.ts';
+import { adminToken, signerOf, trackerWorld, type Chatter, type TrackerWorldOptions } from './support/world.ts';
 
 /** Ann owns the group and is in it. Bob is outside. */
-async function meet() {
-  const party = await trackerWorld();
+async function meet(options?: TrackerWorldOptions) {
+  const party = await trackerWorld(options);
   const { add, settle } = party;
   const ask = ({ client }: Chatter, name: CommandName, body = {}): Promise<string> =>
     settle(client.request(name, { group: 'tea', ...body })).then(
@@ -62,4 +62,27 @@ test.each([
   expect(await errors()).toEqual(['TRACKER_NOT_ALLOWED', 'TRACKER_NOT_ALLOWED']);
   await ask(ann, 'role', { nick: 'bob', role: 'moderator' });
   expect(await errors()).toEqual(['TRACKER_NOT_ALLOWED', 'TRACKER_MEMBER_UNKNOWN']);
+});
+
+test('a ban of an unknown nick keeps out that nick and nobody else, and is listed once', async () => {
+  const { ask, add, settle, ann, bob } = await meet();
+  for (const nick of ['Eve', 'eve'])
+    expect(await settle(ann.client.request('ban', { group: 'tea', nick }))).toEqual({});
+  expect((await settle(ann.client.request('policy', { group: 'tea' }))).bans).toEqual(['Eve']);
+  expect(await ask(await add('eve'), 'join')).toBe('TRACKER_BANNED');
+  expect(await ask(bob, 'join')).toBe('done');
+});
+
+test('a ban of a reserved nick whose holder is away also covers the key, under any nick', async () => {
+  const { ask, add, settle, ann } = await meet();
+  await settle((await add('eve', { reserve: true })).client.close());
+  expect(await settle(ann.client.request('ban', { group: 'tea', nick: 'eve' }))).toEqual({});
+  expect(await ask(await add('joe', { signer: signerOf('eve') }), 'join')).toBe('TRACKER_BANNED');
+});
+
+test('at the limit of bans, only a ban that is already listed succeeds', async () => {
+  const { ask, ann } = await meet({ config: { listedMax: 1 } });
+  const results: string[] = [];
+  for (const nick of ['bob', 'bob', 'eve']) results.push(await ask(ann, 'ban', { nick }));
+  expect(results).toEqual(['done', 'done', 'TRACKER_LIMIT']);
 });

@@ -296,3 +296,22 @@ test('nicksMax limits the reserved nicks, however many others are in use', async
   }
   expect(isReserved).toEqual([true, true, false]);
 });
+
+test.each([
+  ['reads', 'members'],
+  ['changes', 'topic'],
+  ['joins', 'join'],
+] as const)('the limit on %s has a burst of its own, which applies to %s', async (limit, limited) => {
+  const { add, settle, tracker } = await trackerWorld({ config: { [`${limit}Burst`]: 2, [`${limit}PerSecond`]: 1 } });
+  await settle(tracker().execute({ do: 'create', group: 'tea' }));
+  const { client } = await add('ann');
+  const refused: unknown[] = [];
+  for (const name of ['members', 'topic', 'join'] as const) {
+    for (let count = 0; count < 3; count++) {
+      await settle(client.request(name, { group: 'tea' })).catch((error: unknown) =>
+        refused.push([name, codeOf(error)]),
+      );
+    }
+  }
+  expect(refused).toEqual([[limited, 'TRACKER_RATE']]);
+});
