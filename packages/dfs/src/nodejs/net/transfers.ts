@@ -150,9 +150,9 @@ export class PutTransfer extends Transfer<PutOrder> {
     }
   }
 
-  /** The peer is not to blame for a delay while the store is still busy with earlier frames. */
+  /** The peer is not to blame for a delay while the store is still busy with earlier frames, or with the final sync. */
   get owes(): boolean {
-    return !this.isEnded && this.#creditedBytes === this.#receivedBytes;
+    return !this.isEnded && !this.#isFinishing && this.#creditedBytes === this.#receivedBytes;
   }
 
   override seedOf(index: number): number {
