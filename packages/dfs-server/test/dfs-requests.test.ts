@@ -55,6 +55,7 @@ test.each([
   ['/v1/dfs/stat?name=a&verify=maybe', 'NODE_REQUEST_INVALID', 'verify'],
   ['/v1/dfs/stat?name=a&local', 'NODE_REQUEST_INVALID', 'local'],
   ['/v1/dfs/repair?pretty', 'NODE_REQUEST_INVALID', 'pretty'],
+  ['/v1/dfs/repair?local=true', 'NODE_REQUEST_INVALID', 'local'], // only the master knows the state of the repair
   ['/v1/dfs/inventory?x', 'NODE_REQUEST_INVALID', 'x'],
   ['/v1/dfs/files/a?versoin=1', 'NODE_REQUEST_INVALID', 'versoin'],
 ])('%s is refused, and the response says why', async (url, code, part) => {

@@ -251,14 +251,12 @@ export class DfsRequests {
 
   /**
    * Returns the master's repair status. If versions are lost, which means that the master knows of no good replica, it
-   * also names those that are confirmed to be gone for good. With `local` the request fails, because a replica of the
-   * metadata cannot answer it without the master.
+   * also names those that are confirmed to be gone for good.
    */
-  async repair(options: QueryOptions) {
+  async repair(options: Pick<QueryOptions, 'signal'>) {
     const reply = await this.#ask({ kind: 'repair-status' }, 'repair-status-reply', options);
     const { unrepairable, ...status } = reply.status;
-    const gone =
-      status.lost > 0 && !options.local ? await goneVersions(this.#part, this.#clock, unrepairable?.blobs) : [];
+    const gone = status.lost > 0 ? await goneVersions(this.#part, this.#clock, unrepairable?.blobs) : [];
     return asDocument('dfs.repair', {
       ...status,
       ...(gone.length > 0 && { gone }),
@@ -267,7 +265,6 @@ export class DfsRequests {
         const known = freeBytes < Number.MAX_SAFE_INTEGER ? freeBytes : null;
         return { node: id, up, incarnation, address, zone, freeBytes: known };
       }),
-      ...(options.local && { local: true }),
     });
   }
 
