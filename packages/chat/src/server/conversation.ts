@@ -60,12 +60,13 @@ interface Followed {
 }
 
 type Response = ConverseResponse['response'];
-type Follow = Extract<ConverseRequest['request'], { case: 'follow' }>['value'];
+type Request = ConverseRequest['request'];
+type RequestOf<Case> = Extract<Request, { case: Case }>['value'];
 
 /** The maximum number of messages that one call of `#writeFrom` writes. */
 const pageMax = 256;
 /** The maximum number of `send` and `markRead` requests in flight on one stream. Further ones get CHAT_BUSY. */
-const sendsAtOnceMax = 64;
+const changesInFlightMax = 64;
 
 /** Executes the requests on one client's stream, and writes the messages of the rooms that it follows. */
 export class Conversation {
@@ -79,9 +80,9 @@ export class Conversation {
   /** Keeps `#pump` from being entered again while it is writing. */
   #isPumping = false;
   /** The number of `send` and `markRead` requests in flight. */
-  #sending = 0;
+  #changesInFlight = 0;
   /** The number of requests in flight, including `follow`. */
-  #unanswered = 0;
+  #requestsInFlight = 0;
   /** Set by `finish`, once the client has closed its side of the stream. */
   #onDone: (() => void) | undefined;
 
@@ -119,60 +120,45 @@ export class Conversation {
   }
 
   /** Handles a request. An `AskedSend` is a `send` that was decoded on the fast path, with its text still in bytes. */
-  take(request: ConverseRequest | AskedSend): void {
-    this.#unanswered++;
-    if (request instanceof AskedSend) this.#send(request);
-    else {
-      this.#execute(request).then(
-        () => this.#finishRequest(),
-        (cause: unknown) => {
-          this.#options.fail(cause);
-          this.#finishRequest();
-        },
-      );
+  take(received: ConverseRequest | AskedSend): void {
+    this.#requestsInFlight++;
+    if (received instanceof AskedSend) return this.#send(received);
+    const { request } = received;
+    if (request.case === 'send') {
+      const { requestId, room, text, incarnation } = request.value;
+      return this.#send(new AskedSend(new ByteRange(requestId), utf8(room), utf8(text)), incarnation);
     }
+    this.#execute(request).then(
+      () => this.#finishRequest(),
+      (cause: unknown) => {
+        this.#options.fail(cause);
+        this.#finishRequest();
+      },
+    );
   }
 
   #finishRequest(): void {
-    this.#unanswered--;
+    this.#requestsInFlight--;
     this.#endIfDone();
   }
 
   #endIfDone(): void {
-    if (this.#onDone !== undefined && this.#unanswered === 0 && this.#followed.size === 0) this.#onDone();
+    if (this.#onDone !== undefined && this.#requestsInFlight === 0 && this.#followed.size === 0) this.#onDone();
   }
 
-  async #execute({ request }: ConverseRequest): Promise<void> {
-    switch (request.case) {
-      case 'follow':
-        return this.#follow(request.value);
-      case 'send': {
-        const { requestId, room, text, incarnation } = request.value;
-        // Both `take` and `#send` call `#finishRequest` for this request, so count it a second time.
-        this.#unanswered++;
-        return this.#send(new AskedSend(new ByteRange(requestId), utf8(room), utf8(text)), incarnation);
-      }
-      case 'markRead':
-        return this.#respond(request.value.requestId, async () => {
-          const { requestId, ...value } = request.value;
-          await this.#options.operations.change(requestId, { case: 'markRead', value }, this.#options.caller);
-          return encodeResponse({ case: 'sent', value: { requestId } });
-        });
-      default:
-        // The request comes from a newer client.
-        throw chatError('CHAT_REQUEST_INVALID', { context: { problem: 'an unknown kind of request on a stream' } });
-    }
+  /** Executes a request other than `send`. If it rejects, the stream ends. */
+  async #execute(request: Request): Promise<void> {
+    if (request.case === 'follow') return this.#follow(request.value);
+    if (request.case === 'markRead') return this.#markRead(request.value);
+    // The request comes from a newer client.
+    throw chatError('CHAT_REQUEST_INVALID', { context: { problem: 'an unknown kind of request on a stream' } });
   }
 
   /**
    * Proposes a message and responds with the result. This is the hot path, so it avoids the extra promises of `async`.
    */
   #send(asked: AskedSend, incarnation?: string): void {
-    if (this.#sending >= sendsAtOnceMax) {
-      this.#refuseAsBusy(asked.requestId.view());
-      return this.#finishRequest();
-    }
-    this.#sending++;
+    if (!this.#admitChange(asked.requestId)) return this.#finishRequest();
     const { operations, caller } = this.#options;
     operations.sendBytes(asked, caller, incarnation).then(
       (message) => {
@@ -181,18 +167,18 @@ export class Conversation {
         } catch (cause) {
           this.#options.fail(cause);
         }
-        this.#sending--;
+        this.#changesInFlight--;
         this.#finishRequest();
       },
       (cause: unknown) => {
         this.#refuse(asked.requestId.view(), cause);
-        this.#sending--;
+        this.#changesInFlight--;
         this.#finishRequest();
       },
     );
   }
 
-  async #follow({ room: wanted, afterSequence, incarnation: wantedIncarnation }: Follow): Promise<void> {
+  async #follow({ room: wanted, afterSequence, incarnation: wantedIncarnation }: RequestOf<'follow'>): Promise<void> {
     const { operations, log, caller, followsMax } = this.#options;
     // Catch up first, so that `following` is not sent before a message that was committed before this request.
     await log.readBarrier(caller);
@@ -217,22 +203,27 @@ export class Conversation {
     this.#pump();
   }
 
-  /** Runs a request other than `send` under the same concurrency limit, and writes its response or its failure. */
-  async #respond(requestId: Uint8Array, work: () => Promise<Uint8Array>): Promise<void> {
-    if (this.#sending >= sendsAtOnceMax) return this.#refuseAsBusy(requestId);
-    this.#sending++;
+  async #markRead({ requestId, ...value }: RequestOf<'markRead'>): Promise<void> {
+    if (!this.#admitChange(new ByteRange(requestId))) return;
     try {
-      this.#writeBytes(await work());
+      await this.#options.operations.change(requestId, { case: 'markRead', value }, this.#options.caller);
+      this.#write({ case: 'sent', value: { requestId } });
     } catch (cause) {
       this.#refuse(requestId, cause);
     } finally {
-      this.#sending--;
+      this.#changesInFlight--;
     }
   }
 
-  #refuseAsBusy(requestId: Uint8Array): void {
-    const value = { requestId, code: 'CHAT_BUSY', message: 'The server is busy.', retry: true };
-    this.#write({ case: 'failure', value });
+  /** Counts a `send` or `markRead` as in flight. At the limit, responds with CHAT_BUSY instead, and returns false. */
+  #admitChange(requestId: ByteRange): boolean {
+    if (this.#changesInFlight >= changesInFlightMax) {
+      const value = { requestId: requestId.view(), code: 'CHAT_BUSY', message: 'The server is busy.', retry: true };
+      this.#write({ case: 'failure', value });
+      return false;
+    }
+    this.#changesInFlight++;
+    return true;
   }
 
   /**
@@ -292,14 +283,16 @@ export class Conversation {
     // Pin the subscription to this private room, so that it does not carry over to a later room with the same name.
     if (room?.invitedOnly === true) followed.incarnation ??= incarnationOf(machine.view, room.name);
 
-    if (
-      followed.incarnation !== undefined &&
-      followed.incarnation !== (room && incarnationOf(machine.view, room.name))
-    ) {
+    const { incarnation } = followed;
+    if (incarnation !== undefined && incarnation !== (room && incarnationOf(machine.view, room.name))) {
       fail(new GrpError(specialErrors.roomDeleted));
-    } else if (room !== undefined && !isGranted('read', grantsIn(room, account))) fail(chatError('CHAT_ROOM_DENIED'));
-    else return true;
-    return false;
+      return false;
+    }
+    if (room !== undefined && !isGranted('read', grantsIn(room, account))) {
+      fail(chatError('CHAT_ROOM_DENIED'));
+      return false;
+    }
+    return true;
   }
 
   /** Writes up to one page of messages. Returns true if the page was full, in which case there may be more. */
@@ -326,14 +319,10 @@ export class Conversation {
   }
 
   #write(response: Response): void {
-    this.#writeBytes(encodeResponse(response));
+    this.#writeBytes(encodeShape(ConverseResponse, { response }));
   }
 
   #writeBytes(response: Uint8Array): void {
     if (!this.#options.write(response)) this.#hasBackpressure = true;
   }
-}
-
-function encodeResponse(response: Response): Uint8Array {
-  return encodeShape(ConverseResponse, { response });
 }
