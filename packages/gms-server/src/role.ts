@@ -18,6 +18,7 @@ import { causeText, nextTurn, settlesWithin, warn } from '@grp/core/internal';
 import {
   createGroup,
   createHeartbeatDetector,
+  gmsConfig,
   type Group,
   type GroupHandle,
   type GroupStatus,
@@ -138,6 +139,7 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
         tail,
         tailClientsMax: options.config.eventClientsMax,
         multicastTimeoutMs: gmsServerConfig.resolve(own.config).multicastTimeoutMs,
+        sendQueueBytes: gmsConfig.resolve(own.member).sendQueueBytes,
         // Fault injection: kills this process in the middle of a multicast, after this many more sends as the leader.
         crash: (afterSends) => group.crashAfterSends(afterSends, () => process.kill(process.pid, 'SIGKILL')),
       }),

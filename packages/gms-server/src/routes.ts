@@ -118,6 +118,8 @@ export interface GmsRouteOptions {
   readonly tail: EventHub;
   readonly tailClientsMax: number;
   readonly multicastTimeoutMs: number;
+  /** The size of the member's send queue. */
+  readonly sendQueueBytes: number;
   /**
    * Kills this process, to test a crash. With 0, it does so immediately. Otherwise, the member first makes `afterSends`
    * more sends as the leader, so that a multicast can reach only some of the members.
@@ -125,10 +127,7 @@ export interface GmsRouteOptions {
   readonly crash: (afterSends: number) => void;
 }
 
-/**
- * The most messages that `multicastMany` has in flight. This is enough for the protocol to fill its batches. With
- * payloads of up to about 16 KB, they also fit into the group's send queue (`sendQueueBytes`, 4 MiB by default).
- */
+/** The most messages that `multicastMany` has in flight. This is enough for the protocol to fill its batches. */
 const outstandingMax = 256;
 
 interface Multicasts {
@@ -136,18 +135,23 @@ interface Multicasts {
   readonly count: number;
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
+  readonly sendQueueBytes: number;
 }
 
 /**
  * Multicasts the same payload `count` times, and resolves when the last message has its receipt.
  * `timeoutMs` applies to all messages together. Returns the receipts of the first and the last message.
  */
-async function multicastMany(group: Group, { payload, count, signal, timeoutMs }: Multicasts) {
+async function multicastMany(group: Group, { payload, count, signal, timeoutMs, sendQueueBytes }: Multicasts) {
+  // A full send queue refuses messages. The payloads of a batch take at most half of it, which leaves room for their
+  // headers and for other senders.
+  const fittingCount = Math.floor(sendQueueBytes / 2 / payload.length);
+  const batchCount = Math.max(1, Math.min(outstandingMax, fittingCount));
   const endsAt = performance.now() + timeoutMs;
   let first: Receipt | undefined;
   let last: Receipt | undefined;
-  for (let sent = 0; sent < count; sent += outstandingMax) {
-    const size = Math.min(outstandingMax, count - sent);
+  for (let sent = 0; sent < count; sent += batchCount) {
+    const size = Math.min(batchCount, count - sent);
     // Messages are delivered in order, so only the last message of a batch needs the timeout and the signal.
     const wait = { signal, timeoutMs: sent === 0 ? timeoutMs : Math.max(0, Math.ceil(endsAt - performance.now())) };
     const batch = Array.from({ length: size }, (_, index) => group.multicast(payload, index === size - 1 ? wait : {}));
@@ -197,9 +201,9 @@ export const gmsApi = {
     waitMs: 10_000,
     // Enough for the longest payload (1 MiB) as base64 or with all characters escaped.
     bodyBytesMax: 8 * 1_048_576,
-    answer: async ({ facts, multicastTimeoutMs }: GmsRouteOptions, input, { signal }) => {
+    answer: async ({ facts, multicastTimeoutMs, sendQueueBytes }: GmsRouteOptions, input, { signal }) => {
       const { count = 1, timeoutMs = multicastTimeoutMs } = input;
-      const multicasts = { payload: payloadBytes(input), count, signal, timeoutMs };
+      const multicasts = { payload: payloadBytes(input), count, signal, timeoutMs, sendQueueBytes };
       const { first, last } = await multicastMany(facts.group, multicasts);
       return asDocument('gms.mcast', { sender: facts.group.self.id, count, ...last, first });
     },

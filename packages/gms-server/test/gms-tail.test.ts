@@ -24,6 +24,7 @@ function open(given: Parameters<typeof hostConfig.resolve>[0] = {}) {
     facts: {} as never,
     tail,
     tailClientsMax: config.eventClientsMax,
+    sendQueueBytes: 4_194_304,
     multicastTimeoutMs: 1,
     crash: () => {},
   });
