@@ -325,11 +325,11 @@ export const bool: Codec<boolean> = {
   read: (reader) => reader.bool(),
 };
 
-/** Bytes that are copied when read. If the input is a Buffer, they are not, because its `slice` returns a view. */
+/** Bytes that are copied when read. `slice` would not do, because that of a Buffer returns a view. */
 export const bytes: Codec<Uint8Array> = {
   empty: nothing,
   write: (writer, value) => writer.bytes(value),
-  read: (reader) => reader.view().slice(),
+  read: (reader) => new Uint8Array(reader.view()),
 };
 
 /** Bytes, which share memory with the message when read. */

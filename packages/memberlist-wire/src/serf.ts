@@ -44,7 +44,7 @@ export interface SerfEvents {
 
 /**
  * A Serf message. All times except `timeoutMs` are Lamport times, from 0 to 2⁵³−1. Unless noted otherwise, decoded
- * payloads are copies, provided that the input is a plain Uint8Array rather than a Buffer.
+ * payloads are copies.
  *
  * A node has three Lamport clocks: one for joins and leaves, one for user events, and one for queries.
  */

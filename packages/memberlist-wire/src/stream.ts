@@ -186,7 +186,7 @@ function* readMessage(
   if (type === messageTypes.error) return unlessFailed(reader, { type: 'error', ...streamError.read(reader) });
   if (type === messageTypes.ack) {
     const { sequence, payload } = ack.read(reader);
-    return unlessFailed(reader, { type: 'ack', sequence, payload: payload.slice() });
+    return unlessFailed(reader, { type: 'ack', sequence, payload: new Uint8Array(payload) });
   }
   if (isCompressed) {
     const expanded = readCompressed(reader, limits.expandedBytesMax);
@@ -270,7 +270,7 @@ function nextItem(
 /** Waits for the raw bytes that follow the maps of a user message or a push-pull message. */
 function* readTail(received: Received, start: number, size: number): Generator<undefined, Uint8Array> {
   yield* waitForBytes(received, start + size);
-  return received.bytes.slice(start, start + size);
+  return new Uint8Array(received.bytes.subarray(start, start + size));
 }
 
 function unlessFailed(reader: Reader, message: StreamMessage): StreamMessage | Malformed {

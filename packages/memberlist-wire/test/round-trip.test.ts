@@ -163,3 +163,24 @@ function openOne<Type extends Message['type']>(bytes: Uint8Array, type: Type): E
   if (received?.type !== type) throw new Error(`not a ${type}`);
   return received as Extract<Message, { type: Type }>;
 }
+
+test('decoded bytes stay as they are when the Buffer that they came from is reused', () => {
+  const payload = Uint8Array.of(1, 2, 3);
+  const messages: StreamMessage[] = [
+    { type: 'ack', sequence: 1, payload },
+    { type: 'user', body: payload },
+    { type: 'push-pull', join: false, nodes: [], userState: payload, known: payload, ages: payload },
+  ];
+  for (const sent of messages) {
+    const input = Buffer.from(encodeStream(sent, {}));
+    const received = new StreamReader({}).push(input);
+    input.fill(0);
+    expect(received).toEqual(sent);
+  }
+
+  const event = { type: 'user-event', time: 1, name: 'deploy', payload, coalesce: false } as const;
+  const input = Buffer.from(encodeSerf(event));
+  const received = decodeSerf(input);
+  input.fill(0);
+  expect(received).toEqual(event);
+});
