@@ -435,6 +435,8 @@ class FaultStream implements ByteStream {
           return this.#handlers.onOpen?.();
         }),
       onData: (bytes) => this.report(() => this.#handlers.onData?.(bytes)),
+      onPartialRecord: (byteCount) => this.report(() => this.#handlers.onPartialRecord?.(byteCount)),
+      onOldKey: () => this.report(() => this.#handlers.onOldKey?.()),
       onEnd: () => this.report(() => this.#handlers.onEnd?.()),
       onDrain: () => {
         this.#isInnerFull = false;

@@ -146,6 +146,23 @@ describe('streams', () => {
     expect(built.clock.timerCount).toBe(0);
   });
 
+  test('pass on the events of an encrypted stream, unless the peer is blocked', () => {
+    const { network, ends } = rig();
+    const events: unknown[] = [];
+    network.streams.dial(peer, {
+      onPartialRecord: (byteCount) => void events.push(byteCount),
+      onOldKey: () => void events.push('old key'),
+    });
+    const inner = ends.dialled[0]?.handlers;
+    inner?.onPartialRecord?.(7);
+    network.faults.block([peer]);
+    inner?.onPartialRecord?.(8);
+    inner?.onOldKey?.();
+    expect(events).toEqual([7]);
+    network.faults.unblock();
+    expect(events).toEqual([7, 8, 'old key']);
+  });
+
   test('take bytes that are given, and keep copies of what they hold back', async () => {
     const built = rig();
     const { heard, end } = dialled(built);
