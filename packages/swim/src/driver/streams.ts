@@ -60,6 +60,7 @@ export class StreamEdge {
   exchange({ ticket, to, message, timeoutMs }: Exchange): void {
     const { streams, clock, meter } = this.#ports;
     const reader = new StreamReader(this.#wrapping);
+    let replyBytes = 0;
     let settled = false;
     let cancelTimer: Cancel = () => {};
     const settle = (input: Input): void => {
@@ -76,6 +77,7 @@ export class StreamEdge {
       {
         onData: (bytes) => {
           if (settled) return;
+          replyBytes += bytes.length;
           const reply = reader.push(bytes);
           if (reply === undefined) return;
           if (isMalformed(reply)) {
@@ -83,7 +85,7 @@ export class StreamEdge {
             fail('malformed');
             return;
           }
-          meter.message('in', reply.type, bytes.length);
+          meter.message('in', reply.type, replyBytes);
           settle({ type: 'reply', ticket, message: reply });
           stream.end(); // keep the timer running, in case the peer never closes its side
         },
@@ -152,13 +154,14 @@ export class StreamEdge {
           return;
         }
         hasRequest = true;
+        const requestBytes = heldBytes + bytes.length;
         release();
         if (isMalformed(message)) {
           meter.drop(`stream: ${message.malformed}`);
           stream.abort();
           return;
         }
-        meter.message('in', message.type, bytes.length);
+        meter.message('in', message.type, requestBytes);
         this.#waiting.set(ticket, stream);
         this.#push({ type: 'request', ticket, from: stream.peer, message });
       },
