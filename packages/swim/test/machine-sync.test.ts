@@ -1,5 +1,13 @@
 import type { Address } from '@grp/core';
-import { decodeSerf, isMalformed, type Message, type NodeState, type StreamMessage } from '@grp/memberlist-wire';
+import {
+  decodeSerf,
+  encodeStream,
+  isMalformed,
+  StreamReader,
+  type Message,
+  type NodeState,
+  type StreamMessage,
+} from '@grp/memberlist-wire';
 import { describe, expect, test } from 'vitest';
 import { encodeAckPayload } from '../src/detection/ack-payload.ts';
 import { accuse, addressOf, alive, node, ownDigest, pushPull, sentIn, Solo, type SoloOptions } from './support/solo.ts';
@@ -211,6 +219,19 @@ describe('after a rush of joins', () => {
     solo.give(reply(asked(solo)[1]?.ticket ?? 0, pushPull([])));
     solo.run(2_000);
     expect(asked(solo)).toHaveLength(2);
+  });
+
+  test('a peer can read the request of a member that knows more members than its header has room for', () => {
+    const solo = new Solo({ config: { membersMax: 20_000 } });
+    solo.know('b');
+    const many = Array.from({ length: 16_500 }, (_, index) => {
+      const name = `m${String(index).padStart(5, '0')}`;
+      return alive(name, { address: `10.1.${index >> 8}.${index & 255}:7946` as Address });
+    });
+    solo.give({ type: 'datagram', from: addressOf('b'), bytes: 100, messages: many });
+    solo.run(5_000);
+    const request = asked(solo).find(({ known }) => known !== undefined) as StreamMessage;
+    expect(new StreamReader({}).push(encodeStream(request, {}))).toMatchObject({ type: 'push-pull' });
   });
 
   test('it responds only with members that the other one does not know', () => {

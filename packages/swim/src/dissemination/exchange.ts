@@ -23,8 +23,11 @@ export type PushPull = Extract<StreamMessage, { type: 'push-pull' }>;
 const smallMembersMax = 32;
 /** At most this many periodic exchanges in a row are skipped because digests are equal. */
 const skippedMax = 3;
-/** A list says how long ago each of its dead members failed (its "age"). At most this many ages fit into its header. */
-const agesMax = 16_000;
+/**
+ * A list's header holds either how long ago each of its dead members failed (its "age"), or the hashes of a comparison.
+ * Each takes 4 bytes, and a peer refuses a header above 64 KiB, so at most this many are sent.
+ */
+const headerEntriesMax = 16_000;
 /**
  * The special age, in seconds, that marks a failed member as "forced out": removed by `forget` or Serf's `force-leave`.
  */
@@ -102,7 +105,8 @@ function startExchange(swim: SwimState, exchange: Exchange, message: PushPull): 
 
 /**
  * Starts a comparison: sends a 4-byte hash of each live member that this node knows, so that the peer can respond with
- * only the others. Serf agents don't support this.
+ * only the others. If the hashes don't all fit, the response merely repeats some known members. Serf agents don't
+ * support this.
  */
 export function compareLists(
   swim: SwimState,
@@ -113,7 +117,7 @@ export function compareLists(
   startExchange(
     swim,
     { to: peer.address, join: false, compares: true },
-    { ...partialList([self]), known: list.hashes() },
+    { ...partialList([self]), known: list.hashes().subarray(0, 4 * headerEntriesMax) },
   );
 }
 
@@ -160,7 +164,7 @@ export function localList(swim: SwimState, join: boolean): PushPull {
   const heard = join ? [...swim.reconnect.heard.values()] : [];
   const nodes = [...records.map(stateOf), ...heard.map(({ node }) => node)];
 
-  const failures = [...records.filter(hasFailed), ...heard].slice(0, agesMax);
+  const failures = [...records.filter(hasFailed), ...heard].slice(0, headerEntriesMax);
   const ages = new Uint8Array(4 * failures.length);
   const view = new DataView(ages.buffer);
   for (const [index, failure] of failures.entries()) {
