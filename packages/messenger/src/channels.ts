@@ -16,7 +16,7 @@
 // can copy a ticket, so its sender must also prove that it has the key, by signing the other side's random nonce. Until
 // then, all other frames from that peer are dropped, and the group is not given the channel to send on.
 //
-// group.ts decides whom to greet and when. See also "How members meet" in PROTOCOL.md.
+// paths.ts decides whom to greet and when. See also "How members meet" in PROTOCOL.md.
 import type { Address, Clock, Millis, NodeId, Random } from '@grp/core';
 import type { LinkProgress, Links } from '@grp/link';
 import type { Signer, Ticket, TicketProblem, TrackerCrypto } from '@grp/tracker';

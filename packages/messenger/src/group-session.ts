@@ -5,7 +5,7 @@
 // proof of membership that the other members ("peers") check. A group's "history" is its recent messages.
 //
 // A message goes from `sendText` through the rate limit (`outgoing`) to `@grp/ordering`, which multicasts it over the
-// paths that group.ts maintains. At each member, including the sender, the ordering then calls `onDelivery`, and
+// paths that paths.ts maintains. At each member, including the sender, the ordering then calls `onDelivery`, and
 // history.ts emits the message to the application.
 //
 // A view takes effect in two steps:
@@ -37,26 +37,22 @@ import type { GroupMetricsReport, GroupState as PublicGroupState, GroupStatus, G
 import type { ChannelKind, Door } from './channels.ts';
 import { messengerError } from './errors.ts';
 import { decodePayload, encodePayload, type Frame } from './frames.ts';
+import { addressOf, GroupState, type Past, type Peer, type Shared } from './group.ts';
+import { answerRequests, endFetch, fetchHistory, lastOf, onHistory, onHistoryAsk, showInTurn } from './history.ts';
+import { pacedQueue } from './paced-queue.ts';
 import {
-  addressOf,
-  closePeers,
-  GroupState,
-  holdMinority,
   checkPaths,
+  closePeers,
+  holdMinority,
   onLost,
   onOrdering,
   onPing,
   onPong,
   onReady,
-  pacedQueue,
   sendFrame,
   sendOrdering,
   setPeers,
-  type Past,
-  type Peer,
-  type Shared,
-} from './group.ts';
-import { askForHistory, endAsking, lastOf, onHistory, onHistoryAsk, respondToAsks, showInTurn } from './history.ts';
+} from './paths.ts';
 
 type ViewEvent = Extract<TrackerEvent, { type: 'view' }>;
 
@@ -126,8 +122,8 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
 
 /** Stops all activity in a group. Returns this member's messages that may be lost, for `reportUnknownFate`. */
 export function closeGroup(group: GroupState): readonly Uint8Array[] {
-  group.asks = [];
-  endAsking(group, []);
+  group.historyRequests = [];
+  endFetch(group, []);
   group.agreement.stop();
   const unsent = group.outgoing.close();
   group.ordering.close();
@@ -262,12 +258,12 @@ function announceChanges(group: GroupState, { left, joined }: ViewEvent, members
   for (const { member, reason, text } of left) {
     if (member.nick === ownNick) continue; // this member's earlier session
     const departure = { nick: member.nick, reason, text };
-    group.went.push(departure);
+    group.recentDepartures.push(departure);
     shared.emit({ type: 'left', group: group.group, ...departure });
   }
   for (const { member, isBack } of joined) {
     if (member.id === self) continue;
-    group.came.push(member.nick);
+    group.recentJoins.push(member.nick);
     shared.emit({ type: 'joined', group: group.group, nick: member.nick, isBack });
   }
 }
@@ -418,11 +414,11 @@ function onDelivery(group: GroupState, { view, sender, sequence, position, paylo
  * other side's messages.
  */
 function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: InstalledView): void {
-  const { shared, nicks, came: joined, went: left, self } = group;
+  const { shared, nicks, recentJoins: joined, recentDepartures: left, self } = group;
   const { number } = view;
   const members = view.members.map(({ id }) => nicks.get(id) ?? id);
-  group.came = [];
-  group.went = [];
+  group.recentJoins = [];
+  group.recentDepartures = [];
   shared.emit({ type: 'view', group: group.group, number, members, joined, left });
   setStatus(group, group.isBlocked ? 'blocked' : 'active');
 
@@ -440,9 +436,9 @@ function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: Ins
   const ids = view.members.map(({ id }) => id);
   const others = ids.filter((id) => !ownSide.includes(id));
   group.past.last = { id: self, view: number, members: ids };
-  if ((isFresh || isMerged) && others.length > 0 && shared.config.historyMax > 0) askForHistory(group, number, others);
+  if ((isFresh || isMerged) && others.length > 0 && shared.config.historyMax > 0) fetchHistory(group, number, others);
   // Other members' requests for the history may have been waiting for this view.
-  respondToAsks(group);
+  answerRequests(group);
 }
 
 /** Returns the summary of a group that `Messenger.join` and `Messenger.groups` give to the application. */

@@ -1,8 +1,7 @@
 // Keeps the recent messages of a group (its "history"), and replays them to members that join or return.
 //
 // A "view" is a numbered member list. A member "installs" a view after it has delivered the messages of the previous
-// one. The group's state (group.ts) has the history in `past.history`, this member's own pending request in `asking`,
-// and the unanswered requests of other members in `asks`.
+// one. The group's state (group.ts) has the history in `past.history`.
 //
 // 1. A new member installs its first view, and sends `history-ask` to the oldest other member. A member that is asked
 //    is called a "donor". If no response arrives soon, the new member also asks the next oldest members.
@@ -13,23 +12,24 @@
 //
 // If no history arrives in time, the member reports MESSENGER_NO_HISTORY and continues without it.
 //
-// A member that returns after an absence or a split has already seen part of the history that it receives. `unseen`
-// filters out these duplicates, including "forgotten" messages, which have already been dropped from its own history.
-// See also "History" in PROTOCOL.md.
+// A member that returns after an absence or a split has already seen part of the history that it receives.
+// duplicates.ts filters out those messages. See also "History" in PROTOCOL.md.
 import type { NodeId } from '@grp/core';
+import { forget, unseen } from './duplicates.ts';
 import { decodeHistory, decodeHistoryAsk, encodeHistory, encodeHistoryAsk, type KeptMessage } from './frames.ts';
-import { sendFrame, type Asking, type Forgotten, type GroupState, type Past } from './group.ts';
+import type { GroupState, HistoryFetch } from './group.ts';
+import { sendFrame } from './paths.ts';
 
 /** How often a member that is waiting for the history checks for progress. */
 const checkMs = 50;
 /** The maximum number of requests that a donor queues. It ignores further ones. */
-const waitingAsksMax = 64;
+const queuedRequestsMax = 64;
 /** How many members are asked, one after the other, until one responds. */
 const donorsMax = 3;
 
 /** Shows a newly delivered message, or holds it back if this member is still waiting for the history. */
 export function showInTurn(group: GroupState, message: KeptMessage): void {
-  if (group.asking === undefined) return show(group, message);
+  if (group.historyFetch === undefined) return show(group, message);
   group.held.push(message);
   if (group.held.length > group.shared.config.heldDeliveriesMax) giveUp(group);
 }
@@ -46,41 +46,21 @@ function show({ past, shared }: GroupState, message: KeptMessage): void {
   shared.emit(message);
 }
 
-/** The maximum size of `Past.forgotten`: four times the number of members in the largest possible group. */
-const forgottenSendersMax = 1_024;
-
-/**
- * Drops the oldest `count` messages from the history. Another member may still have them and replay them later, so
- * `forgotten` records for each sender how far its messages have been dropped.
- */
-export function forget({ history, forgotten }: Past, count: number): void {
-  for (const message of history.splice(0, count)) {
-    const { fromId, sequence, wallMs } = message;
-    const previous = forgotten.get(fromId);
-    // If the sender's sequence numbers have started again, `latestMs` starts again too.
-    const continues = previous !== undefined && sequence > previous.last.sequence;
-    // Deleting first moves the sender to the end of the map, so the least recently updated sender is evicted below.
-    forgotten.delete(fromId);
-    forgotten.set(fromId, { last: message, latestMs: continues ? Math.max(wallMs, previous.latestMs) : wallMs });
-    if (forgotten.size > forgottenSendersMax) forgotten.delete(forgotten.keys().next().value as NodeId);
-  }
-}
-
 /** Starts to fetch the messages before `view`, replacing any earlier request. `others` is ordered oldest first. */
-export function askForHistory(group: GroupState, view: number, others: readonly NodeId[]): void {
+export function fetchHistory(group: GroupState, view: number, others: readonly NodeId[]): void {
   const { clock, config } = group.shared;
   const now = clock.now();
-  group.asking?.cancel();
-  group.asking = {
+  group.historyFetch?.cancel();
+  group.historyFetch = {
     view,
     donors: others.slice(0, donorsMax),
-    asked: new Map(),
-    nextAt: now,
-    until: now + config.historyWaitMs,
-    hasBegun: false,
+    askedDonors: new Map(),
+    nextDonorAt: now,
+    giveUpAt: now + config.historyWaitMs,
+    hasResponseBegun: false,
     cancel: () => {},
   };
-  checkAsking(group, group.asking);
+  checkFetch(group, group.historyFetch);
 }
 
 /**
@@ -90,31 +70,31 @@ export function askForHistory(group: GroupState, view: number, others: readonly 
  * whose network may be faster, and the first complete response wins. A third donor is not asked then, because another
  * copy would only use up this member's bandwidth.
  */
-function checkAsking(group: GroupState, asking: Asking): void {
+function checkFetch(group: GroupState, pending: HistoryFetch): void {
   const { clock, config } = group.shared;
   const now = clock.now();
-  if (pollProgress(group, asking)) {
-    asking.hasBegun = true;
-    asking.until = now + Math.max(config.historyWaitMs, config.silentMs);
+  if (pollProgress(group, pending)) {
+    pending.hasResponseBegun = true;
+    pending.giveUpAt = now + Math.max(config.historyWaitMs, config.silentMs);
   }
-  const remainingDonors = asking.donors.filter((id) => group.peers.has(id));
-  if (now >= asking.until || remainingDonors.length === 0) return giveUp(group);
+  const remainingDonors = pending.donors.filter((id) => group.peers.has(id));
+  if (now >= pending.giveUpAt || remainingDonors.length === 0) return giveUp(group);
 
-  const askedCount = remainingDonors.filter((id) => asking.asked.has(id)).length;
-  const hasAskedEnough = asking.hasBegun && askedCount >= 2;
-  if (now >= asking.nextAt && !hasAskedEnough) askNext(group, asking);
-  asking.cancel = clock.wakeAt(Math.min(now + checkMs, asking.until), () => checkAsking(group, asking));
+  const askedCount = remainingDonors.filter((id) => pending.askedDonors.has(id)).length;
+  const hasAskedEnough = pending.hasResponseBegun && askedCount >= 2;
+  if (now >= pending.nextDonorAt && !hasAskedEnough) askNext(group, pending);
+  pending.cancel = clock.wakeAt(Math.min(now + checkMs, pending.giveUpAt), () => checkFetch(group, pending));
 }
 
 /** Sends the request to the first donor that has not been asked yet and can be reached. */
-function askNext(group: GroupState, asking: Asking): void {
+function askNext(group: GroupState, pending: HistoryFetch): void {
   const { clock, config } = group.shared;
-  const ask = encodeHistoryAsk({ view: asking.view, count: config.historyMax });
-  for (const donor of asking.donors) {
-    if (asking.asked.has(donor) || !sendFrame(group, donor, 'history-ask', ask)) continue;
+  const ask = encodeHistoryAsk({ view: pending.view, count: config.historyMax });
+  for (const donor of pending.donors) {
+    if (pending.askedDonors.has(donor) || !sendFrame(group, donor, 'history-ask', ask)) continue;
     const { bytes } = arrivalFrom(group, donor);
-    asking.asked.set(donor, { firstBytes: bytes, lastBytes: bytes });
-    asking.nextAt = clock.now() + config.historyWaitMs / donorsMax;
+    pending.askedDonors.set(donor, { firstBytes: bytes, lastBytes: bytes });
+    pending.nextDonorAt = clock.now() + config.historyWaitMs / donorsMax;
     return;
   }
 }
@@ -123,13 +103,13 @@ function askNext(group: GroupState, asking: Asking): void {
  * Returns whether more of an incomplete frame has arrived from a donor since the last check, and records the new byte
  * counts. That frame may be the response, or a long frame that is queued ahead of it.
  */
-function pollProgress(group: GroupState, { asked }: Asking): boolean {
+function pollProgress(group: GroupState, { askedDonors }: HistoryFetch): boolean {
   const { historyMax, textBytesMax, receiveBytesBurst } = group.shared.config;
   // A donor that has sent more than this since the request is just sending new messages, which must not extend the
   // deadline forever. The factor of 2 allows for headers.
   const bytesMax = 2 * historyMax * textBytesMax + receiveBytesBurst;
   let isAnyAdvancing = false;
-  for (const [donor, counters] of asked) {
+  for (const [donor, counters] of askedDonors) {
     const { bytes, isReceiving } = arrivalFrom(group, donor);
     if (isReceiving && bytes > counters.lastBytes && bytes - counters.firstBytes <= bytesMax) isAnyAdvancing = true;
     counters.lastBytes = bytes;
@@ -151,80 +131,36 @@ function arrivalFrom({ peers, shared }: GroupState, id: NodeId): { bytes: number
 function giveUp(group: GroupState): void {
   const text = 'the earlier messages have not arrived';
   group.shared.emit({ type: 'trouble', group: group.group, code: 'MESSENGER_NO_HISTORY', text });
-  endAsking(group, []);
+  endFetch(group, []);
 }
 
 /** Stops waiting for the history. Shows the replayed `messages` that are new, and then those that were held back. */
-export function endAsking(group: GroupState, messages: readonly KeptMessage[]): void {
-  group.asking?.cancel();
-  group.asking = undefined;
-  for (const message of [...unseen(group, messages), ...group.held.splice(0)]) show(group, message);
-  respondToAsks(group);
-}
-
-/** Returns the replayed messages that this member has not seen before. */
-function unseen({ past, held }: GroupState, replayed: readonly KeptMessage[]): readonly KeptMessage[] {
-  // `held` can overlap with the replay: if a second request has replaced the first, it has messages of earlier views.
-  const seen = [...past.history, ...held].map(keyOf);
-  const keys = replayed.map(keyOf);
-  return replayed.filter((message, replayIndex) => {
-    // Messages that have left the history cannot be compared one by one. Treat a message as seen if the replay lists it
-    // no later than its sender's last forgotten message, or if `isOlder` says so.
-    const forgotten = past.forgotten.get(message.fromId);
-    if (
-      forgotten !== undefined &&
-      (replayIndex <= keys.indexOf(keyOf(forgotten.last)) || isOlder(message, forgotten))
-    ) {
-      return false;
-    }
-
-    const index = seen.indexOf(keyOf(message));
-    // Each seen message cancels only one replayed message, because a sender may send the same text twice.
-    if (index >= 0) seen.splice(index, 1);
-    return index < 0;
-  });
-}
-
-/**
- * Returns a key for recognizing duplicates. In total order, `sequence` is the message's position in the whole group,
- * and not among the messages of its sender. The key then leaves it out, because each side of a split assigns its own.
- */
-function keyOf({ fromId, order, sequence, wallMs, text }: KeptMessage): string {
-  return `${fromId} ${order === 'total' ? '' : sequence} ${wallMs} ${text}`;
-}
-
-/**
- * Whether a message was sent no later than the last forgotten message of its sender. The timestamp alone cannot decide
- * this, because the clock can go back. Nor can the sequence number, because the numbering can start again.
- *
- * In total order, an old message can even have a higher number. For example, Ann delivers her message as number 7. Joe
- * is cut off, and delivers it as number 54 when that view ends. By the time he returns and replays it, Ann has
- * forgotten her messages up to number 48. The view and the timestamp of his copy show that it is old.
- */
-function isOlder({ order, sequence, view, wallMs }: KeptMessage, { last, latestMs }: Forgotten): boolean {
-  if (sequence <= last.sequence) return wallMs <= latestMs;
-  return order === 'total' && view <= last.view && wallMs < latestMs;
+export function endFetch(group: GroupState, messages: readonly KeptMessage[]): void {
+  group.historyFetch?.cancel();
+  group.historyFetch = undefined;
+  for (const message of [...unseen(group.past, group.held, messages), ...group.held.splice(0)]) show(group, message);
+  answerRequests(group);
 }
 
 /** Handles a donor's response. It is ignored unless it answers the pending request. */
 export function onHistory(group: GroupState, from: NodeId, body: Uint8Array): void {
-  const { asking, order, self, shared } = group;
+  const { historyFetch: pending, order, self, shared } = group;
   const { historyMax: countMax, textBytesMax } = shared.config;
-  if (asking?.asked.has(from) !== true) return;
+  if (pending?.askedDonors.has(from) !== true) return;
   const response = decodeHistory(body, { group: group.group, order, self, countMax, textBytesMax });
-  if (response?.view !== asking.view) return;
+  if (response?.view !== pending.view) return;
   // A donor that has only just joined has no history, and its empty response can overtake the first donor's full one.
   // So once a response has begun to arrive, accept an empty one only from the first donor that is still in the group.
-  const firstDonor = [...asking.asked.keys()].find((id) => group.peers.has(id));
-  if (response.messages.length === 0 && asking.hasBegun && from !== firstDonor) return;
-  endAsking(group, response.messages);
+  const firstDonor = [...pending.askedDonors.keys()].find((id) => group.peers.has(id));
+  if (response.messages.length === 0 && pending.hasResponseBegun && from !== firstDonor) return;
+  endFetch(group, response.messages);
 }
 
 export function onHistoryAsk(group: GroupState, from: NodeId, body: Uint8Array): void {
   const ask = decodeHistoryAsk(body);
-  if (ask === undefined || group.asks.length >= waitingAsksMax) return;
-  group.asks.push({ from, ...ask });
-  respondToAsks(group);
+  if (ask === undefined || group.historyRequests.length >= queuedRequestsMax) return;
+  group.historyRequests.push({ from, ...ask });
+  answerRequests(group);
 }
 
 /**
@@ -234,10 +170,10 @@ export function onHistoryAsk(group: GroupState, from: NodeId, body: Uint8Array):
  * response could overtake a full one. It does answer requests for the view that it asked about: after a split, both
  * sides ask each other, and they would otherwise wait for each other.
  */
-export function respondToAsks(group: GroupState): void {
-  const answerableView = group.asking?.view ?? group.installed;
-  const due = group.asks.filter(({ view }) => view <= answerableView);
-  group.asks = group.asks.filter(({ view }) => view > answerableView);
+export function answerRequests(group: GroupState): void {
+  const answerableView = group.historyFetch?.view ?? group.installed;
+  const due = group.historyRequests.filter(({ view }) => view <= answerableView);
+  group.historyRequests = group.historyRequests.filter(({ view }) => view > answerableView);
   for (const { from, view, count } of due) sendHistory(group, from, view, count);
 }
 

@@ -565,7 +565,8 @@ class MessengerNode implements Messenger<unknown> {
       const { group, installed } = state;
       const peer = state.peers.get(id);
       // A peer that seals only its direct path is still usable, so wait until that path has had its chance.
-      const isUnreachable = peer?.path === 'none' && clock.now() - peer.since >= config.silentMs;
+      if (peer?.search === undefined) continue;
+      const isUnreachable = peer.path === 'none' && clock.now() - peer.search.startedAt >= config.silentMs;
       if (!isUnreachable || peer.hasOtherKey) continue;
       peer.hasOtherKey = true;
       if (installed === 0 && this.tracker.group(group)?.view.members[0]?.id === id) {

@@ -1,7 +1,8 @@
 // What a member remembers of the messages that have left its history, and which ones of a replay it shows.
 import { describe, expect, test } from 'vitest';
+import { forget } from '../src/duplicates.ts';
 import { Past } from '../src/group.ts';
-import { endAsking, forget } from '../src/history.ts';
+import { endFetch } from '../src/history.ts';
 
 test('a member remembers the messages that have left its history for the last 1,024 senders', () => {
   const past = new Past(0);
@@ -40,7 +41,7 @@ function shownOf(forgotten: readonly Line[], replayed: readonly Line[]): string 
   const shown: string[] = [];
   const emit = ({ text }: { text: string }) => shown.push(text);
   const shared = { config: { historyMax: 50 }, isIgnored: () => false, emit };
-  endAsking({ past, shared, held: [], asks: [] } as never, replayed.map(messageOf));
+  endFetch({ past, shared, held: [], historyRequests: [] } as never, replayed.map(messageOf));
   return shown.join(' ');
 }
 
