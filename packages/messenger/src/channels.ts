@@ -46,7 +46,7 @@ export interface Channel {
 }
 
 /** What `Channels` needs from a group: its tickets, and callbacks for the events of its authenticated peers. */
-export interface Door {
+export interface GroupHandlers {
   /** This member's id. */
   readonly self: NodeId;
   /** This member's ticket for the group. */
@@ -63,21 +63,22 @@ export interface Door {
   onLost(id: NodeId, channel: Channel): void;
 }
 
+/** A peer that has sent a hello with a valid ticket. The fields come from its latest such hello. */
+interface HandshakePeer {
+  /** `claimed` until the peer has sent a valid signature over this side's nonce, and then `proven`. */
+  phase: 'claimed' | 'proven';
+  readonly ticket: Ticket;
+  readonly nonce: Uint8Array;
+  /** The address from which the peer sees this member's datagrams, if it has reported one. */
+  readonly seen: string | undefined;
+  /** This member's signature over `nonce`. It is kept so that a repeated hello needs no new signature. */
+  readonly ownProof: Uint8Array;
+}
+
 /** The state of the handshake for one group on one channel. */
 interface Handshake {
-  /** The contents of the peer's latest hello with a valid ticket. */
-  theirs:
-    | {
-        readonly ticket: Ticket;
-        readonly nonce: Uint8Array;
-        /** The address from which the peer sees this member's datagrams, if it has reported one. */
-        readonly seen: string | undefined;
-        /** This member's signature over `nonce`. It is kept so that a repeated hello needs no new signature. */
-        readonly proof: Uint8Array;
-      }
-    | undefined;
-  /** True once the peer has sent a valid signature over this side's nonce. */
-  isProven: boolean;
+  /** Undefined until a hello with a valid ticket has arrived. */
+  peer?: HandshakePeer;
   /** The member that `greet` expected to find at this address. */
   sought?: NodeId;
   /** The last hello that `greet` sent. It is under way (in flight) until the peer's link has acknowledged it. */
@@ -94,7 +95,7 @@ interface OpenChannel extends Channel {
 export interface ChannelsOptions {
   readonly links: Readonly<Record<ChannelKind, Links>>;
   /** Looks up a group by its folded (normalized) name. Returns undefined if this member is not in it. */
-  readonly door: (group: string) => Door | undefined;
+  readonly handlersOf: (group: string) => GroupHandlers | undefined;
   /** An authenticated member has reported the address from which it sees this member's datagrams. */
   readonly onSeen: (address: Address) => void;
   readonly signer: Signer;
@@ -135,7 +136,7 @@ export class Channels {
    * link retransmits that one. A second hello would only queue behind it, and cost a busy peer another signature check.
    */
   greet(kind: ChannelKind, address: Address, { group, id }: { group: string; id: NodeId }): void {
-    const ticket = this.#options.door(group)?.ticket;
+    const ticket = this.#options.handlersOf(group)?.ticket;
     if (ticket === undefined) return;
     const channel = this.#getOrOpenChannel(kind, address);
     const handshake = getOrCreateHandshake(channel, group);
@@ -154,14 +155,14 @@ export class Channels {
     const channel = this.#open[kind].get(address);
     if (channel === undefined) return;
     const handshakes = [...channel.groups.values()];
-    if (handshakes.some(({ isProven }) => isProven)) return;
+    if (handshakes.some(({ peer }) => peer?.phase === 'proven')) return;
     const limit = this.#options.clock.now() - silentMs;
     if (handshakes.some(({ hello }) => hello !== undefined && hello.sentAt <= limit && hello.isUnderWay())) {
       this.drop(channel);
     }
   }
 
-  /** Returns false if the link's send queue is full. `Door.onWritable` signals when to try again. */
+  /** Returns false if the link's send queue is full. `GroupHandlers.onWritable` signals when to try again. */
   send(channel: Channel, frame: Uint8Array): boolean {
     return this.#options.links[channel.kind].send(channel.address, frame);
   }
@@ -194,7 +195,7 @@ export class Channels {
       // A member that has never responded has not sent a ticket. It must be forgotten too, or the link would retransmit
       // the hello forever.
       const member =
-        handshake?.theirs?.ticket ?? (handshake?.sought === undefined ? undefined : { id: handshake.sought, view: 0 });
+        handshake?.peer?.ticket ?? (handshake?.sought === undefined ? undefined : { id: handshake.sought, view: 0 });
       if (member === undefined || !isGone(member)) continue;
       channel.groups.delete(group);
       if (channel.groups.size > 0) continue;
@@ -205,70 +206,68 @@ export class Channels {
 
   /** Handles a frame from either link. Only frames of authenticated peers reach the group. */
   #receive(kind: ChannelKind, from: Address, message: Uint8Array): void {
-    const { refusals, door } = this.#options;
+    const { refusals, handlersOf } = this.#options;
     const frame = decodeFrame(message, this.#names);
     if (frame === undefined) return refusals.count('malformed-frame');
-    const group = door(frame.group);
-    if (group === undefined) return refusals.count('other-group');
-    if (frame.kind === 'hello') return this.#onHello({ kind, from, frame, door: group });
+    const handlers = handlersOf(frame.group);
+    if (handlers === undefined) return refusals.count('other-group');
+    if (frame.kind === 'hello') return this.#onHello({ kind, from, frame, handlers });
     const channel = this.#open[kind].get(from);
-    const handshake = channel?.groups.get(frame.group);
-    if (channel === undefined || handshake?.theirs === undefined) return refusals.count('stranger');
-    if (frame.kind === 'proof') return this.#onProof(channel, handshake, frame, group);
-    if (handshake.isProven) group.onFrame(handshake.theirs.ticket.id, frame, kind);
+    const peer = channel?.groups.get(frame.group)?.peer;
+    if (channel === undefined || peer === undefined) return refusals.count('stranger');
+    if (frame.kind === 'proof') return this.#onProof(channel, peer, frame, handlers);
+    if (peer.phase === 'proven') handlers.onFrame(peer.ticket.id, frame, kind);
     else refusals.count('unproven');
   }
 
   /** Checks the ticket in a peer's hello, and responds with a proof, preceded by a hello if the peer asks for one. */
-  #onHello(received: { kind: ChannelKind; from: Address; frame: Frame; door: Door }): void {
-    const { kind, from, frame, door } = received;
+  #onHello(received: { kind: ChannelKind; from: Address; frame: Frame; handlers: GroupHandlers }): void {
+    const { kind, from, frame, handlers } = received;
     const { refusals, clock, signer, links } = this.#options;
     const hello = decodeHello(frame.body);
     if (hello === undefined) return refusals.count('malformed-hello');
     if (this.#helloBucket.take(clock.now(), this.#helloRate) > 0) return refusals.count('hello-rate');
-    const ticket = door.check(hello.ticket);
+    const ticket = handlers.check(hello.ticket);
     if ('problem' in ticket) return refusals.count(`ticket-${ticket.problem}`);
     // On the relay, `from` is the sender's id as the tracker knows it, so the ticket must have the same id. This
     // member's own ticket is rejected on every path.
     const isWrongSender = kind === 'relay' && ticket.id !== (from as string);
-    if (ticket.id === door.self || isWrongSender) return refusals.count('ticket-other-member');
+    if (ticket.id === handlers.self || isWrongSender) return refusals.count('ticket-other-member');
 
     const channel = this.#getOrOpenChannel(kind, from);
     const handshake = getOrCreateHandshake(channel, frame.group);
-    const previous = handshake.theirs?.ticket.id === ticket.id ? handshake.theirs : undefined;
     // If a different member now uses this address, it does not inherit the proof of its predecessor.
-    if (previous === undefined) handshake.isProven = false;
+    const previous = handshake.peer?.ticket.id === ticket.id ? handshake.peer : undefined;
     // If both sides start the handshake concurrently, each receives the same nonce twice. Sign it only once.
     const isRepeated = previous !== undefined && equalBytes(previous.nonce, hello.nonce);
-    const statement = { group: frame.group, prover: door.self, verifier: ticket.id, nonce: hello.nonce };
-    const proof = isRepeated ? previous.proof : signer.sign(proofBytes(statement));
-    handshake.theirs = { ticket, nonce: hello.nonce, seen: hello.seen ?? handshake.theirs?.seen, proof };
+    const statement = { group: frame.group, prover: handlers.self, verifier: ticket.id, nonce: hello.nonce };
+    const proof = isRepeated ? previous.ownProof : signer.sign(proofBytes(statement));
+    const seen = hello.seen ?? handshake.peer?.seen;
+    handshake.peer = { phase: previous?.phase ?? 'claimed', ticket, nonce: hello.nonce, seen, ownProof: proof };
 
-    if (hello.isAsking && door.ticket !== undefined) {
-      this.#sendHello(channel, frame.group, { ticket: door.ticket, isAsking: false, seen: from });
+    if (hello.isAsking && handlers.ticket !== undefined) {
+      this.#sendHello(channel, frame.group, { ticket: handlers.ticket, isAsking: false, seen: from });
     }
     links[kind].send(from, joined([frameHead('proof', frame.group), proof]));
   }
 
   /** Completes the handshake if the peer has signed this channel's nonce with the key from its ticket. */
-  #onProof(channel: OpenChannel, handshake: Handshake, frame: Frame, door: Door): void {
+  #onProof(channel: OpenChannel, peer: HandshakePeer, frame: Frame, handlers: GroupHandlers): void {
     const { crypto, refusals, clock } = this.#options;
-    const { theirs } = handshake;
-    if (theirs === undefined) return;
-    if (handshake.isProven) {
+    if (peer.phase === 'proven') {
       // Report the channel again. The group ignored the first report if its view did not contain the peer yet.
-      door.onReady(theirs.ticket.id, channel);
+      handlers.onReady(peer.ticket.id, channel);
       return;
     }
     if (this.#helloBucket.take(clock.now(), this.#helloRate) > 0) return refusals.count('hello-rate');
-    const statement = { group: frame.group, prover: theirs.ticket.id, verifier: door.self, nonce: channel.nonce };
-    const key = fromBase64(theirs.ticket.key);
+    const statement = { group: frame.group, prover: peer.ticket.id, verifier: handlers.self, nonce: channel.nonce };
+    const key = fromBase64(peer.ticket.key);
     if (key === undefined || !crypto.verify(key, proofBytes(statement), frame.body)) {
       return refusals.count('forged-proof');
     }
-    handshake.isProven = true;
-    if (channel.kind === 'direct' && theirs.seen !== undefined) this.#options.onSeen(theirs.seen as Address);
-    door.onReady(theirs.ticket.id, channel);
+    peer.phase = 'proven';
+    if (channel.kind === 'direct' && peer.seen !== undefined) this.#options.onSeen(peer.seen as Address);
+    handlers.onReady(peer.ticket.id, channel);
   }
 
   #sendHello(channel: OpenChannel, group: string, hello: Omit<Hello, 'nonce'>): void {
@@ -290,25 +289,25 @@ export class Channels {
     const channel = this.#open[kind].get(address);
     if (channel === undefined) return;
     this.#open[kind].delete(address);
-    this.#forEachProvenPeer(channel, (door, id) => door.onLost(id, channel));
+    this.#forEachProvenPeer(channel, (handlers, id) => handlers.onLost(id, channel));
   }
 
   #onWritable(kind: ChannelKind, address: Address): void {
     const channel = this.#open[kind].get(address);
-    if (channel !== undefined) this.#forEachProvenPeer(channel, (door, id) => door.onWritable(id));
+    if (channel !== undefined) this.#forEachProvenPeer(channel, (handlers, id) => handlers.onWritable(id));
   }
 
-  #forEachProvenPeer(channel: OpenChannel, action: (door: Door, id: NodeId) => void): void {
-    for (const [group, { theirs, isProven }] of channel.groups) {
-      const door = this.#options.door(group);
-      if (door !== undefined && isProven && theirs !== undefined) action(door, theirs.ticket.id);
+  #forEachProvenPeer(channel: OpenChannel, action: (handlers: GroupHandlers, id: NodeId) => void): void {
+    for (const [group, { peer }] of channel.groups) {
+      const handlers = this.#options.handlersOf(group);
+      if (handlers !== undefined && peer?.phase === 'proven') action(handlers, peer.ticket.id);
     }
   }
 }
 
 /** Returns the handshake state for a group on this channel, and creates it if there is none. */
 function getOrCreateHandshake(channel: OpenChannel, group: string): Handshake {
-  const handshake = channel.groups.get(group) ?? { theirs: undefined, isProven: false };
+  const handshake = channel.groups.get(group) ?? {};
   channel.groups.set(group, handshake);
   return handshake;
 }

@@ -34,7 +34,7 @@ import {
 } from '@grp/tracker/internal';
 import { reachableAddress } from './addresses.ts';
 import type { GroupMetricsReport, GroupState as PublicGroupState, GroupStatus, GroupView, PeerInfo } from './api.ts';
-import type { ChannelKind, Door } from './channels.ts';
+import type { ChannelKind, GroupHandlers } from './channels.ts';
 import { messengerError } from './errors.ts';
 import { decodePayload, encodePayload, type Frame } from './frames.ts';
 import { addressOf, GroupState, type Past, type Peer, type Shared } from './group.ts';
@@ -71,7 +71,7 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
   const group = new GroupState(shared, name, order, self, past);
   group.isIsis = joined.info.isis === true;
   const { folded, links } = group;
-  group.door = doorOf(group);
+  group.handlers = handlersOf(group);
 
   // Start the ordering. Its network is `links`, which sends over this group's paths.
   links.send = (to, bytes) => sendOrdering(group, to as string as NodeId, bytes);
@@ -133,7 +133,7 @@ export function closeGroup(group: GroupState): readonly Uint8Array[] {
 }
 
 /** Returns the callbacks through which `Channels` checks this group's tickets and passes on its frames. */
-function doorOf(group: GroupState): Door {
+function handlersOf(group: GroupState): GroupHandlers {
   const { self, shared, group: name } = group;
   return {
     self,

@@ -10,7 +10,7 @@ import type { Links, Ordering } from '@grp/ordering';
 import type { GroupOrder, Signer, TrackerClient, TrackerCrypto, TrackerMember } from '@grp/tracker';
 import { foldName, LatencyHistogram, type AgreementInput } from '@grp/tracker/internal';
 import type { Departure, GroupStatus, MessengerEvent, PeerPath } from './api.ts';
-import type { Channel, ChannelKind, Channels, Door } from './channels.ts';
+import type { Channel, ChannelKind, Channels, GroupHandlers } from './channels.ts';
 import type { MessengerConfig } from './config.ts';
 import type { Refusals } from './errors.ts';
 import type { FrameKind, KeptMessage } from './frames.ts';
@@ -56,7 +56,7 @@ export class GroupState {
   readonly order: GroupOrder;
   readonly past: Past;
   /** The callbacks through which `Channels` checks this group's tickets and passes on its frames. */
-  door!: Door;
+  handlers!: GroupHandlers;
   ordering!: Ordering;
   /**
    * Paces this member's messages to the rate that the others accept. A flood thus waits at its sender, where it does

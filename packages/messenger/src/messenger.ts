@@ -292,7 +292,7 @@ class MessengerNode implements Messenger<unknown> {
       random: random.fork('nonce'),
       config,
       refusals,
-      door: (group) => this.#groups.get(group)?.door,
+      handlersOf: (group) => this.#groups.get(group)?.handlers,
       onSeen: (seen) => this.#onAddressSeen(seen),
     });
     this.#shared = {
