@@ -250,3 +250,89 @@ describe('a get whose only holder has no copy', () => {
     ]);
   });
 });
+
+describe('a get whose version is deleted', () => {
+  const notFound = { kind: 'not-found' } as const;
+
+  /** Reads 40 bytes, finds the replica on n2 missing and the other holders unreachable, and looks the version up. */
+  function interrupted(options: Partial<GetOptions>): Get {
+    const get = new Get(options);
+    get.find();
+    get.give({ type: 'data', read: get.last('read').read, bytes: 40 });
+    for (const problem of ['missing', 'unreachable', 'unreachable'] as const) {
+      get.give({ type: 'read-failed', read: get.last('read').read, problem });
+    }
+    get.wait(config.retryMaxMs);
+    return get;
+  }
+
+  test('continues at the holders that keep it, without the one that has lost it', () => {
+    expect(interrupted({ keptAboveBytes: 99 }).find(notFound)).toMatchObject([{ from: { id: 'n3' }, offset: 40 }]);
+  });
+
+  test('fails if it was too short to be kept', () => {
+    const [failed] = interrupted({ keptAboveBytes: 100 }).find(notFound);
+    expect(failed).toMatchObject({ failure: { code: 'DFS_UNREADABLE' } });
+  });
+
+  test('starts at the holders that the caller has asked to keep it, if there are any', () => {
+    const keptAt = (at: readonly FileServer[]) => new Get({ kept: { kind: 'found', manifest, holders: at } });
+    expect(keptAt(holders.slice(0, 1)).find(notFound)).toMatchObject([{ type: 'found' }, { from: { id: 'n1' } }]);
+    expect(keptAt([]).find(notFound)[0]).toMatchObject({ failure: { code: 'DFS_NOT_FOUND' } });
+  });
+});
+
+describe('a get from a slow server', () => {
+  /** Lets parts of a frame arrive for this many times `stallMs`. Returns the effects. */
+  function trickle(get: Get, stalls: number): readonly GetEffect[] {
+    const { read } = get.last('read');
+    const effects = [...get.give({ type: 'advanced', read })];
+    for (let step = 0; step < 2 * stalls; step++) {
+      effects.push(...get.wait(config.stallMs / 2), ...get.give({ type: 'advanced', read }));
+    }
+    return effects;
+  }
+
+  test('tries each other holder between frames, and stays at the last if none is faster', () => {
+    const get = new Get();
+    get.find();
+    const sources = [1, 2, 3].map(() => {
+      trickle(get, 2);
+      get.give({ type: 'data', read: get.last('read').read, bytes: 10 });
+      return get.last('read').from.id;
+    });
+    expect(sources).toEqual(['n1', 'n3', 'n3']);
+  });
+
+  test('stays if only a few frames are left', () => {
+    const get = new Get();
+    get.find();
+    trickle(get, 2);
+    expect(get.give({ type: 'data', read: get.last('read').read, bytes: 30 })).toEqual([]);
+  });
+
+  test('abandons a frame for a fast holder after ten times stallMs, but only once', () => {
+    const slow = new Set<string>();
+    const get = new Get({ patienceMs: ({ id }) => (slow.has(id) ? 20 * config.stallMs : 0) });
+    get.find();
+    slow.add('n2');
+    const moved = { from: 'h:2', to: 'h:3', waitedMs: 10 * config.stallMs };
+    expect(trickle(get, 10)).toMatchObject([{ type: 'cancel', hasStalled: true, moved }, { from: { id: 'n3' } }]);
+    slow.add('n3');
+    expect(trickle(get, 20)).toEqual([]);
+  });
+
+  test('begins elsewhere if the link is already known to be slow', () => {
+    const get = new Get({ patienceMs: ({ id }) => (id === 'n2' ? 5 * config.stallMs : 0) });
+    get.find();
+    expect(get.last('read').from.id).toBe('n3');
+  });
+});
+
+test('a get of a file in parts has no deadline, and ends when the caller has supplied them', () => {
+  const get = new Get({ suppliesParts: true });
+  const inParts = { ...manifest, parts: { prefix: 'p/', bytes: 100 } };
+  expect(get.find({ kind: 'found', manifest: inParts, holders })).toMatchObject([{ type: 'found' }]);
+  expect(get.machine.nextDeadline()).toBeUndefined();
+  expect(get.give({ type: 'supplied' })).toEqual([{ type: 'done' }, { type: 'closed' }]);
+});

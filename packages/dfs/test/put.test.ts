@@ -380,3 +380,48 @@ describe('a put that two of its three servers refuse for lack of room', () => {
     expect(put.effects.find(({ type }) => type === 'failed')).toMatchObject({ failure: { code: 'DFS_NO_QUORUM' } });
   });
 });
+
+describe('a committed put with a slow third server', () => {
+  /** The put has taken `3 * lateMs` until its commit. */
+  function trailing() {
+    const put = new Put();
+    const [first, second, slow] = put.opened().map(({ stream }) => stream) as [number, number, number];
+    put.wait(3 * config.lateMs);
+    put.end();
+    put.store(first);
+    const { call } = request(put.store(second));
+    put.give({ type: 'reply', call, reply: { kind: 'committed', version: 7, holders: [], serversChangedAt: 0 } });
+    /** Gives the input twice in each `lateMs`, and returns for how many times `lateMs` the put stays open. */
+    return (input: (stream: number, step: number) => PutInput): number => {
+      let step = 0;
+      while (step < 20 && !typesOf(put.wait(config.lateMs / 2)).includes('closed')) put.give(input(slow, ++step));
+      return step / 2;
+    };
+  }
+
+  test('waits for a partial frame for about as long as it has taken itself', () => {
+    expect(trailing()((stream) => ({ type: 'advanced', stream }))).toBe(3);
+  });
+
+  test('waits for as long as whole frames arrive', () => {
+    expect(trailing()((stream, bytes) => ({ type: 'moved', stream, bytes }))).toBe(10);
+  });
+});
+
+test('a put that is given up again and again fails, and abandons its last blob', () => {
+  const put = new Put();
+  const reply = (to: Extract<PutInput, { type: 'reply' }>['reply']) =>
+    put.give({ type: 'reply', call: request(put.effects.toReversed()).call, reply: to });
+  put.end();
+  for (let attempt = 1; attempt <= 4; attempt++) {
+    for (const { stream } of put.opened().slice(-3)) put.store(stream);
+    reply({ kind: 'tombstoned' });
+    const targets = view.servers.slice(0, 3);
+    if (attempt < 4) reply({ kind: 'placement', blob: blobId(attempt), epoch: 6, targets, writeQuorum: 2 });
+  }
+  expect(put.effects.slice(-3)).toMatchObject([
+    { failure: { code: 'DFS_META_UNREACHABLE', context: { problem: 'the put took too long' } } },
+    { request: { kind: 'abandon-put', blob: blobId(3) } },
+    { type: 'closed' },
+  ]);
+});

@@ -310,3 +310,19 @@ test('a request that is none is refused before it reaches the log', () => {
   const effects = service.give(service.ask(1, { kind: 'remove', name: '../x', requestId: 'r' }));
   expect(repliesOf(effects)).toMatchObject([{ kind: 'failed', code: 'DFS_NAME_INVALID' }]);
 });
+
+test('a read fails if its barrier times out, and the late response does not answer the next read', () => {
+  const service = new Service({ requestTimeoutMs: 100 });
+  const stat = { kind: 'stat', name: 'a' } as const;
+  expect(service.give(service.ask(1, stat))).toEqual([{ type: 'barrier', barrier: 1 }]);
+  service.now = 100;
+  expect(service.give(service.ask(2, stat))).toMatchObject([
+    { ticket: 1, reply: { code: 'DFS_META_NO_QUORUM' } },
+    { type: 'barrier', barrier: 2 },
+  ]);
+  expect(service.give({ type: 'barrier', barrier: 1, failure: undefined })).toEqual([]);
+  expect(service.give({ type: 'barrier', barrier: 2, failure: undefined })).toMatchObject([
+    { ticket: 2, reply: { kind: 'not-found' } },
+  ]);
+  expect([service.machine.waitingCount, service.machine.nextDeadline()]).toEqual([0, undefined]);
+});
