@@ -5,9 +5,10 @@
 //   which are numbered member lists.
 // - Two "links", which make datagrams reliable: one directly over the transport, and one relayed by the tracker.
 // - `Channels` (channels.ts), which authenticates the other members ("peers") on both links.
+// - `PublicAddress` (public-address.ts), which tells the tracker this member's address if it is behind a NAT.
 //
 // It keeps a `GroupState` for each joined group, and forwards the application's calls and the tracker's events to the
-// functions in group-session.ts. It also tells the tracker this member's public address if it is behind a NAT.
+// functions in group-session.ts.
 //
 // The groups keep working while the tracker is unreachable. If the client reconnects with a new session, this member
 // has a new id, and the state of each group is replaced (`#renew`). The messenger ends when the application calls
@@ -15,7 +16,6 @@
 import {
   systemClock,
   systemRandom,
-  formatAddress,
   type Address,
   type Cancel,
   type Clock,
@@ -34,7 +34,6 @@ import {
 } from '@grp/core';
 import {
   Events,
-  tryParseAddress,
   callbackError,
   callNow,
   checkOptions,
@@ -93,6 +92,7 @@ import { messengerError, Refusals } from './errors.ts';
 import { safeText, type KeptMessage } from './frames.ts';
 import * as groups from './group-session.ts';
 import type { GroupState, Past, Shared } from './group.ts';
+import { PublicAddress } from './public-address.ts';
 import { Relay, relayLinkSettings } from './relay.ts';
 
 /** Options of `createMessenger`. */
@@ -187,11 +187,6 @@ const formerMetricsMax = 256;
  * creates, so that the tracker refuses further members.
  */
 const membersMax = 256;
-/**
- * The minimum interval between reports of this member's public address. Behind some NATs, each peer sees a different
- * address, which would otherwise cause a report for every handshake.
- */
-const seenEveryMs = 5_000;
 
 /**
  * Creates a messenger. It does nothing before `start()`.
@@ -210,6 +205,11 @@ export function createMessenger(options: MessengerOptions & Partial<TypedMesseng
   return new MessengerNode(checkOptions('createMessenger', options, { ...checks, ...networkChecks })) as Messenger;
 }
 
+interface MessengerLinks {
+  readonly direct: LinkDriver;
+  readonly relay: Links;
+}
+
 class MessengerNode implements Messenger<unknown> {
   readonly nick: string;
   readonly tracker: TrackerClient;
@@ -220,7 +220,7 @@ class MessengerNode implements Messenger<unknown> {
   readonly #reportError: Report;
   readonly #codec: Codec | undefined;
   readonly #shared: Shared;
-  readonly #links: { readonly direct: LinkDriver; readonly relay: Links };
+  readonly #links: MessengerLinks;
   readonly #relay: Relay;
   readonly #secrecy: Pick<MessengerOptions, 'keyring' | 'insecure'>;
   /** The joined groups, by folded (normalized) name. */
@@ -231,8 +231,7 @@ class MessengerNode implements Messenger<unknown> {
   readonly #startedAt: number;
   /** The address that this member registers with the tracker. */
   readonly #address: Address;
-  /** This member's public address as last reported to the tracker, and the time of that report. */
-  #announced: { readonly address: Address; readonly at: number } | undefined;
+  readonly #publicAddress: PublicAddress;
   /** The final metrics of the groups that this member has left. */
   readonly #formerMetrics: GroupMetricsReport[] = [];
   /**
@@ -261,26 +260,9 @@ class MessengerNode implements Messenger<unknown> {
     const ports = { streams, tracker, crypto, clock, random, logger, onError };
     this.tracker = createTrackerClient({ ...identity, ...ports, enforcesModeration: true, config: trackerConfig });
     this.#relay = new Relay(this.tracker, clock, (peer) => this.#sharedGroup(peer));
-    const link = { clock, logger, ...(defer && { defer }) };
+    this.#publicAddress = new PublicAddress(address, this.tracker, clock);
     this.#secrecy = { keyring, insecure: options.insecure };
-    this.#links = {
-      // `followsPorts` is off, so a member whose port changes has to repeat the handshake. That is how it learns its
-      // new public address, which it then reports to the tracker.
-      direct: new LinkDriver({
-        ...link,
-        transport: sealed(transport, keyring),
-        config: { closeMs: linkCloseMs },
-        burstWaitMs,
-        followsPorts: false,
-        random: random.fork('link'),
-      }),
-      relay: createLinks({
-        ...link,
-        transport: sealed(this.#relay, keyring, (from) => this.#onOtherKey(from as string as NodeId)),
-        config: { closeMs: linkCloseMs, ...relayLinkSettings },
-        random: random.fork('relay'),
-      }),
-    };
+    this.#links = this.#openLinks({ transport, keyring, defer }, { clock, logger, random });
 
     // Create what the groups share.
     const refusals = new Refusals();
@@ -293,7 +275,7 @@ class MessengerNode implements Messenger<unknown> {
       config,
       refusals,
       handlersOf: (group) => this.#groups.get(group)?.handlers,
-      onSeen: (seen) => this.#onAddressSeen(seen),
+      onSeen: (seen) => this.#publicAddress.onSeenByPeer(seen),
     });
     this.#shared = {
       tracker: this.tracker,
@@ -320,6 +302,31 @@ class MessengerNode implements Messenger<unknown> {
     this.tracker.closed.then((error) => error && this.#ending.end(() => this.#stop({}), error)).catch(() => {});
   }
 
+  #openLinks(
+    { transport, keyring, defer }: Pick<MessengerOptions, 'transport' | 'keyring' | 'defer'>,
+    { clock, logger, random }: Pick<Shared, 'clock' | 'logger' | 'random'>,
+  ): MessengerLinks {
+    const link = { clock, logger, ...(defer && { defer }) };
+    return {
+      // `followsPorts` is off, so a member whose port changes has to repeat the handshake. That is how it learns its
+      // new public address, which it then reports to the tracker.
+      direct: new LinkDriver({
+        ...link,
+        transport: sealed(transport, keyring),
+        config: { closeMs: linkCloseMs },
+        burstWaitMs,
+        followsPorts: false,
+        random: random.fork('link'),
+      }),
+      relay: createLinks({
+        ...link,
+        transport: sealed(this.#relay, keyring, (from) => this.#onOtherKey(from as string as NodeId)),
+        config: { closeMs: linkCloseMs, ...relayLinkSettings },
+        random: random.fork('relay'),
+      }),
+    };
+  }
+
   start(options?: RequestOptions): Promise<void> {
     // Here and below, `namingCaller` adds the functions that await the call to the stack of an error.
     return namingCaller(options, () => this.#start(options));
@@ -333,7 +340,7 @@ class MessengerNode implements Messenger<unknown> {
       const text = `other hosts cannot reach ${this.#address}, so their messages need the tracker: listen on 0.0.0.0`;
       this.#events.emit({ type: 'trouble', group: '', code: 'MESSENGER_LOOPBACK', text });
     }
-    this.#announceObserved(observed);
+    this.#publicAddress.onSeenByTracker(observed);
     if (motd !== '') this.#events.emit({ type: 'motd', text: motd });
   }
 
@@ -546,8 +553,8 @@ class MessengerNode implements Messenger<unknown> {
       if (group.self === session.id) groups.trackerChanged(group, { isThere: true });
       else this.#renew(group);
     }
-    if (!isResumed) this.#announced = undefined;
-    this.#announceObserved(session.observed);
+    if (!isResumed) this.#publicAddress.reset();
+    this.#publicAddress.onSeenByTracker(session.observed);
     const reason = isResumed ? '' : 'under a new session: the old one was gone';
     this.#events.emit({ type: 'tracker', state: 'back', reason });
   }
@@ -585,41 +592,6 @@ class MessengerNode implements Messenger<unknown> {
   #paceAcks(): void {
     const sizes = [...this.#groups.values()].map(({ peers }) => peers.size);
     LinkDriver.expectPeers(this.#links.direct, Math.max(0, ...sizes));
-  }
-
-  /**
-   * Handles a peer's report of the address from which it sees this member. Behind a NAT, that is how a member learns
-   * its public address. The member passes it to the tracker, which tells the others, and they then try this address
-   * too. The tracker accepts only addresses on the member's own host.
-   */
-  #onAddressSeen(address: Address): void {
-    const now = this.#shared.clock.now();
-    const isKnown = address === this.#address || isLoopbackAddress(address) || address === this.#announced?.address;
-    const isTooSoon = this.#announced !== undefined && now - this.#announced.at < seenEveryMs;
-    if (isKnown || isTooSoon || this.tracker.state !== 'ready' || tryParseAddress(address) === undefined) return;
-    this.#announce(address, now);
-  }
-
-  /**
-   * Guesses this member's public address if the host that the tracker sees differs from the registered one. The guess
-   * combines the observed host with the registered port, and is used until a peer reports the real address.
-   */
-  #announceObserved(observed: Address): void {
-    const [own, seen] = [tryParseAddress(this.#address), tryParseAddress(observed)];
-    if (own === undefined || seen === undefined || own.host === seen.host) return;
-    if (tryParseAddress(this.#announced?.address ?? '')?.host === seen.host) return;
-    if (!isLoopbackAddress(this.#address) && !isLoopbackAddress(observed)) {
-      // With a time of -Infinity, a peer's report can replace the guess without waiting for `seenEveryMs`.
-      this.#announce(formatAddress(seen.host, own.port), -Infinity);
-    }
-  }
-
-  /** Tells the tracker this member's public ("reflexive") address. `seenEveryMs` is measured from `at`. */
-  #announce(address: Address, at: number): void {
-    this.#announced = { address, at };
-    this.tracker.request('address', { reflexive: address }, { timeoutMs: seenEveryMs }).catch(() => {
-      // Members that cannot reach this one without the address fall back to the relay.
-    });
   }
 
   /**
