@@ -374,8 +374,9 @@ function greet(group: GroupState, peer: Peer, kind: ChannelKind, now: Millis): v
       ? [addressOf(peer.id)]
       : [address, reflexive].map((one) => reachableAddress(one, shared.trackerAddress));
   for (const to of new Set(addresses)) {
-    if (kind === 'direct' && !isOverloaded(group, now))
+    if (kind === 'direct' && !isOverloaded(group, now)) {
       channels.dropIfSilent(kind, to, config.silentMs * paceOf(group));
+    }
     channels.greet(kind, to, { group: folded, id: peer.id });
   }
 }

@@ -66,8 +66,9 @@ test.each([
 
 test('a ban of an unknown nick keeps out that nick and nobody else, and is listed once', async () => {
   const { ask, add, settle, ann, bob } = await meet();
-  for (const nick of ['Eve', 'eve'])
+  for (const nick of ['Eve', 'eve']) {
     expect(await settle(ann.client.request('ban', { group: 'tea', nick }))).toEqual({});
+  }
   expect((await settle(ann.client.request('policy', { group: 'tea' }))).bans).toEqual(['Eve']);
   expect(await ask(await add('eve'), 'join')).toBe('TRACKER_BANNED');
   expect(await ask(bob, 'join')).toBe('done');

@@ -1,11 +1,11 @@
-// Decides when the connections of a `ChatClient` are closed. `close` lets the calls in flight finish, and a closed client
-// can be used again, so calls from before and after a `close` can share the connections:
+// Decides when the connections of a `ChatClient` are closed. `close` lets the calls in flight finish, and a closed
+// client can be used again, so calls from before and after a `close` can share the connections:
 //
 //   call A ─── close() ─────────── A ends
 //                        call B ─────────── B ends ─── close() ─── the connections close
 //
-// A "period" lasts from the first use of the client until the next `close`. It then "drains": its calls get a few seconds
-// to finish, and fail after that. The connections close once no period is current or draining.
+// A "period" lasts from the first use of the client until the next `close`. It then "drains": its calls get a few
+// seconds to finish, and fail after that. The connections close once no period is current or draining.
 import type { Clock } from '@grp/core';
 import { RunningCalls, sharedAbortController } from '@grp/core/internal';
 import { chatError } from '../errors.ts';
