@@ -159,6 +159,27 @@ test('a node whose seeds name itself, too, is ready alone after five seconds, an
   joiner.stop();
 });
 
+test('a node that joins in another way during an attempt does not call itself the first one', async () => {
+  const { joiner, swim, clock, heard, logger } = setUp(['127.0.0.1:7946', 'b:2'], [], { resolve: asWritten });
+  swim.onJoin = () => {
+    if (clock.now() >= 5_000) joiner.noteJoined();
+    return Promise.reject(unreachable);
+  };
+  await joiner.start();
+  await clock.advance(10_000);
+  expect([joiner.ready, heard.joined]).toEqual([true, 1]);
+  expect(logger.events()).not.toContain('node.first');
+  joiner.stop();
+});
+
+test('start makes one attempt, however often it is called', async () => {
+  const { joiner, attempts } = setUp(['a:1']);
+  await joiner.start();
+  await joiner.start();
+  expect(attempts()).toBe(1);
+  joiner.stop();
+});
+
 test.each([
   ['its seeds name only others', ['b:2'], 1],
   ['more nodes are expected', ['127.0.0.1:7946', 'b:2'], 2],

@@ -169,17 +169,18 @@ export class Joiner {
       if (!(await this.#attempt(attempt))) return;
       await this.#becomeFirstIfAlone();
       // A node that is ready alone retries as often as the second phase checks, so that it soon finds the others.
-      pauseMs = Math.min(pauseMs * 2, this.#isFirst ? checkIntervalMs : config.joinRetryMaxMs);
+      pauseMs = Math.min(pauseMs * 2, this.#isFirst || this.#joined ? checkIntervalMs : config.joinRetryMaxMs);
     }
   }
 
   /** Makes this node ready alone if it is one of its own seeds and no other seed has responded for long enough. */
   async #becomeFirstIfAlone(): Promise<void> {
     const { clock, seeds, swim, resolve, expect = 1, logger, logPrefix, onJoined } = this.#options;
-    if (this.#isFirst || expect > 1 || clock.now() - this.#startedAt < foundingPatienceMs) return;
+    if (this.#joined || this.#isFirst || expect > 1 || clock.now() - this.#startedAt < foundingPatienceMs) return;
     const resolved = await resolve?.(seeds).catch(() => undefined);
     const self = swim.members()[0]?.address;
-    if (this.#abort.signal.aborted || self === undefined || resolved?.addresses.includes(self) !== true) return;
+    if (this.#abort.signal.aborted || this.#joined) return;
+    if (self === undefined || resolved?.addresses.includes(self) !== true) return;
     this.#isFirst = true;
     logger.log('info', `${logPrefix}.first`, { hint: 'no other seed responds; it is asked again' });
     onJoined();
