@@ -1,5 +1,6 @@
 import { sleep } from '@grp/core/internal';
 import { describe, expect, test } from 'vitest';
+import { joinAfterLookup, type StateTransfer } from '../src/internal.ts';
 import { Lists } from './support/lists.ts';
 import { addressOf, groupWorld, outcome } from './support/world.ts';
 
@@ -55,6 +56,46 @@ test('a member that creates a group with a part of a state is warned', async () 
   world.crash('a');
   await outcome(world, joined);
   expect(warnings).toContainEqual(expect.stringContaining('its transfer broke off'));
+});
+
+describe('a member with restoreChunk', () => {
+  /** b joins a, whose state is the chunks 1 and 2. */
+  function joinWith(restoreChunk: NonNullable<StateTransfer['restoreChunk']>) {
+    const state = { capture: () => [Uint8Array.of(1), Uint8Array.of(2)], restore: async () => {}, restoreChunk };
+    const world = groupWorld(['a', 'b'], () => ({ state }));
+    void world.node('a').join();
+    return outcome(world, world.node('b').join([addressOf(world, 'a')]));
+  }
+
+  test('gets each chunk with its position, and joins', async () => {
+    const calls: unknown[] = [];
+    const view = await joinWith((chunk, { isFirst, isLast }) => void calls.push([[...chunk], isFirst, isLast]));
+    expect(view).toMatchObject({ members: [{ name: 'a' }, { name: 'b' }] });
+    expect(calls).toEqual([
+      [[1], true, false],
+      [[2], false, false],
+      [[], false, true],
+    ]);
+  });
+
+  test('gets no further chunk after it has thrown, and its join fails', async () => {
+    let callCount = 0;
+    const error = await joinWith(() => {
+      callCount++;
+      throw new Error('unknown format');
+    });
+    expect([error, callCount]).toMatchObject([{ code: 'GMS_STATE_REFUSED' }, 1]);
+  });
+});
+
+test.each(['leave', 'close'] as const)('a member cannot join again after %s()', async (ending) => {
+  const world = groupWorld(['a'], () => ({}));
+  const member = world.node('a');
+  await outcome(world, member.join());
+  await outcome(world, member[ending]());
+  const lookUp = () => ({ seeds: [], founding: { expect: 1, nodes: 1 } });
+  await expect(member.join()).rejects.toMatchObject({ code: 'GMS_CLOSED' });
+  await expect(joinAfterLookup(member, lookUp, {})).rejects.toMatchObject({ code: 'GMS_CLOSED' });
 });
 
 describe('leave() of the last member with the state', () => {

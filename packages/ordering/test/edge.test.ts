@@ -104,7 +104,7 @@ test('a view is installed even if a loop has just filled the queue with messages
   await world.run(100);
   let count = 0;
   while (a.send(Uint8Array.of(1))) count++;
-  expect(count).toBe(65_536);
+  expect([count, a.statistics().unsettled]).toEqual([65_536, 65_536]);
   a.setView({ number: 2, members: [a.self] });
   await world.run(5_000);
   expect([a.view?.number, b.view?.number]).toEqual([2, 1]);

@@ -91,6 +91,14 @@ test('views come from the authority: what members say of a flush that is not on 
   expect(hand.machine('a').view?.number).toBe(1);
 });
 
+test('the leader of a flush refuses READY before it has sent a cut, and others ignore ABLE', () => {
+  const hand = group();
+  hand.view(2, 'abc', 'ab');
+  hand.receive('a', 'c', { type: 'ready', view: 2, position: 0 });
+  hand.receive('b', 'c', { type: 'able', view: 2 });
+  expect([refused(hand), refused(hand, 'b')]).toEqual([{ 'ready-early': 1 }, {}]);
+});
+
 test('during a flush only its leader leads', () => {
   const hand = group();
   hand.view(2, 'abc', 'b');
