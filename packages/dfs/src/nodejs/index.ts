@@ -11,7 +11,7 @@ export { storeConfig, type StoreConfig } from './store/config.ts';
 export { createFileServer, type FileServer, type FileServerOptions, type FileServerStatus } from './net/file-server.ts';
 export type { FileServerEvent } from './net/file-server.ts';
 export { transferConfig, type TransferConfig } from './net/config.ts';
-export { fileServerOrders } from './net/peer.ts';
+export { fileServerOrders } from './net/orders.ts';
 export { Peers, type PeersOptions } from './net/peer.ts';
 export { DfsClient } from './client/dfs-client.ts';
 export type { DfsClientEvent, DfsClientOptions, FileStat, FileStream, GetFileOptions } from './client/options.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { awaitHello, keepAlive, type Watched } from '../../src/nodejs/net/session.ts';
+import { awaitHello, keepAlive, type Watched } from '../../src/nodejs/net/watchdogs.ts';
 
 /** A connection that says nothing by itself, and time that passes in ticks of half a second. */
 function connection() {

@@ -67,14 +67,14 @@ async function openPut() {
   await client.send(kinds.put, bodies.put.encode({ blob, epoch: 1, bytesHint: 0 }));
   return {
     client,
-    async openFeed(offset = 0) {
+    openFeed: async (offset = 0) => {
       const feed = connect();
       await feed.send(kinds.relay, bodies.relay.encode({ blob, offset, to: [] }));
       return feed;
     },
     slowDisk: () => world.disk('n1').setFaults({ slowMs: 5 * stallMs }),
     /** Waits until the server is idle, and checks that it holds nothing more. Returns its counters. */
-    async outcome() {
+    outcome: async () => {
       await world.run(100 * stallMs);
       const { transfers, budgetUsedBytes, counters } = (server as FileServer).status();
       expect([transfers, budgetUsedBytes, store.status().writing]).toEqual([0, 0, 0]);

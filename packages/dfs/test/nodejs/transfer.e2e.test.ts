@@ -14,7 +14,7 @@ import {
   type Kind,
   protocolVersion,
 } from '../../src/nodejs/net/frames.ts';
-import { fileServerOrders } from '../../src/nodejs/net/peer.ts';
+import { fileServerOrders } from '../../src/nodejs/net/orders.ts';
 import { get, put, serve, type Served, type World } from './net-support.ts';
 import { contentOf, newBlobId, sha256Of, tempFolder } from './store-support.ts';
 

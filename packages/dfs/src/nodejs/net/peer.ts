@@ -1,5 +1,5 @@
 // The calling side of connections to file servers. Clients use it, and so do servers when they copy or forward blobs,
-// and the master (which repairs and balances replicas) when it sends its orders. There are three layers:
+// and the master (which repairs and balances replicas) when orders.ts sends its orders. There are three layers:
 //
 // - `Peers` holds one `Peer` for each server address.
 // - A `Peer` opens connections to its server on demand, and has a method for each simple request.
@@ -17,15 +17,12 @@
 // at which the order was issued, and `incarnation`, at which the target server last joined.
 import { GrpError, systemClock, type Address, type Cancel, type Clock, type Millis, type Streams } from '@grp/core';
 import { checkOptions, checkValue, is, PendingMap, required, type OptionChecks } from '@grp/core/internal';
-import type { CopyFinding, CopyOrder, CopyProblem, DeletionOrder, VerifyOrder } from '../../master/context.ts';
 import type { Ack } from '../../model.ts';
 import { isClock, isSettings, isStreams } from '../../port-checks.ts';
-import type { FileServerOrders } from '../../service/service.ts';
 import { dfsError } from '../../errors.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
 import {
   bodies,
-  itemsMax,
   joined,
   kinds,
   type Content,
@@ -39,7 +36,8 @@ import {
 import { checkOf, isFenced } from './cluster.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
 import { frameProgress, graceOf, watchSilence, type SlowFrame } from './progress.ts';
-import { awaitHello, fenced, keepAlive, noRequest, Session } from './session.ts';
+import { fenced, noRequest, Session } from './session.ts';
+import { awaitHello, keepAlive } from './watchdogs.ts';
 
 /** The callbacks of one request, which receive its frames and learn when the connection ends. */
 export interface Heard {
@@ -279,7 +277,7 @@ export class Peer {
   /** The recent results of `digestSoon`, by blob, oldest first. */
   readonly #checks = new Map<string, { readonly at: Millis; readonly found: Promise<Content> }>();
   /** Counts the frames and progress reports on all connections. While it grows, the server is alive. */
-  #heardCount = 0;
+  #receivedCount = 0;
   /** The slowest recent frame to or from this server, from which `patienceMs` is computed. */
   #slowest: SlowFrame | undefined;
   #isClosed = false;
@@ -478,7 +476,7 @@ export class Peer {
         seedOf: (request, index) => connection.seedOf(request, index),
         memoryOf: (request, bytes) => connection.memoryOf(request, bytes),
         onFrame: (frame) => {
-          this.#heardCount++;
+          this.#receivedCount++;
           // A credit that belongs to no request is the server's report that one of our frames is arriving slowly.
           const isReport = frame.kind === kinds.credit && frame.request === noRequest;
           const progress = isReport ? bodies.progress.decode(joined(frame)) : undefined;
@@ -488,7 +486,7 @@ export class Peer {
         // The session itself reports the server's frames that are arriving slowly here.
         arrivals: { clock: this.#clock, onProgress: (progress) => this.#onProgress(connection, progress) },
         onHello: () => {
-          this.#heardCount++;
+          this.#receivedCount++;
           cancel();
           cancel = keepAlive(session, after, () => this.patienceMs);
         },
@@ -501,7 +499,7 @@ export class Peer {
         },
       });
       // `cancel` stops the current watchdog: first the wait for the hello, and then the keepalive.
-      let cancel = awaitHello(session, config, () => this.#heardCount, after);
+      let cancel = awaitHello(session, config, () => this.#receivedCount, after);
       return session;
     };
 
@@ -517,7 +515,7 @@ export class Peer {
 
   /** Handles the progress of a slow frame in either direction, and remembers the slowest frame for `patienceMs`. */
   #onProgress(connection: Connection, { request, flowingMs }: Progress): void {
-    this.#heardCount++;
+    this.#receivedCount++;
     if (flowingMs >= this.patienceMs) this.#slowest = { flowingMs, at: this.#clock.now() };
     connection.advanced(request);
   }
@@ -547,52 +545,4 @@ export function decodeError(frame: WireFrame): GrpError | undefined {
 function kindOf(code: string): GrpError['kind'] {
   if (code === 'DFS_BLOB_NOT_FOUND') return 'not-found';
   return code === 'DFS_CORRUPT' || code === 'DFS_BLOB_DAMAGED' ? 'violated' : 'failure';
-}
-
-/** The timeout of a copy order. The master usually tries another server earlier, but still records a late copy. */
-const copyMs = 600_000;
-
-/**
- * Returns the functions that send the master's orders to file servers: copy, verify or delete replicas. The orders
- * travel over the same port as client requests. The functions report a failure in their result instead of rejecting.
- */
-export function fileServerOrders(peers: Peers): FileServerOrders {
-  checkValue('fileServerOrders', 'peers', peers, is.objectWith('at'));
-  return {
-    async copy({ blob, bytes, sha256, from, to, epoch }: CopyOrder): Promise<Ack | CopyProblem> {
-      try {
-        const order = { blob, bytes, sha256, epoch, from: from.address, incarnation: to.incarnation };
-        return await peers.at(to.address).copy(order, copyMs);
-      } catch (cause) {
-        return problemOf(cause);
-      }
-    },
-    async verify({ blob, sha256, at, timeoutMs }: VerifyOrder): Promise<CopyFinding> {
-      try {
-        const isDeep = true;
-        const replica = await peers.at(at.address).digest(blob, isDeep, timeoutMs);
-        return replica.sha256 === sha256 ? 'intact' : 'bad';
-      } catch (cause) {
-        const { code } = cause as GrpError;
-        return code === 'DFS_BLOB_DAMAGED' || code === 'DFS_BLOB_NOT_FOUND' ? 'bad' : 'unknown';
-      }
-    },
-    async remove({ at, items }: DeletionOrder): Promise<boolean> {
-      try {
-        for (let from = 0; from < items.length; from += itemsMax) {
-          await peers.at(at.address).remove({ incarnation: at.incarnation, items: items.slice(from, from + itemsMax) });
-        }
-        return true;
-      } catch {
-        return false;
-      }
-    },
-  };
-}
-
-function problemOf(cause: unknown): CopyProblem {
-  const { code } = cause as GrpError;
-  if (code === 'DFS_COPY_SOURCE_BAD') return 'source-bad';
-  if (code === 'DFS_COPY_SOURCE_UNREACHABLE') return 'source-unreachable';
-  return code === 'DFS_DISK_FULL' ? 'target-full' : 'target-unreachable';
 }
