@@ -20,7 +20,7 @@
 // `getTimeoutMs` without progress.
 //
 // A get also leaves a server that is still sending but is much slower than another holder is expected to be. See
-// `#tryFaster` and `#tryInsideFrame`.
+// get-pace.ts.
 //
 // A version can be deleted while it is being read. The caller may therefore send `keep-blobs` to the holders, which
 // makes them keep the content for a while. The get can then finish although a lookup no longer finds the version.
@@ -30,6 +30,7 @@ import type { FoundReply, MetaReply, MetaRequest } from '../messages.ts';
 import type { FileServer, Manifest, ServerId, BlobId } from '../model.ts';
 import { inlineBytesMax } from '../meta/inline-content.ts';
 import { finalFailure, type Failure } from './failure.ts';
+import { ServerSpeeds, StallTimeout } from './get-pace.ts';
 import type { ClientConfig } from '../config.ts';
 
 /**
@@ -49,30 +50,30 @@ interface Read {
   readonly number: number;
   readonly from: FileServer;
   /** How many bytes the consumer had received when this read began. */
-  readonly startedAt: number;
+  readonly bytesBefore: number;
+  /** When the read began, resumed or last received something. The stall timeout runs from here. */
+  silentSince: Millis;
+  /** When the first part of the current frame arrived. It stays undefined on a fast link, where frames arrive whole. */
+  arrivingSince: Millis | undefined;
+  /** The total time of the latest run of slow frames. A fast frame resets it to 0. */
+  slowMs: Millis;
 }
 
-/** The stall timeout is halved once the get has gone this many stall timeouts without a stall. */
-const steadyFactor = 10;
-/** The stall timeout doubles at most this many times. */
-const stallDoublingsMax = 8;
 /**
  * After this many consecutive rounds in which no holder had a good replica, the get asks all servers. One such round is
  * not enough, because the replicas may just have been moving.
  */
 const emptyRoundsMax = 2;
-/** A get leaves a slow server only for one that is expected to be more than this many times as fast. */
-const fasterFactor = 4;
 /** Switching to a faster server between frames is worthwhile only if at least this many frames are left. */
 const framesLeftMin = 4;
-/** A get may abandon a frame that is still arriving once its server has been slow for this many times `stallMs`. */
-export const switchAfterStalls = 10;
 const goneProblem = 'its content is gone: all file servers run, and none has a good replica';
 
 /** The state machine of one get, which reads a file and fails over between its replicas. It does no I/O. */
 export class GetMachine implements Machine<GetInput, GetEffect> {
   readonly #options: GetOptions;
   readonly #backoff: FailoverBackoff;
+  readonly #stallTimeout: StallTimeout;
+  readonly #speeds: ServerSpeeds;
   #phase: Phase = 'idle';
   #manifest: Manifest | undefined;
   #holders: readonly FileServer[] = [];
@@ -86,28 +87,17 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   /** The servers whose replica has turned out to be missing or corrupt at any time during this get. */
   readonly #lacking = new Set<ServerId>();
   /** Like `#lacking`, but only since the last successful lookup or the last frame. */
-  readonly #lackingNow = new Set<ServerId>();
+  readonly #lackingInRound = new Set<ServerId>();
   /** The number of consecutive rounds in which every holder's replica was missing or corrupt. */
   #emptyRounds = 0;
   /** All file servers. It is set only during a round that tries them all, and not just the holders. */
   #allServers: readonly FileServer[] | undefined;
-  /** `#offset` and `#length` are the range of the file to read. */
-  #offset = 0;
-  #length = 0;
+  /** The bytes of the file to read. */
+  #range = { offset: 0, length: 0 };
   /** How many bytes of that range the consumer has received. */
   #deliveredBytes = 0;
-  /** When the first part of the current frame arrived. It stays undefined on a fast link, where frames arrive whole. */
-  #arrivingSince: Millis | undefined;
-  /** For each server that was tried, how long its last frame took to arrive. Infinity if it has not sent a frame. */
-  readonly #frameMs = new Map<ServerId, Millis>();
-  /** The total time of the current read's latest run of slow frames. A fast frame resets it to 0. */
-  #slowMs: Millis = 0;
-  /** Whether this get has already abandoned a partly received frame in `#tryInsideFrame`. */
+  /** Abandoning a frame throws away the part of it that has arrived, so a get does it only once. */
   #hasAbandonedFrame = false;
-  /** The exponent of the stall timeout. Each stall raises it, and a steady period lowers it. */
-  #stalls = 0;
-  /** When the last stall happened, or when the stall timeout was last halved. */
-  #steadySince: Millis = 0;
   /** True while the consumer applies backpressure. The stall timeout and `getTimeoutMs` are suspended meanwhile. */
   #isPaused = false;
   /** Whether lookups ask for the content of a small file. It is turned off if such content arrives corrupt. */
@@ -116,10 +106,8 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #lastNumber = 0;
   /** The number of the call whose reply is awaited, or 0. Replies to other calls are ignored. */
   #awaitedCall = 0;
-  /** When to repeat the lookup. */
-  #askAgainAt: Millis | undefined;
-  /** When the current read began, resumed or last received something. The stall timeout runs from here. */
-  #heardAt: Millis = 0;
+  /** Set while the get is backing off. */
+  #lookUpAt: Millis | undefined;
   /**
    * When the get as a whole last made progress. `getTimeoutMs` runs from here, and switching servers does not reset it.
    */
@@ -134,6 +122,8 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#takesContent = options.takesContent === true;
     const { retryMs: firstMs, retryMaxMs: maxMs } = options.config;
     this.#backoff = new FailoverBackoff({ firstMs, maxMs });
+    this.#stallTimeout = new StallTimeout(options.config.stallMs);
+    this.#speeds = new ServerSpeeds(options.config.stallMs, options.patienceMs);
   }
 
   step(inputs: readonly (GetInput | Wake)[], now: Millis): readonly GetEffect[] {
@@ -149,8 +139,8 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     const { getTimeoutMs } = this.#options.config;
     if (this.#phase === 'checking') return this.#progressAt + this.#options.config.lateMs;
     if (this.#isPaused || this.#phase === 'supplying') return undefined;
-    const stalledAt = this.#read === undefined ? Infinity : this.#stalledAt(this.#read.from);
-    return Math.min(this.#progressAt + getTimeoutMs, stalledAt, this.#askAgainAt ?? Infinity);
+    const stalledAt = this.#read === undefined ? Infinity : this.#stalledAt(this.#read);
+    return Math.min(this.#progressAt + getTimeoutMs, stalledAt, this.#lookUpAt ?? Infinity);
   }
 
   #handleInput(input: GetInput | Wake): void {
@@ -167,14 +157,9 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       case 'advanced':
         return this.#onAdvanced(input.read);
       case 'read-failed':
-        return input.read === this.#read?.number ? this.#leave(input.problem) : undefined;
+        return input.read === this.#read?.number ? this.#failOver(input.problem) : undefined;
       case 'paused':
-        this.#isPaused = input.paused;
-        this.#arrivingSince = undefined;
-        this.#heardAt = this.#progressAt = this.#now;
-        // If a read failed during the pause, `#leave` has put off the next one until now.
-        if (!input.paused && this.#phase === 'reading' && this.#read === undefined) this.#readFromNext();
-        return;
+        return this.#onPaused(input.paused);
       case 'taken':
         return this.#onTaken(input.isGood);
       case 'supplied':
@@ -191,6 +176,19 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     }
   }
 
+  /** The time of a pause is not held against the server or the get, so both timeouts start over. */
+  #onPaused(isPaused: boolean): void {
+    this.#isPaused = isPaused;
+    this.#progressAt = this.#now;
+    if (this.#read !== undefined) {
+      this.#read.silentSince = this.#now;
+      this.#read.arrivingSince = undefined;
+    } else if (!isPaused && this.#phase === 'reading') {
+      // A read has failed during the pause, and `#failOver` has put off the next one until now.
+      this.#readFromNext();
+    }
+  }
+
   #checkDeadlines(): void {
     const { getTimeoutMs, lateMs } = this.#options.config;
     if (this.#phase === 'checking') {
@@ -198,40 +196,34 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       return;
     }
     if (this.#isPaused || this.#phase === 'supplying') return;
-    if (this.#askAgainAt !== undefined && this.#askAgainAt <= this.#now) this.#lookUp();
-    if (this.#read !== undefined && this.#stalledAt(this.#read.from) <= this.#now) {
-      this.#stalls++;
-      this.#steadySince = this.#now;
-      this.#leave('unreachable', { hasStalled: true });
+    if (this.#lookUpAt !== undefined && this.#lookUpAt <= this.#now) this.#lookUp();
+    if (this.#read !== undefined && this.#stalledAt(this.#read) <= this.#now) {
+      this.#stallTimeout.onStall(this.#now);
+      this.#failOver('unreachable', { hasStalled: true });
     }
     if (this.#phase !== 'digesting' && this.#progressAt + getTimeoutMs <= this.#now) this.#giveUp();
   }
 
-  /**
-   * The stall timeout: how long a server may be silent before the get leaves it. It doubles with each stall, so that a
-   * get still succeeds if all servers are slow. It is halved only after a while without stalls, because the get would
-   * otherwise leave slow servers over and over.
-   */
-  #stallMs(): Millis {
-    return this.#options.config.stallMs * 2 ** Math.min(this.#stalls, stallDoublingsMax);
-  }
-
-  /** When the current read counts as stalled, unless something arrives from `server` before then. */
-  #stalledAt(server: FileServer): Millis {
-    const { config, patienceMs } = this.#options;
+  /** When the read counts as stalled, unless something arrives before then. */
+  #stalledAt({ from, silentSince }: Read): Millis {
     // A slow link earns extra time, but it is capped so that the get can still try another server before it times out.
-    return this.#heardAt + this.#stallMs() + Math.min(patienceMs?.(server) ?? 0, config.getTimeoutMs / 3);
+    const extraMs = Math.min(this.#speeds.estimateMs(from), this.#options.config.getTimeoutMs / 3);
+    return silentSince + this.#stallTimeout.ms + extraMs;
   }
 
   /** Sends a lookup. Once the consumer has received content, it asks for the version that is being read. */
   #lookUp(): void {
-    this.#phase = 'finding';
-    this.#askAgainAt = undefined;
-    this.#awaitedCall = ++this.#lastNumber;
+    this.#lookUpAt = undefined;
     const { name } = this.#options;
     const version = this.#deliveredBytes > 0 ? this.#manifest?.version : this.#options.version;
     const inlineMax = this.#takesContent && this.#deliveredBytes === 0 ? inlineBytesMax : undefined;
-    const request = { kind: 'lookup', name, version, inlineMax, readsParts: true } as const;
+    this.#ask({ kind: 'lookup', name, version, inlineMax, readsParts: true });
+  }
+
+  /** Sends a request to the metadata service, and waits for its reply. */
+  #ask(request: MetaRequest): void {
+    this.#phase = 'finding';
+    this.#awaitedCall = ++this.#lastNumber;
     this.#effects.push({ type: 'request', call: this.#awaitedCall, request });
   }
 
@@ -240,92 +232,96 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#lastProblem = problem;
     this.#phase = 'finding';
     this.#awaitedCall = 0;
-    this.#askAgainAt = this.#now + this.#backoff.next();
+    this.#lookUpAt = this.#now + this.#backoff.next();
   }
 
   #onReply(reply: MetaReply): void {
     this.#awaitedCall = 0;
     if (reply.kind === 'found') return this.#onFound(reply);
-    if (reply.kind === 'servers-listed') return this.#askAll(reply.view.servers);
+    if (reply.kind === 'servers-listed') return this.#tryAllServers(reply.view.servers);
+    const kept = reply.kind === 'not-found' ? this.#keptVersion() : undefined;
+    if (kept !== undefined) return this.#onFound(kept);
+
     // `failure` is set only if a retry would not help.
     const failure = finalFailure(reply, this.#options.version);
-
-    // `not-found` can mean that the version was deleted during the get. If the caller has asked the servers to keep the
-    // content for this get (see `kept` and `keptAboveBytes`), continue with the holders that are already known.
-    const { kept, keptAboveBytes = Infinity } = this.#options;
-    const keptManifest = this.#deliveredBytes > 0 && this.#length > keptAboveBytes ? this.#manifest : kept?.manifest;
-    const knownHolders = this.#manifest === undefined ? (kept?.holders ?? []) : this.#holders;
-    const holders = knownHolders.filter(({ id }) => !this.#lacking.has(id));
-    if (reply.kind === 'not-found' && keptManifest !== undefined && holders.length > 0) {
-      return this.#onFound({ kind: 'found', manifest: keptManifest, holders });
+    if (failure === undefined) {
+      return this.#lookUpLater(reply.kind === 'failed' ? reply.message : `the response was ${reply.kind}`);
     }
-
-    if (failure !== undefined && this.#deliveredBytes > 0) {
-      return this.#fail(this.#unreadable('it was collected while it was read'));
-    }
-    if (failure !== undefined) return this.#fail(failure);
-    this.#lookUpLater(reply.kind === 'failed' ? reply.message : `the response was ${reply.kind}`);
+    this.#fail(this.#deliveredBytes > 0 ? this.#unreadable('it was collected while it was read') : failure);
   }
 
-  /** Starts a round with the result of a lookup. A version that the get has not seen yet is announced with `found`. */
+  /**
+   * Returns the version and the holders from which it can still be read after its deletion, because the caller has
+   * asked them to keep it (see the options `kept` and `keptAboveBytes`). Returns undefined if there are none.
+   */
+  #keptVersion(): FoundReply | undefined {
+    const { kept, keptAboveBytes = Infinity } = this.#options;
+    const isKeptAsLong = this.#deliveredBytes > 0 && this.#range.length > keptAboveBytes;
+    const manifest = isKeptAsLong ? this.#manifest : kept?.manifest;
+    const knownHolders = this.#manifest === undefined ? (kept?.holders ?? []) : this.#holders;
+    const holders = knownHolders.filter(({ id }) => !this.#lacking.has(id));
+    return manifest !== undefined && holders.length > 0 ? { kind: 'found', manifest, holders } : undefined;
+  }
+
+  /** Starts a round with the result of a lookup. */
   #onFound({ manifest, holders, content }: FoundReply): void {
     const isNew = this.#manifest?.version !== manifest.version;
     if (!isNew && content === undefined && this.#isGone(manifest)) return this.#fail(this.#unreadable(goneProblem));
 
-    this.#lackingNow.clear();
+    this.#lackingInRound.clear();
     this.#allServers = undefined;
     this.#manifest = manifest;
     this.#holders = holders;
     this.#untried = this.#inOrder(holders);
-    if (isNew) {
-      const { offset = 0, length } = this.#options.range ?? {};
-      if (offset > manifest.bytes) {
-        const problem = `the range begins at ${offset}, the file has ${manifest.bytes} bytes`;
-        return this.#fail({ code: 'DFS_REQUEST_INVALID', context: { problem } });
-      }
-      this.#offset = offset;
-      this.#length = Math.min(length ?? Infinity, manifest.bytes - offset);
-      this.#effects.push({ type: 'found', manifest, offset, length: this.#length });
-      if (manifest.parts !== undefined && this.#options.suppliesParts === true) {
-        this.#phase = 'supplying';
-        return undefined;
-      }
-      if (this.#length === 0) return this.#finishReading();
-    }
+    if (isNew) this.#beginVersion(manifest, content);
+    else if (content !== undefined && this.#deliveredBytes === 0) this.#take(manifest, content);
+    else this.#readFromNext();
+  }
 
-    if (content !== undefined && this.#deliveredBytes === 0) {
-      this.#phase = 'taking';
-      this.#effects.push({ type: 'take', content, sha256: manifest.sha256 });
-      return undefined;
+  /** Announces a version that the get has not seen yet, and chooses the way to its content. */
+  #beginVersion(manifest: Manifest, content: Uint8Array | undefined): void {
+    const { offset = 0, length } = this.#options.range ?? {};
+    if (offset > manifest.bytes) {
+      const problem = `the range begins at ${offset}, the file has ${manifest.bytes} bytes`;
+      return this.#fail({ code: 'DFS_REQUEST_INVALID', context: { problem } });
     }
-    if (isNew) this.#startCheck();
-    return this.#readFromNext();
+    this.#range = { offset, length: Math.min(length ?? Infinity, manifest.bytes - offset) };
+    this.#effects.push({ type: 'found', manifest, ...this.#range });
+
+    if (manifest.parts !== undefined && this.#options.suppliesParts === true) this.#phase = 'supplying';
+    else if (this.#range.length === 0) this.#finishReading();
+    else if (content !== undefined && this.#deliveredBytes === 0) this.#take(manifest, content);
+    else {
+      this.#startCheck();
+      this.#readFromNext();
+    }
+  }
+
+  /** Hands the caller the content that came with a lookup. */
+  #take({ sha256 }: Manifest, content: Uint8Array): void {
+    this.#phase = 'taking';
+    this.#effects.push({ type: 'take', content, sha256 });
   }
 
   /**
    * Called when all servers of this round have been tried. Schedules another lookup. After `emptyRoundsMax` rounds
-   * without a good replica, it requests the list of all servers instead, for `#askAll`.
+   * without a good replica, it requests the list of all servers instead, for `#tryAllServers`.
    */
   #endRound(): void {
-    const isEmpty = this.#holders.length > 0 && this.#holders.every(({ id }) => this.#lackingNow.has(id));
+    const isEmpty = this.#holders.length > 0 && this.#holders.every(({ id }) => this.#lackingInRound.has(id));
     this.#emptyRounds = isEmpty ? this.#emptyRounds + 1 : 0;
-    if (this.#emptyRounds < emptyRoundsMax || this.#allServers !== undefined) {
-      return this.#lookUpLater(this.#lastProblem);
-    }
-    this.#phase = 'finding';
-    this.#awaitedCall = ++this.#lastNumber;
-    this.#effects.push({ type: 'request', call: this.#awaitedCall, request: { kind: 'servers' } });
-    return undefined;
+    if (this.#emptyRounds >= emptyRoundsMax && this.#allServers === undefined) this.#ask({ kind: 'servers' });
+    else this.#lookUpLater(this.#lastProblem);
   }
 
   /**
    * Starts a round over all file servers, because one may have a replica that it has not reported yet. If a server is
    * down, it may have the last replica, so the get keeps repeating the lookup instead.
    */
-  #askAll(servers: readonly FileServer[]): void {
+  #tryAllServers(servers: readonly FileServer[]): void {
     if (servers.length === 0 || servers.some(({ up }) => !up)) return this.#lookUpLater(this.#lastProblem);
     this.#allServers = servers;
-    this.#untried = servers.filter(({ id }) => !this.#lackingNow.has(id));
+    this.#untried = servers.filter(({ id }) => !this.#lackingInRound.has(id));
     return this.#readFromNext();
   }
 
@@ -337,7 +333,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     // The content of a small file may still be in the metadata log. A lookup that did not ask for it cannot tell.
     if (bytes <= inlineBytesMax && !this.#takesContent) return false;
     const previousHolders = this.#manifest?.holders ?? [];
-    const isNowhere = this.#allServers?.every(({ id }) => this.#lackingNow.has(id)) === true;
+    const isNowhere = this.#allServers?.every(({ id }) => this.#lackingInRound.has(id)) === true;
     return isNowhere && holders.every((id) => previousHolders.includes(id));
   }
 
@@ -352,9 +348,8 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
 
   /** Sorts holders in the order of `prefer`, except that servers with a link that is known to be slow come last. */
   #inOrder(holders: readonly FileServer[]): FileServer[] {
-    const { prefer, patienceMs, config } = this.#options;
-    const slowness = (server: FileServer): number =>
-      (patienceMs?.(server) ?? 0) > fasterFactor * config.stallMs ? 1 : 0;
+    const { prefer } = this.#options;
+    const slowness = (server: FileServer): number => (this.#speeds.isKnownSlow(server) ? 1 : 0);
     const rank = ({ id }: FileServer): number => (prefer.includes(id) ? prefer.indexOf(id) : prefer.length);
     return holders.toSorted((a, b) => slowness(a) - slowness(b) || rank(a) - rank(b));
   }
@@ -377,47 +372,35 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     const blob = this.#manifest?.blob;
     if (from === undefined || blob === undefined) return this.#endRound();
     this.#phase = 'reading';
-    this.#read = { number: ++this.#lastNumber, from, startedAt: this.#deliveredBytes };
-    this.#arrivingSince = undefined;
-    this.#slowMs = 0;
-    this.#frameMs.set(from.id, Infinity);
-    this.#heardAt = this.#now;
-    const [offset, length] = [this.#offset + this.#deliveredBytes, this.#length - this.#deliveredBytes];
-    this.#effects.push({ type: 'read', read: this.#read.number, from, blob, offset, length });
+    const number = ++this.#lastNumber;
+    const bytesBefore = this.#deliveredBytes;
+    this.#read = { number, from, bytesBefore, silentSince: this.#now, arrivingSince: undefined, slowMs: 0 };
+    this.#speeds.record(from, Infinity);
+    const [offset, length] = [this.#range.offset + bytesBefore, this.#range.length - bytesBefore];
+    this.#effects.push({ type: 'read', read: number, from, blob, offset, length });
   }
 
   /** Handles the arrival of part of a frame, which shows that the server is slow but not stalled. */
-  #onAdvanced(read: number): void {
+  #onAdvanced(number: number): void {
     // The number can also be that of a call, whose reply is arriving slowly.
-    if (read === this.#awaitedCall) this.#progressAt = this.#now;
-    if (read !== this.#read?.number) return;
-    this.#heardAt = this.#progressAt = this.#now;
-    this.#arrivingSince ??= this.#now;
-    this.#tryInsideFrame(this.#read, this.#now - this.#arrivingSince);
+    if (number === this.#awaitedCall) this.#progressAt = this.#now;
+    const read = this.#read;
+    if (read?.number !== number) return;
+    read.silentSince = this.#progressAt = this.#now;
+    read.arrivingSince ??= this.#now;
+    this.#switchInsideFrame(read, read.slowMs + (this.#now - read.arrivingSince));
   }
 
-  /**
-   * Switches, in the middle of a frame, from a slow server to one that is not known to be slow. This throws away the
-   * part of the frame that has arrived, so a get does it only once.
-   *
-   * For example, if a frame takes 8 s, the get switches after 1 s with the default settings. If the client's own link
-   * is the cause, the next server is just as slow. The client then remembers both servers as slow (see `patienceMs`),
-   * and later gets do not switch to them.
-   */
-  #tryInsideFrame(read: Read, waitedMs: Millis): void {
-    const { config, patienceMs = () => 0 } = this.#options;
+  /** Abandons the arriving frame if its server has been slow for long, and another one is not known to be slow. */
+  #switchInsideFrame({ number, from }: Read, waitedMs: Millis): void {
     if (this.#hasAbandonedFrame || this.#isPaused) return;
-    if (this.#slowMs + waitedMs < switchAfterStalls * config.stallMs) return;
-
-    // `patienceMs` estimates how long a frame takes. The other server must be much faster, and not slow itself.
-    const fastMs = Math.min(config.stallMs, patienceMs(read.from) / fasterFactor);
-    const other = this.#untried.find((server) => patienceMs(server) < fastMs);
+    const other = this.#speeds.worthAbandoning(from, waitedMs, this.#untried);
     if (other === undefined) return;
     this.#hasAbandonedFrame = true;
-    this.#frameMs.set(read.from.id, patienceMs(read.from));
-    const moved = { from: read.from.address, to: other.address, waitedMs: this.#slowMs + waitedMs };
-    this.#effects.push({ type: 'cancel', read: read.number, hasStalled: true, moved });
-    this.#switchServer(read.from, other);
+    this.#speeds.record(from, this.#speeds.estimateMs(from));
+    const moved = { from: from.address, to: other.address, waitedMs };
+    this.#effects.push({ type: 'cancel', read: number, hasStalled: true, moved });
+    this.#switchServer(from, other);
   }
 
   /** Continues at `to`. The slow server `from` is next in line, in case `to` fails. */
@@ -427,47 +410,39 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   }
 
   /** Handles a complete frame: records the progress and the server's speed, and finishes or considers a switch. */
-  #onData(read: number, bytes: number): void {
-    if (read !== this.#read?.number) return;
-    const frameBytes = this.#read.startedAt + bytes - this.#deliveredBytes;
-    this.#deliveredBytes = this.#read.startedAt + bytes;
-    this.#heardAt = this.#progressAt = this.#now;
-    if (this.#stalls > 0 && this.#now - this.#steadySince >= steadyFactor * this.#stallMs()) {
-      this.#stalls--;
-      this.#steadySince = this.#now;
-    }
+  #onData(number: number, bytes: number): void {
+    const read = this.#read;
+    if (read?.number !== number) return;
+    const frameBytes = read.bytesBefore + bytes - this.#deliveredBytes;
+    this.#deliveredBytes += frameBytes;
+    read.silentSince = this.#progressAt = this.#now;
+    this.#stallTimeout.onFrame(this.#now);
     this.#backoff.reset();
     // Replicas may be corrupt in different frames, so a server that failed at an earlier frame may have the later ones.
-    this.#lackingNow.clear();
-    this.#sources.add(this.#read.from.id);
+    this.#lackingInRound.clear();
+    this.#sources.add(read.from.id);
 
-    const tookMs = this.#now - (this.#arrivingSince ?? this.#now);
-    this.#arrivingSince = undefined;
-    this.#frameMs.set(this.#read.from.id, tookMs);
-    this.#slowMs = tookMs > this.#stallMs() ? this.#slowMs + tookMs : 0;
-    if (this.#deliveredBytes >= this.#length) this.#finishReading();
-    else if (this.#length - this.#deliveredBytes >= framesLeftMin * frameBytes) this.#tryFaster(this.#read, tookMs);
+    const tookMs = this.#now - (read.arrivingSince ?? this.#now);
+    const wasSlow = tookMs > this.#stallTimeout.ms;
+    read.arrivingSince = undefined;
+    read.slowMs = wasSlow ? read.slowMs + tookMs : 0;
+    this.#speeds.record(read.from, tookMs);
+
+    const bytesLeft = this.#range.length - this.#deliveredBytes;
+    if (bytesLeft <= 0) this.#finishReading();
+    else if (wasSlow && bytesLeft >= framesLeftMin * frameBytes) this.#switchBetweenFrames(read, tookMs);
   }
 
-  /**
-   * Called between two frames, where switching servers wastes little. If the last frame was slow, switches to a holder
-   * that is expected to be much faster. A holder that is neither tried nor known to be slow is assumed to be fast, so a
-   * long get tries each of them. If the client's own link is the cause, none is faster, and the get stays at the last
-   * one.
-   */
-  #tryFaster({ number, from }: Read, tookMs: Millis): void {
-    if (tookMs <= this.#stallMs() || this.#isPaused) return;
-
-    const frameMsOf = (server: FileServer): Millis =>
-      this.#frameMs.get(server.id) ?? this.#options.patienceMs?.(server) ?? 0;
-    const faster = this.#holders.find((server) => fasterFactor * frameMsOf(server) < tookMs);
+  /** After a slow frame, switches to a holder that is expected to be much faster. Between frames, that wastes little. */
+  #switchBetweenFrames({ number, from }: Read, tookMs: Millis): void {
+    const faster = this.#isPaused ? undefined : this.#speeds.fasterThan(tookMs, this.#holders);
     if (faster === undefined) return;
     this.#effects.push({ type: 'cancel', read: number, hasStalled: false });
     this.#switchServer(from, faster);
   }
 
   /** Cancels the current read because of a problem, and continues at the next server. */
-  #leave(problem: ReadProblem, { hasStalled = false } = {}): void {
+  #failOver(problem: ReadProblem, { hasStalled = false } = {}): void {
     const read = this.#read;
     if (read === undefined) return;
     this.#effects.push({ type: 'cancel', read: read.number, hasStalled });
@@ -475,7 +450,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#lastProblem = `${read.from.id} was ${problem}`;
     if (problem !== 'unreachable') {
       this.#lacking.add(read.from.id);
-      this.#lackingNow.add(read.from.id);
+      this.#lackingInRound.add(read.from.id);
       if (this.#holders.some(({ id }) => id === read.from.id)) this.#reportBadReplica(read.from);
     }
     // While paused, wait. Each new read would bring another window of content, which the consumer does not want yet.

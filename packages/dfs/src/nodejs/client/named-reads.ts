@@ -14,7 +14,7 @@ import { inlineBytesMax } from '../../meta/inline-content.ts';
 import type { BlobId, FileServer } from '../../model.ts';
 import { bodies, dataHeadBytes, joined, kinds, split, type WireFrame } from '../net/frames.ts';
 import type { Peer } from '../net/peer.ts';
-import { switchAfterStalls } from '../../client/get-machine.ts';
+import { switchAfterStalls } from '../../client/get-pace.ts';
 import { watchSilence } from '../net/progress.ts';
 import { frameBytes } from '../store/config.ts';
 import { frameSeed } from '../store/frame-buffers.ts';
