@@ -47,6 +47,28 @@ import type { ClientConfig } from '../config.ts';
 /** See the overview. A put is `idle` until it gets the input `start`. */
 type Phase = 'idle' | 'inline' | 'placing' | 'streaming' | 'committing' | 'settling' | 'trailing' | 'closed';
 
+/** An inline commit that the leader has declined. It may have reached another leader earlier, or may still reach one. */
+interface DeclinedCommit {
+  readonly blob: BlobId;
+  /** A log position at which the commit had not been applied yet. */
+  readonly epoch: number;
+}
+
+/** A put that has failed, unless it turns out that the declined commit has succeeded. */
+interface Settling extends DeclinedCommit {
+  readonly failure: Failure;
+}
+
+/** Handles the reply to a request, or undefined if no node has responded. */
+type OnReply = (reply: MetaReply | undefined) => void;
+
+/** The latest setback, which the put reports if it gives up. */
+interface Problem {
+  readonly text: string;
+  /** Whether a server had no room. */
+  readonly isFull: boolean;
+}
+
 /** How many times a put starts over with a new blob after the reply `tombstoned`. */
 const restartsMax = 3;
 /** How many times a put releases its disk space and retries because too few servers had room. See `#yieldRoom`. */
@@ -66,19 +88,11 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   /** The pauses for `#yieldRoom`. They are random, so that competing puts retry at different times. */
   readonly #yieldBackoff: FailoverBackoff;
   #phase: Phase = 'idle';
-  /** The blob that the put is storing, or '' if there is none. */
-  #blob: BlobId = '';
-  /**
-   * The blob of an inline commit that the leader declined, or '' if there was none. The same commit may have reached
-   * another leader earlier, or may still reach one.
-   */
-  #inlineBlob: BlobId = '';
-  /** A log position at which the inline commit had not been applied yet. */
-  #inlineEpoch = 0;
+  /** The blob that the put is storing. Undefined until it is chosen, and again after a refused inline commit. */
+  #blob: BlobId | undefined;
+  #declined: DeclinedCommit | undefined;
   /** From this time on, the commit may have been sent more than once, so a reply may not be about its first attempt. */
   #inDoubtAt: Millis = Infinity;
-  /** The failure to report once `settling` has confirmed that nothing was stored. */
-  #failure: Failure | undefined;
   /** The epoch at which the servers for `#blob` were first chosen, or 0 before that. */
   #epoch = 0;
   /** The streams of `#blob`. A stream is "live" if its server has stored the blob, or may still do so. */
@@ -88,8 +102,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #demand = 0;
   /** The number of the latest request. The caller repeats a request's number in its reply. */
   #lastCall = 0;
-  /** The `call` number of the request that the put is waiting for, or 0. Replies to other requests are ignored. */
-  #awaitedCall = 0;
+  /** The request that the put is waiting for. Replies to other requests are ignored. */
+  #awaited: { readonly call: number; readonly onReply: OnReply } | undefined;
   /** When to send the next request, if the put is backing off. */
   #retryAt: Millis | undefined;
   /** The servers whose acknowledgements were sent in the latest commit. */
@@ -104,10 +118,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #restarts = 0;
   #yields = 0;
   #hasSentOpenPut = false;
-  /** The reason to report if the put gives up. */
-  #lastProblem = 'no server responded';
-  /** Whether `#lastProblem` is that a server had no room. */
-  #isLastFull = false;
+  #lastProblem: Problem = { text: 'no server responded', isFull: false };
   /** Whether any server has had no room for this put. */
   #hasMetFull = false;
   #now: Millis = 0;
@@ -142,31 +153,24 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       case 'start':
         this.#startedAt = this.#now;
         this.#progressAt = this.#now;
-        return this.#options.inline === undefined ? this.#begin() : this.#beginInline(this.#options.inline.sha256);
+        return this.#options.inline === undefined
+          ? this.#beginPlacing()
+          : this.#beginInline(this.#options.inline.sha256);
       case 'reply':
-        return input.call === this.#awaitedCall ? this.#onReply(input.reply) : undefined;
+        return this.#endCall(input.call, input.reply);
       case 'unanswered':
-        if (input.call !== this.#awaitedCall) return;
-        return this.#phase === 'settling'
-          ? this.#onSettlingReply(undefined)
-          : this.#retryAfterProblem('no node responded');
+        return this.#endCall(input.call, undefined);
       case 'moved':
-        if (!this.#streams.recordReceived(input.stream, input.bytes, this.#now)) return;
-        this.#progressAt = this.#now;
-        this.#trailUntil = this.#now + this.#options.config.lateMs;
-        return;
+        return this.#onFrameReceived(input.stream, input.bytes);
       case 'advanced':
-        return this.#onAdvanced(input.stream);
+        return this.#onPartialFrame(input.stream);
       case 'request-advanced':
-        if (input.call === this.#awaitedCall) this.#progressAt = this.#now;
+        if (input.call === this.#awaited?.call) this.#progressAt = this.#now;
         return;
       case 'stored':
         return this.#onStored(input.stream, input.ack);
       case 'stream-failed':
-        this.#lastProblem = `a server was ${input.problem}`;
-        this.#isLastFull = input.problem === 'full';
-        this.#hasMetFull ||= this.#isLastFull;
-        return this.#streams.recordFailure(input.stream, input.problem);
+        return this.#onStreamFailed(input.stream, input.problem);
       case 'source':
         this.#onSource();
         this.#source.bytes = input.bytes;
@@ -184,7 +188,20 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     }
   }
 
-  #onAdvanced(stream: number): void {
+  #onStreamFailed(stream: number, problem: StreamProblem): void {
+    const isFull = problem === 'full';
+    this.#lastProblem = { text: `a server was ${problem}`, isFull };
+    this.#hasMetFull ||= isFull;
+    this.#streams.recordFailure(stream, problem);
+  }
+
+  #onFrameReceived(stream: number, bytes: number): void {
+    if (!this.#streams.recordReceived(stream, bytes, this.#now)) return;
+    this.#progressAt = this.#now;
+    this.#trailUntil = this.#now + this.#options.config.lateMs;
+  }
+
+  #onPartialFrame(stream: number): void {
     if (!this.#streams.recordPartialFrame(stream, this.#now)) return;
     this.#progressAt = this.#now;
     if (this.#now < this.#graceUntil) this.#trailUntil = this.#now + this.#options.config.lateMs;
@@ -212,7 +229,6 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#checkSha256(sha256);
     if (this.#phase !== 'inline') return;
     this.#blob = blobIdFrom(this.#options.random);
-    this.#inlineEpoch = this.#options.view?.epoch ?? 0;
     this.#inDoubtAt = this.#now + promptMs;
     this.#sendRequest();
   }
@@ -224,8 +240,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#fail({ code: 'DFS_SOURCE_CHANGED', context: { problem: `its SHA-256 is ${sha256}, not ${expected}` } });
   }
 
-  /** Enters `placing`. Chooses the servers from the cached view if possible, and otherwise asks the leader. */
-  #begin(): void {
+  /** Chooses the servers from the cached view if possible, and otherwise asks the leader. */
+  #beginPlacing(): void {
     const { view, ifVersion, ifAbsent } = this.#options;
     this.#phase = 'placing';
     // A conditional put always asks the leader, so that it learns of a failed condition before it sends the content.
@@ -252,9 +268,14 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     for (const to of targets) this.#openStream(to, epoch);
   }
 
+  #chosenBlob(): BlobId {
+    invariant(this.#blob !== undefined, 'a put chooses its blob before it sends or commits content');
+    return this.#blob;
+  }
+
   #openStream(to: ServerView['servers'][number], epoch: number): void {
     const stream = this.#streams.open(to, this.#now);
-    this.#effects.push({ type: 'open-stream', stream, to, blob: this.#blob, epoch });
+    this.#effects.push({ type: 'open-stream', stream, to, blob: this.#chosenBlob(), epoch });
   }
 
   /**
@@ -270,7 +291,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       this.#effects.push({ type: 'demand', bytes: demand });
     }
 
-    if (this.#awaitedCall !== 0 || this.#retryAt !== undefined) return;
+    if (this.#awaited !== undefined || this.#retryAt !== undefined) return;
     const missing = this.#streams.missingCount(this.#source, this.#now, this.#options.replicas);
     if (missing === 0) return;
     // A new server needs the content from its start, so servers can be added only while that is still available.
@@ -308,37 +329,50 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
 
   /** Sends the request of the current phase: the commit, or else `open-put` to get servers. */
   #sendRequest(): void {
-    this.#retryAt = undefined;
-    this.#awaitedCall = ++this.#lastCall;
-    if (this.#phase === 'committing' || this.#phase === 'inline') return this.#sendCommit();
-    this.#hasSentOpenPut = true;
-    const { name, requestId, replicas, keep, bytesHint, ifVersion, ifAbsent } = this.#options;
-    const avoid = [...this.#streams.servers()];
-    const isPlacing = this.#phase === 'placing';
-    const conditions = isPlacing ? { ifVersion, ifAbsent } : {};
-    const request = { kind: 'open-put', name, requestId, replicas, keep, bytesHint, avoid, ...conditions } as const;
-    this.#effects.push({ type: 'request', call: this.#awaitedCall, request });
+    const isCommit = this.#phase === 'committing' || this.#phase === 'inline';
+    if (!isCommit) this.#hasSentOpenPut = true;
+    const request = isCommit ? this.#prepareCommit() : this.#openPutRequest();
+    this.#call(request, (reply) => this.#onReply(reply));
   }
 
-  #retryAfterProblem(problem: string): void {
-    this.#lastProblem = problem;
-    this.#isLastFull = false;
+  /** Sends a request, in place of any that the put was waiting for or was about to retry. */
+  #call(request: MetaRequest, onReply: OnReply): void {
+    const call = ++this.#lastCall;
+    this.#retryAt = undefined;
+    this.#awaited = { call, onReply };
+    this.#effects.push({ type: 'request', call, request });
+  }
+
+  #endCall(call: number, reply: MetaReply | undefined): void {
+    const awaited = this.#awaited;
+    if (awaited?.call !== call) return;
+    this.#awaited = undefined;
+    awaited.onReply(reply);
+  }
+
+  #openPutRequest(): RequestOf<'open-put'> {
+    const { name, requestId, replicas, keep, bytesHint, ifVersion, ifAbsent } = this.#options;
+    const avoid = [...this.#streams.servers()];
+    const conditions = this.#phase === 'placing' ? { ifVersion, ifAbsent } : {};
+    return { kind: 'open-put', name, requestId, replicas, keep, bytesHint, avoid, ...conditions };
+  }
+
+  #retryAfterProblem(text: string): void {
+    this.#lastProblem = { text, isFull: false };
     this.#retryLater();
   }
 
   #retryLater(): void {
-    this.#awaitedCall = 0;
     // If the request was a commit, it may have taken effect, and the next one will be a duplicate.
     this.#inDoubtAt = this.#now;
     this.#retryAt = this.#now + this.#backoff.next();
   }
 
-  #onReply(reply: MetaReply): void {
-    this.#awaitedCall = 0;
-    if (this.#phase === 'settling') return this.#onSettlingReply(reply);
+  #onReply(reply: MetaReply | undefined): void {
+    if (reply === undefined) return this.#retryAfterProblem('no node responded');
     // In the next two cases, the log may have forgotten whether an earlier attempt to commit has succeeded.
     if (reply.kind === 'too-old') return this.#failUnknown();
-    const epochBefore = this.#phase === 'inline' ? this.#inlineEpoch : this.#epoch;
+    const epochBefore = this.#phase === 'inline' ? (this.#options.view?.epoch ?? 0) : this.#epoch;
     if (this.#now >= this.#inDoubtAt && isForgotten(reply, epochBefore)) return this.#failUnknown();
 
     const failure = finalFailure(reply);
@@ -366,17 +400,14 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
    * Handles the refusal of an inline commit. Unless `failure` is set, the put sends the content to the servers instead.
    */
   #endInline(reply: MetaReply, failure: Failure | undefined): void {
-    if (reply.kind === 'stale-epoch') {
-      this.#inlineBlob = this.#blob;
-      this.#inlineEpoch = reply.view.epoch;
-    }
-    this.#blob = ''; // no server has received content
-    if (failure === undefined) this.#begin();
+    if (reply.kind === 'stale-epoch') this.#declined = { blob: this.#chosenBlob(), epoch: reply.view.epoch };
+    this.#blob = undefined; // no server has received content
+    if (failure === undefined) this.#beginPlacing();
     else this.#fail(failure);
   }
 
   #onPlacement({ targets, blob, epoch }: Extract<MetaReply, { kind: 'placement' }>): void {
-    if (this.#phase === 'streaming') return this.#replace(targets, epoch);
+    if (this.#phase === 'streaming') return this.#replaceServers(targets, epoch);
     if (this.#phase !== 'placing') return this.#retryAfterProblem('the response was placement');
     if (targets.length < this.#quorum) return this.#onTooFewServers(targets.length);
     this.#backoff.reset();
@@ -384,7 +415,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   }
 
   /** Opens streams to further servers from the leader's placement, to replace those that have failed or stalled. */
-  #replace(targets: ServerView['servers'], epoch: number): void {
+  #replaceServers(targets: ServerView['servers'], epoch: number): void {
     const missing = this.#streams.missingCount(this.#source, this.#now, this.#options.replicas);
     const known = new Set(this.#streams.servers());
     const fresh = targets.filter(({ id }) => !known.has(id)).slice(0, missing);
@@ -402,7 +433,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       if (!this.#options.replayable) return this.#onTooFewServers(this.#streams.liveCount);
     }
     // The leader also finds too few servers with room, so waiting would not help.
-    if (this.#isLastFull && targets.length < this.#quorum) return this.#onTooFewServers(targets.length);
+    if (this.#lastProblem.isFull && targets.length < this.#quorum) return this.#onTooFewServers(targets.length);
     // Only servers that have already failed are left. Try them again after a pause, because they may have recovered.
     this.#streams.forgetFailed();
     this.#retryLater();
@@ -413,7 +444,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     // would make the log record a replica that does not exist.
     if (this.#streams.isOfFormerBlob(stream)) return;
     if (this.#streams.recordAck(stream, ack, this.#now)) this.#progressAt = this.#now;
-    if (this.#phase === 'trailing') this.#effects.push({ type: 'late', blob: this.#blob, ack });
+    if (this.#phase === 'trailing') this.#effects.push({ type: 'late', blob: this.#chosenBlob(), ack });
   }
 
   #commit(): void {
@@ -423,7 +454,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#sendRequest();
   }
 
-  #sendCommit(): void {
+  /** Builds the commit, and remembers whose acknowledgements it contains. */
+  #prepareCommit(): RequestOf<'commit-put'> {
     const { name, requestId, replicas, keep, ifVersion, ifAbsent, inline, author, attributes } = this.#options;
     const { parts, partsOf, partsAt, at, restoredVersion } = this.#options;
     const content = this.#phase === 'inline' ? inline?.content : undefined;
@@ -437,7 +469,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     );
     this.#serversInCommit = acks.map(({ node }) => node);
     const put = { name, requestId, replicas, keep, ifVersion, ifAbsent, bytes, sha256, content, author };
-    const request: RequestOf<'commit-put'> = {
+    return {
       kind: 'commit-put',
       ...put,
       parts,
@@ -447,11 +479,10 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       restoredVersion,
       ifBucket: this.#options.ifBucket && { ...this.#options.ifBucket },
       attributes: typeof attributes === 'function' ? attributes() : attributes,
-      blob: this.#blob,
+      blob: this.#chosenBlob(),
       epoch: this.#epoch,
       acks,
     };
-    this.#effects.push({ type: 'request', call: this.#awaitedCall, request });
   }
 
   /** Reports success, and enters `trailing`, in which the remaining replicas may finish. */
@@ -463,7 +494,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#graceUntil = 2 * this.#now - this.#startedAt;
     this.#trailUntil = this.#now + this.#options.config.lateMs;
     for (const ack of this.#streams.acks()) {
-      if (!this.#serversInCommit.includes(ack.node)) this.#effects.push({ type: 'late', blob: this.#blob, ack });
+      if (!this.#serversInCommit.includes(ack.node))
+        this.#effects.push({ type: 'late', blob: this.#chosenBlob(), ack });
     }
   }
 
@@ -478,7 +510,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     const holders = [...this.#streams.servers()];
     const missing = replicas - this.#streams.liveCount;
     const bytes = this.#source.bytes;
-    const blob = this.#blob;
+    const blob = this.#chosenBlob();
     const fresh = placeReplicas({ blob, servers: view.servers, count: missing, bytes, reserveBytes, holders });
     for (const to of fresh) this.#openStream(to, view.epoch);
   }
@@ -536,14 +568,14 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   }
 
   #giveUp(): void {
-    const problem = this.#lastProblem;
+    const problem = this.#lastProblem.text;
     const { putTimeoutMs } = this.#options.config;
     const acknowledged = this.#streams.acks().length;
     if (this.#phase === 'streaming') {
       return this.#failUnlessStored({
         code: 'DFS_NO_QUORUM',
         context: { acknowledged, needed: this.#quorum, problem },
-        ...(this.#isLastFull && { hint: noRoomHint }),
+        ...(this.#lastProblem.isFull && { hint: noRoomHint }),
       });
     }
     this.#fail({ code: 'DFS_META_UNREACHABLE', context: { timeoutMs: putTimeoutMs, problem } });
@@ -554,32 +586,30 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
    * succeed, it first enters `settling` and abandons that commit's blob, so that the log refuses it from then on.
    */
   #failUnlessStored(failure: Failure): void {
-    if (this.#inlineBlob === '') return this.#fail(failure);
-    this.#failure = failure;
+    if (this.#declined === undefined) return this.#fail(failure);
+    const settling = { ...this.#declined, failure };
     this.#phase = 'settling';
-    this.#retryAt = undefined;
-    this.#awaitedCall = ++this.#lastCall;
-    const request = { kind: 'abandon-put', blob: this.#inlineBlob, holders: [] } as const;
-    this.#effects.push({ type: 'request', call: this.#awaitedCall, request });
+    const request = { kind: 'abandon-put', blob: settling.blob, holders: [] } as const;
+    this.#call(request, (reply) => this.#onSettlingReply(settling, reply));
   }
 
   /**
    * Handles the replies in `settling`, first to `abandon-put` and then to the request of `#askForOutcome`. The put
-   * succeeds if the inline commit did. It reports `#failure` if the commit certainly failed, and otherwise an unknown
-   * outcome.
+   * succeeds if the inline commit did. It reports its own failure if the commit certainly failed, and otherwise an
+   * unknown outcome.
    */
-  #onSettlingReply(reply: MetaReply | undefined): void {
+  #onSettlingReply(settling: Settling, reply: MetaReply | undefined): void {
     if (reply?.kind === 'committed') {
       const { version, holders, serversChangedAt } = reply;
       this.#effects.push({ type: 'done', version, holders, serversChangedAt });
       return this.#abandon();
     }
-    if (reply?.kind === 'done') return this.#askForOutcome();
-    if (isForgotten(reply, this.#inlineEpoch)) return this.#failUnknown();
+    if (reply?.kind === 'done') return this.#askForOutcome(settling);
+    if (isForgotten(reply, settling.epoch)) return this.#failUnknown();
     const { putTimeoutMs: timeoutMs } = this.#options.config;
-    const unknown = { code: 'DFS_META_UNREACHABLE', context: { timeoutMs, problem: this.#lastProblem } } as const;
+    const unknown = { code: 'DFS_META_UNREACHABLE', context: { timeoutMs, problem: this.#lastProblem.text } } as const;
     const isRefused = reply?.kind === 'tombstoned' || reply?.kind === 'stale-epoch' || reply?.kind === 'conflict';
-    this.#fail(isRefused && this.#failure !== undefined ? this.#failure : unknown);
+    this.#fail(isRefused ? settling.failure : unknown);
   }
 
   /**
@@ -587,12 +617,11 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
    * find out, this sends a commit without acknowledgements. Such a commit stores nothing, and returns the outcome that
    * the log remembers for the request id.
    */
-  #askForOutcome(): void {
+  #askForOutcome(settling: Settling): void {
     const { name, requestId, replicas, inline } = this.#options;
     const put = { name, requestId, replicas, bytes: inline?.content.length ?? 0, sha256: inline?.sha256 ?? '' };
-    const request = { kind: 'commit-put', ...put, blob: this.#inlineBlob, epoch: this.#epoch, acks: [] } as const;
-    this.#awaitedCall = ++this.#lastCall;
-    this.#effects.push({ type: 'request', call: this.#awaitedCall, request });
+    const request = { kind: 'commit-put', ...put, blob: settling.blob, epoch: this.#epoch, acks: [] } as const;
+    this.#call(request, (reply) => this.#onSettlingReply(settling, reply));
   }
 
   /** Fails with an error that says that the put may or may not have taken effect. */
@@ -609,7 +638,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   /** Closes the put, and tells the leader that it can delete whatever the streams have sent. */
   #abandon(): void {
     this.#closeStreams();
-    if (this.#blob !== '') {
+    if (this.#blob !== undefined) {
       const holders = [...this.#streams.servers()].slice(0, replicasMax);
       // If a commit succeeded and only its response was lost, this request has no effect.
       const request = { kind: 'abandon-put', blob: this.#blob, holders } as const;
