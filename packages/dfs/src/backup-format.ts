@@ -181,10 +181,8 @@ interface Cursor {
   left: number;
   /** The parts that have been announced for the next version. */
   parts: PartFacts[];
-  /** True from a gap until the next file or version begins. */
-  isAfterGap: boolean;
-  /** The offset of that gap in the backup. Undefined if `isAfterGap` is false. */
-  gapAt?: number;
+  /** From a gap until the next file or version begins, this is the gap's offset in the backup. */
+  gapAt: number | undefined;
 }
 
 /** The state of `savedVersions`, which it shares with the content of each version. */
@@ -279,7 +277,7 @@ function takePiece(reader: Reader, piece: Piece): SavedVersion | undefined {
       return beginVersion(reader, record.index);
     case 'discard':
       // No more content follows for this version. After a gap, however, the record may belong to another file.
-      if (!cursor.isAfterGap) cursor.left = 0;
+      if (cursor.gapAt === undefined) cursor.left = 0;
       break;
     case 'missing':
       reader.onMissing(record);
@@ -318,7 +316,7 @@ function beginVersion(reader: Reader, index: number): SavedVersion | undefined {
   const { file } = cursor;
   const facts = file?.versions?.[index];
   // A gap may have swallowed some of the `parts` records. The version is then yielded as if it had no parts.
-  const parts = cursor.isAfterGap && !isDescribed(facts, cursor.parts) ? [] : cursor.parts;
+  const parts = cursor.gapAt !== undefined && !isDescribed(facts, cursor.parts) ? [] : cursor.parts;
   if (typeof file?.name !== 'string' || !isDescribed(facts, parts)) throw invalid(`${file?.name}`);
   noteSkipped(cursor, corruption, index);
 
@@ -352,16 +350,20 @@ function checkContentEnd({ cursor, invalid }: Reader, name: string, following: P
 }
 
 /** Whether a gap may have swallowed the `file` record to which the next pieces belong. Such pieces are skipped. */
-function isFileUnknown({ file, isAfterGap }: Cursor): boolean {
-  return file === undefined && isAfterGap;
+function isFileUnknown({ file, gapAt }: Cursor): boolean {
+  return file === undefined && gapAt !== undefined;
 }
 
 function cursorAt(file: FileFacts | undefined): Cursor {
-  return { file, begun: 0, left: 0, parts: [], isAfterGap: false };
+  return { file, begun: 0, left: 0, parts: [], gapAt: undefined };
 }
 
 function lengthOf({ deleted, bytes }: VersionFacts): number {
   return deleted === true ? 0 : bytes;
+}
+
+function lengthOfAll(versions: readonly VersionFacts[]): number {
+  return versions.reduce((sum, facts) => sum + lengthOf(facts), 0);
 }
 
 /**
@@ -372,21 +374,25 @@ function lengthOf({ deleted, bytes }: VersionFacts): number {
  * continues only if the gap is no longer than the content that remains in all its versions.
  */
 function passGap(cursor: Cursor, corruption: Corruption, { at, lostBytes }: Extract<Piece, { type: 'gap' }>): void {
-  const { file, begun, left, isAfterGap } = cursor;
+  const { file, begun, left, gapAt } = cursor;
   if (isFileUnknown(cursor)) return;
   // The version whose content the gap interrupts. If there was a gap before, that one has already recorded the loss.
-  const interrupted = left > 0 && !isAfterGap ? file?.versions[begun - 1] : undefined;
+  const interrupted = left > 0 && gapAt === undefined ? file?.versions[begun - 1] : undefined;
   if (file !== undefined && interrupted !== undefined) {
     corruption.versions.push({ name: file.name, version: interrupted.version });
   }
+
   cursor.gapAt = at;
+  cursor.left -= lostBytes;
+  cursor.parts = [];
+  const fitsIntoFile = file !== undefined && lostBytes <= left + lengthOfAll(file.versions.slice(begun));
+  if (!fitsIntoFile) endFileInGap(cursor, corruption, at);
+}
 
-  Object.assign(cursor, { left: left - lostBytes, parts: [], isAfterGap: true });
-  const rest = file?.versions.slice(begun).reduce((sum, facts) => sum + lengthOf(facts), left);
-  if (rest !== undefined && lostBytes <= rest) return;
-
+/** Gives up the rest of the current file, because the gap at the offset `at` may reach into another file. */
+function endFileInGap(cursor: Cursor, corruption: Corruption, at: number): void {
   noteSkipped(cursor, corruption);
-  corruption.gaps.push({ at, ...(file && { after: file.name }) });
+  corruption.gaps.push({ at, ...(cursor.file && { after: cursor.file.name }) });
   cursor.file = undefined;
 }
 
@@ -396,22 +402,22 @@ function passGap(cursor: Cursor, corruption: Corruption, { at, lostBytes }: Extr
  * That decision relied on the lengths in the `file` record. But a version that the store could not read is shorter in
  * the backup than its facts say. If it is listed with 1,000 bytes and the backup has only 100, a gap of 500 bytes seems
  * to fit into it, but may have reached another file. So if bytes are unaccounted for, or the index of the version goes
- * backwards, this function ends the file. It does so by passing an infinite gap, which fits into no file.
+ * backwards, this function ends the file.
  * @param end the index of the version that begins. Omit it at the end of a file.
  */
 function checkGap(cursor: Cursor, corruption: Corruption, end = Infinity): void {
-  const { file, begun, left, gapAt: at } = cursor;
-  if (file === undefined || at === undefined) return;
-  const rest = file.versions.slice(begun, end).reduce((sum, facts) => sum + lengthOf(facts), left);
-  if (rest > 0 || end < begun) passGap(cursor, corruption, { type: 'gap', at, lostBytes: Infinity });
+  const { file, begun, left, gapAt } = cursor;
+  if (file === undefined || gapAt === undefined) return;
+  const unaccountedBytes = left + lengthOfAll(file.versions.slice(begun, end));
+  if (unaccountedBytes > 0 || end < begun) endFileInGap(cursor, corruption, gapAt);
 }
 
 /**
  * Records as lost the versions whose `version` record was in a gap: those not yet begun, up to the index `end`
  * (exclusive).
  */
-function noteSkipped({ file, begun, isAfterGap }: Cursor, corruption: Corruption, end?: number): void {
-  if (file === undefined || !isAfterGap) return;
+function noteSkipped({ file, begun, gapAt }: Cursor, corruption: Corruption, end?: number): void {
+  if (file === undefined || gapAt === undefined) return;
   for (const { version } of file.versions.slice(begun, end)) corruption.versions.push({ name: file.name, version });
 }
 
