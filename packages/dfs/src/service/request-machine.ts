@@ -1,10 +1,10 @@
 // Handles the requests to one node's metadata service. This is a state machine without I/O: service.ts feeds it inputs
 // and performs its effects, which requests.ts lists. The metadata is replicated through a log, and a "position" is the
 // number of a command in that log. Each request is identified by a number, its "ticket", and takes one of these paths:
-// - A write becomes a command, and waits in `#waiting`. Commands are batched into log entries, and each request gets
-//   its reply when its entry has been applied.
-// - A read waits in `#reading` for a read barrier, and is then answered from this node's replica of the metadata. It
-//   skips the barrier if the replica is known to be current.
+// - A write becomes a command, and waits in `#queuedWrites`. Commands are batched into log entries, and each request
+//   gets its reply when its entry has been applied.
+// - A read waits in `#queuedReads` for a read barrier, and is then answered from this node's replica of the metadata.
+//   It skips the barrier if the replica is known to be current.
 // - `servers` and most `open-put` requests are answered immediately, from a replica that may be stale. Both tell the
 //   client about the file servers (see `#view`).
 // - Heartbeats and reports are passed on to the "master", the part of the leader that repairs replicas. The master's
@@ -74,6 +74,16 @@ const entryCharactersMax = 65_536;
 /** How long the leader tells puts to retry while it waits for the next running server to join. */
 const joinTimeoutMs = 5_000;
 
+/** A client's request that has not been answered yet. */
+interface Call<Request extends MetaRequest = MetaRequest> {
+  readonly ticket: number;
+  readonly request: Request;
+  /** When the request arrived, in Unix ms. */
+  readonly wallMs: number;
+}
+
+type InlinePut = Call<RequestOf<'commit-put'>>;
+
 /** A command that is queued or in flight, and the request that is waiting for its result. */
 interface Waiter {
   readonly ticket: number;
@@ -87,18 +97,10 @@ interface Waiter {
   readonly refusal?: MetaReply;
   /** A readers-writer lock on the file whose attributes the decision reads, such as the file of the put's bucket. */
   readonly lock?: WriteLock | undefined;
-  /** When an inline put arrived, in Unix ms. Set if the put may have to start over (see `#finish`). */
-  readonly wallMs?: number;
+  /** Set if the command records that this inline put has exceeded a limit. See `#refuseOverLimit`. */
+  readonly overLimit?: InlinePut;
   /** Set if the write is a duplicate or too old (see once.ts). This is its outcome, and `command` is a placeholder. */
   readonly settled?: Settled;
-}
-
-/** A request that is waiting for a read barrier: a read, or a put that may have to be refused. */
-interface Reader {
-  readonly ticket: number;
-  readonly request: MetaRequest;
-  /** When an inline put arrived, in Unix ms. */
-  readonly wallMs?: number;
 }
 
 /**
@@ -112,17 +114,17 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   readonly #deadlines = new Deadlines<number>();
   /** The proposed entries that are in flight, by their numbers. */
   readonly #entries = new Map<number, readonly Waiter[]>();
-  /** The read barrier in flight, if there is one, by its number. */
-  readonly #barriers = new Map<number, readonly Reader[]>();
+  /** The read barrier in flight, and the calls that wait for it: reads, and puts that may have to be refused. */
+  #barrier: { readonly number: number; readonly readers: readonly Call[] } | undefined;
   /** The blobs of inline puts that exceeded a limit, and whose refusal the log has not recorded yet. */
   readonly #overLimit = new Set<BlobId>();
-  #waiting: Waiter[] = [];
-  #reading: Reader[] = [];
+  #queuedWrites: Waiter[] = [];
+  #queuedReads: Call[] = [];
   /** The latest number given to an entry or a barrier. They share this counter, and it is unrelated to log indexes. */
-  #number = 0;
+  #lastNumber = 0;
   /**
    * Set while the log may contain unapplied entries that this machine does not track: those of an earlier leader, or
-   * its own that failed or timed out. The value is `#number` at the time the doubt arose. Once an entry with a higher
+   * its own that failed or timed out. The value is `#lastNumber` at the time the doubt arose. Once an entry with a higher
    * number is applied, those entries have been applied too, or never will be. A new machine starts in doubt.
    */
   #inDoubtTo: number | undefined = 0;
@@ -152,8 +154,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     }
     this.#sendEntries(now);
     this.#sendBarrier(now);
-    invariant(this.waitingCount >= this.#reading.length, 'a request gets one response');
-    invariant(this.#barriers.size <= 1, 'a barrier starts after the one before has ended');
+    invariant(this.waitingCount >= this.#queuedReads.length, 'a request gets one response');
     return this.#effects;
   }
 
@@ -166,7 +167,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
       case 'request':
         return this.#onRequest(input);
       case 'command':
-        return void this.#waiting.push({ ticket: input.ticket, command: input.command, request: undefined });
+        return void this.#queuedWrites.push({ ticket: input.ticket, command: input.command, request: undefined });
       case 'proposed':
         return this.#onProposed(input.entry, input.answer);
       case 'not-proposed':
@@ -175,7 +176,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
         return this.#onBarrier(input.barrier, input.failure);
       case 'leadership':
         // Unless this node was and still is the leader, another leader may have added entries.
-        if (!input.leading || !this.#leadership.leading) this.#inDoubtTo = this.#number;
+        if (!input.leading || !this.#leadership.leading) this.#inDoubtTo = this.#lastNumber;
         this.#leadership = input;
         return;
       case 'wake':
@@ -204,12 +205,13 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
       return this.#reply(ticket, this.#place(request));
     }
     if (request.kind === 'commit-put' && request.content !== undefined) {
-      return this.#onInlinePut(ticket, request, wallMs, { isCurrent: isCurrent === true });
+      return this.#onInlinePut({ ticket, request, wallMs }, { isCurrent: isCurrent === true });
     }
 
     const command = commandOf(this.#dropClosedAcks(request), this.#options.config.replicasDefault, wallMs);
-    if (command === undefined && isCurrent === true) this.#reply(ticket, this.#read(request));
-    else this.#queue({ ticket, request, command });
+    if (command !== undefined) this.#queueWrite({ ticket, request, command, lock: lockOf(request) });
+    else if (isCurrent === true) this.#reply(ticket, this.#read(request));
+    else this.#queueRead({ ticket, request, wallMs });
   }
 
   /**
@@ -234,56 +236,53 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
    * A put is refused only on the basis of current state. If `isCurrent` is false, this replica may lack committed
    * entries, so a put that looks refusable waits for a read barrier, and then comes back here.
    */
-  #onInlinePut(
-    ticket: number,
-    request: RequestOf<'commit-put'>,
-    wallMs: number,
-    { isCurrent }: { readonly isCurrent: boolean },
-  ): void {
+  #onInlinePut(put: InlinePut, { isCurrent }: { readonly isCurrent: boolean }): void {
+    const { ticket, request, wallMs } = put;
     const { leading, leader } = this.#leadership;
     // Only the leader gets heartbeats, which show that the chosen servers are running and have room.
     if (!leading) return this.#reply(ticket, failureReply('not-leader', leader));
 
     const refusal = this.#conditionRefusal(request);
-    if (refusal !== undefined && !isCurrent) return this.#queue({ ticket, request, wallMs });
+    if (refusal !== undefined && !isCurrent) return this.#queueRead(put);
     // Record the refusal in the log, so that a delayed duplicate cannot succeed later.
-    if (refusal !== undefined) return this.#queue({ ticket, request, refusal, command: refusalCommand(request) });
+    if (refusal !== undefined) return this.#queueWrite({ ticket, request, refusal, command: refusalCommand(request) });
 
     // A retry needs no servers, because the log will return the outcome of the earlier attempt.
     const acks = this.#promisedAcks(request) ?? (this.#isRepeated(request) ? [] : undefined);
     if (acks === undefined) return this.#reply(ticket, this.#uploadFirstReply());
-    if (this.#refuseOverLimit(ticket, request, wallMs, isCurrent)) return;
+    if (this.#isOverLimit(request)) return isCurrent ? this.#refuseOverLimit(put) : this.#queueRead(put);
+
     const promised = { ...request, acks, epoch: this.#state.position };
-    this.#queue({ ticket, request, command: commandOf(promised, this.#options.config.replicasDefault, wallMs) });
+    const command = putCommandOf(promised, this.#options.config.replicasDefault, wallMs);
+    this.#queueWrite({ ticket, request, command, lock: lockOf(request) });
+  }
+
+  /** Whether an inline put exceeds the store's quota or file limit, or is a duplicate of a put that did. */
+  #isOverLimit(request: RequestOf<'commit-put'>): boolean {
+    const wasRefused = this.#overLimit.has(request.blob) || this.#state.requests.has(overLimitId(request.blob));
+    return (wasRefused || fullness(this.#state, request) !== undefined) && !this.#isRepeated(request);
   }
 
   /**
-   * Handles an inline put that exceeds the store's quota or file limit, without creating a tombstone. Returns false if
-   * the put may go ahead.
+   * Refuses an inline put that is over a limit, without creating a tombstone.
    *
    * Invariant: a duplicate of a refused put is not proposed. For example, a put is refused, another file is erased, and
    * a delayed duplicate arrives, which would now fit. To prevent that, the log remembers the refusal under the id
    * `full BLOB`. It cannot use the put's own request id, because the application may reuse that when there is room.
    * Until the log has recorded the refusal, a duplicate gets the reply "busy".
    */
-  #refuseOverLimit(ticket: number, request: RequestOf<'commit-put'>, wallMs: number, isCurrent: boolean): boolean {
-    const { blob } = request;
-    const requestId = `full ${blob}`;
-    const isRefused = this.#overLimit.has(blob) || this.#state.requests.has(requestId);
-    const full = fullness(this.#state, request);
-    if ((full === undefined && !isRefused) || this.#isRepeated(request)) return false;
+  #refuseOverLimit(put: InlinePut): void {
+    const { ticket, request } = put;
+    // If the queue is full, no refusal is proposed, so nothing would remove the blob from the set again.
+    if (this.#overLimit.has(request.blob) || this.#isQueueFull) return this.#replyBusy(ticket);
+    this.#overLimit.add(request.blob);
 
-    if (!isCurrent) this.#queue({ ticket, request, wallMs });
-    else if (this.#overLimit.has(blob)) this.#reply(ticket, failureReply('busy', this.#leadership.leader));
-    else {
-      const refusal = full
-        ? replyOf(request, full, this.#state, () => this.#view())
-        : failed('DFS_FULL', 'it had no room when the put first arrived');
-      // If the queue is full, `#queue` replies "busy", and nothing would remove the blob from the set again.
-      if (this.waitingCount < this.#options.config.requestsWaitingMax) this.#overLimit.add(blob);
-      this.#queue({ ticket, request, wallMs, refusal, command: refusalCommand({ ...request, requestId }) });
-    }
-    return true;
+    const full = fullness(this.#state, request);
+    const refusal = full
+      ? replyOf(request, full, this.#state, () => this.#view())
+      : failed('DFS_FULL', 'it had no room when the put first arrived');
+    const command = refusalCommand({ ...request, requestId: overLimitId(request.blob) });
+    this.#queueWrite({ ticket, request, command, refusal, overLimit: put });
   }
 
   /**
@@ -310,27 +309,34 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return { kind: 'stale-epoch', view: this.#view(), valid: [] };
   }
 
-  /** Queues a request for the next log entry if it has a command, and otherwise for the next read barrier. */
-  #queue(queued: Reader & Pick<Waiter, 'refusal'> & { readonly command?: Command | undefined }): void {
-    const { ticket, command } = queued;
-    if (this.waitingCount >= this.#options.config.requestsWaitingMax) {
-      return this.#reply(ticket, failureReply('busy', this.#leadership.leader));
-    }
+  get #isQueueFull(): boolean {
+    return this.waitingCount >= this.#options.config.requestsWaitingMax;
+  }
+
+  /** Queues a client's command for the next log entry. */
+  #queueWrite(waiter: Waiter): void {
+    if (this.#isQueueFull) return this.#replyBusy(waiter.ticket);
     this.waitingCount++;
-    if (command === undefined) this.#reading.push(queued);
-    else this.#waiting.push({ ...queued, command, lock: queued.refusal ? undefined : lockOf(queued.request) });
+    this.#queuedWrites.push(waiter);
+  }
+
+  /** Queues a call for the next read barrier. */
+  #queueRead(call: Call): void {
+    if (this.#isQueueFull) return this.#replyBusy(call.ticket);
+    this.waitingCount++;
+    this.#queuedReads.push(call);
   }
 
   /** Proposes the queued commands in batches, until `entriesInFlightMax` entries are in flight. */
   #sendEntries(now: Millis): void {
-    while (this.#waiting.length > 0 && this.#entries.size < this.#options.config.entriesInFlightMax) {
+    while (this.#queuedWrites.length > 0 && this.#entries.size < this.#options.config.entriesInFlightMax) {
       const count = this.#decidableCount(this.#fittingCount());
-      const waiters = this.#waiting.splice(0, count).map((one) => this.#decide(one));
+      const waiters = this.#queuedWrites.splice(0, count).map((one) => this.#decide(one));
       // If `waiters` is empty, the first queued write cannot be decided yet, so wait for the entries in flight. If none
       // is in flight, `#inDoubtTo` is blocking the write. Then propose an empty entry, which clears it once applied.
       if (waiters.length === 0 && this.#entries.size > 0) return;
 
-      const entry = ++this.#number;
+      const entry = ++this.#lastNumber;
       this.#entries.set(entry, waiters);
       this.#deadlines.set(entry, now + this.#options.config.requestTimeoutMs);
       this.#effects.push({ type: 'propose', entry, bytes: encodeCommands(commandsOf(waiters)) });
@@ -363,7 +369,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     for (const waiters of this.#entries.values()) waiters.forEach(hold);
 
     for (let count = 0; count < max; count++) {
-      const waiter = this.#waiting[count] as Waiter;
+      const waiter = this.#queuedWrites[count] as Waiter;
       if (mustWait(waiter)) return count;
       hold(waiter);
     }
@@ -389,8 +395,12 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     const { entryCommandsMax, entryBytesMax } = this.#options.config;
     let count = 0;
     let characters = 0;
-    for (let bytes = 0; count < Math.min(entryCommandsMax, this.#waiting.length) && bytes < entryBytesMax; count++) {
-      const { command } = this.#waiting[count] as Waiter;
+    for (
+      let bytes = 0;
+      count < Math.min(entryCommandsMax, this.#queuedWrites.length) && bytes < entryBytesMax;
+      count++
+    ) {
+      const { command } = this.#queuedWrites[count] as Waiter;
       if ('name' in command) characters += command.name.length;
       // `commandsOf` may add a second command with the same name.
       if (command.kind === 'annotate') characters += command.name.length;
@@ -407,10 +417,10 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   #sendBarrier(now: Millis): void {
     // Only one barrier is in flight at a time. A read cannot join a barrier that started before it arrived, because it
     // could then miss a committed write. So it waits for the next one.
-    if (this.#reading.length === 0 || this.#barriers.size > 0) return;
-    const barrier = ++this.#number;
-    this.#barriers.set(barrier, this.#reading);
-    this.#reading = [];
+    if (this.#queuedReads.length === 0 || this.#barrier !== undefined) return;
+    const barrier = ++this.#lastNumber;
+    this.#barrier = { number: barrier, readers: this.#queuedReads };
+    this.#queuedReads = [];
     this.#deadlines.set(barrier, now + this.#options.config.requestTimeoutMs);
     this.#effects.push({ type: 'barrier', barrier });
   }
@@ -427,8 +437,8 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   #failEntry(entry: number, failure: LogFailure): void {
     // An empty entry was proposed on behalf of the queued commands, so they fail with it. Otherwise, they would wait
     // indefinitely while the log is unavailable.
-    const blocked = this.#entries.get(entry)?.length === 0 ? this.#waiting.splice(0) : [];
-    this.#inDoubtTo = this.#number;
+    const blocked = this.#entries.get(entry)?.length === 0 ? this.#queuedWrites.splice(0) : [];
+    this.#inDoubtTo = this.#lastNumber;
     for (const waiter of [...this.#takeEntry(entry), ...blocked]) this.#finish(waiter, undefined, failure);
   }
 
@@ -443,15 +453,14 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
    * Delivers the outcome of a command to its client or to the master. `failure` applies only if `applied` is undefined.
    */
   #finish(waiter: Waiter, applied: Result | undefined, failure: LogFailure): void {
-    const { ticket, request, refusal, settled, wallMs = 0 } = waiter;
+    const { ticket, request, refusal, settled, overLimit } = waiter;
     if (request === undefined) return void this.#effects.push({ type: 'result', ticket, result: applied });
     this.waitingCount--;
-    // A refusal of the kind `failed` comes from `#refuseOverLimit`.
-    if (request.kind === 'commit-put' && refusal?.kind === 'failed') {
-      this.#overLimit.delete(request.blob);
+    if (overLimit !== undefined) {
+      this.#overLimit.delete(overLimit.request.blob);
       // If another attempt at this put reached the log before the refusal, its result wins. Start over to get it.
-      if (settled === undefined && this.#isRepeated(request)) {
-        return this.#onInlinePut(ticket, request, wallMs, { isCurrent: false });
+      if (settled === undefined && this.#isRepeated(overLimit.request)) {
+        return this.#onInlinePut(overLimit, { isCurrent: false });
       }
     }
     if (applied === undefined) return this.#reply(ticket, failureReply(failure, this.#leadership.leader));
@@ -483,13 +492,14 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   }
 
   #onBarrier(barrier: number, failure: LogFailure | undefined): void {
-    const readers = this.#barriers.get(barrier) ?? [];
-    this.#barriers.delete(barrier);
+    if (this.#barrier?.number !== barrier) return; // it has timed out
+    const { readers } = this.#barrier;
+    this.#barrier = undefined;
     this.#deadlines.delete(barrier);
-    for (const { ticket, request, wallMs = 0 } of readers) {
+    for (const { ticket, request, wallMs } of readers) {
       this.waitingCount--;
       if (failure !== undefined) this.#reply(ticket, failureReply(failure, this.#leadership.leader));
-      else if (request.kind === 'commit-put') this.#onInlinePut(ticket, request, wallMs, { isCurrent: true });
+      else if (request.kind === 'commit-put') this.#onInlinePut({ ticket, request, wallMs }, { isCurrent: true });
       else this.#reply(ticket, this.#read(request));
     }
   }
@@ -592,6 +602,15 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   #reply(ticket: number, reply: MetaReply): void {
     this.#effects.push({ type: 'reply', ticket, reply });
   }
+
+  #replyBusy(ticket: number): void {
+    this.#reply(ticket, failureReply('busy', this.#leadership.leader));
+  }
+}
+
+/** The request id under which the log remembers that the inline put of this blob was over a limit. */
+function overLimitId(blob: BlobId): string {
+  return `full ${blob}`;
 }
 
 function isConditional({ ifVersion, ifAbsent }: RequestOf<'open-put' | 'commit-put'>): boolean {
@@ -624,15 +643,11 @@ function commandsOf(waiters: readonly Waiter[]): readonly Command[] {
 
 /** Returns the command for a request that changes the metadata, or undefined for a request that only reads. */
 function commandOf(request: MetaRequest, replicasDefault: number, wallMs: number): Command | undefined {
-  // `at` is the time of the new version. Only a restore brings its own.
-  const at = Math.max(0, Math.floor(wallMs));
   switch (request.kind) {
-    case 'commit-put': {
-      const { replicas = replicasDefault, keep } = request;
-      return { ...request, kind: 'put', replicas, keep, at: request.at ?? at };
-    }
+    case 'commit-put':
+      return putCommandOf(request, replicasDefault, wallMs);
     case 'remove':
-      return { ...request, at: request.at ?? at };
+      return { ...request, at: versionTime(request, wallMs) };
     case 'abandon-put':
       return { ...request, kind: 'tombstone' };
     case 'add-holders':
@@ -645,6 +660,16 @@ function commandOf(request: MetaRequest, replicasDefault: number, wallMs: number
     default:
       return undefined;
   }
+}
+
+function putCommandOf(request: RequestOf<'commit-put'>, replicasDefault: number, wallMs: number): Command {
+  const { replicas = replicasDefault, keep } = request;
+  return { ...request, kind: 'put', replicas, keep, at: versionTime(request, wallMs) };
+}
+
+/** Returns the time of the version that a write creates. Only a restore brings its own. */
+function versionTime({ at }: RequestOf<'commit-put' | 'remove'>, wallMs: number): number {
+  return at ?? Math.max(0, Math.floor(wallMs));
 }
 
 /** Converts the result of a command into a reply. For a commit, the caller must fill in `serversChangedAt`. */
