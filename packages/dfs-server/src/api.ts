@@ -3,5 +3,6 @@
 export { restoreApi } from './backup/api.ts';
 export type { ListDocument, PutDocument, RepairDocument, StatDocument } from './http/dfs-requests.ts';
 export { dfsHelp } from './options.ts';
-export { dfsApi, fileQuery, ordinal, repairText } from './http/routes.ts';
+export { repairText } from './http/repair-text.ts';
+export { dfsApi, fileQuery, ordinal } from './http/routes.ts';
 export { s3Api, type S3Summary } from './http/s3-routes.ts';

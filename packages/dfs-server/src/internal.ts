@@ -5,7 +5,7 @@ import type * as Own from './own-server.ts';
 export type { DfsClient } from '@grp/dfs/node';
 export { trackFiles } from './files.ts';
 export type { OwnServer } from './own-server.ts';
-export { fileIn } from './http/file-routes.ts';
+export { fileIn } from './http/file-names.ts';
 export type { RestoredFiles } from './backup/offline.ts';
 
 /** Loads the restore of a stopped node on demand, because the other users of this entry do not need it. */

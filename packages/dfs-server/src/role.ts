@@ -24,13 +24,15 @@ import { dfsServerConfig } from './config.ts';
 import { forget, obstaclesTo, retire } from './servers/departure.ts';
 import { DfsPart, type DfsContext } from './dfs-part.ts';
 import { DfsRequests, type ListDocument } from './http/dfs-requests.ts';
-import { fileIn, fileRoutes, namesRoomFile, Transfers } from './http/file-routes.ts';
+import { fileIn, namesRoomFile } from './http/file-names.ts';
+import { fileRoutes } from './http/file-routes.ts';
 import { inventoryRoute } from './http/inventory.ts';
 import { checkContent } from './servers/lost-names.ts';
 import { markNewDisk } from './servers/new-disk.ts';
 import type { DfsRoleOptions } from './options.ts';
 import { dfsApi, filesRoute } from './http/routes.ts';
 import { endKeys, s3Api } from './http/s3-routes.ts';
+import { Transfers } from './http/transfers.ts';
 import { dfsCapacities, limitedMeta } from './state.ts';
 
 const folder = 'dfs';

@@ -1,7 +1,7 @@
 import type { Manifest } from '@grp/dfs';
 import { dfsError } from '@grp/dfs/internal';
 import { expect, test } from 'vitest';
-import { changeIf, type ConditionalChange, type LogCondition } from '../src/http/file-routes.ts';
+import { changeIf, type ConditionalChange, type LogCondition } from '../src/http/version-conditions.ts';
 
 type Settings = Partial<Omit<ConditionalChange<number>, 'request'>> & { readonly method?: string };
 

@@ -1,7 +1,7 @@
 import { checkQuery, parseSwitch, parseWhole } from '@grp/host/internal';
 import { expect, test } from 'vitest';
-import { filesPath, nameInUrl } from '../src/http/file-routes.ts';
-import { repairText } from '../src/http/routes.ts';
+import { filesPath, nameInUrl } from '../src/http/file-names.ts';
+import { repairText } from '../src/http/repair-text.ts';
 import { fileApi } from './support/file-api.ts';
 
 test.each([

@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { expect, test } from 'vitest';
 import { ManualClock } from '@grp/testkit/manual-clock';
-import { Transfers } from '../src/http/file-routes.ts';
+import { Transfers } from '../src/http/transfers.ts';
 
 /** As much of a socket as a transfer makes use of. */
 class FakeSocket extends EventEmitter {

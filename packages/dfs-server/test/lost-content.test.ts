@@ -2,7 +2,7 @@ import { GrpError } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { goneVersions, unrepairableVersions } from '../src/replicas/gone.ts';
-import { repairText } from '../src/http/routes.ts';
+import { repairText } from '../src/http/repair-text.ts';
 
 const failing = (code: string) => () => Promise.reject(new GrpError({ code, kind: 'failure', message: code }));
 

@@ -10,7 +10,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { readCurrent } from '../asked.ts';
 import type { DfsServerConfig } from '../config.ts';
 import type { DfsPart } from '../dfs-part.ts';
-import type { Transfers } from '../http/file-routes.ts';
+import type { Transfers } from '../http/transfers.ts';
 import { restoreApi } from './api.ts';
 import { holdInstant } from './instant.ts';
 import { findUnreadable, repairVersions } from './repair.ts';

@@ -8,44 +8,29 @@
 // - A download looks up the version's "manifest" (its number, size, SHA-256 and the servers that hold it), evaluates
 //   the conditional headers, and then streams the content. The response starts only once content is available, so that
 //   most failures still get a proper status code.
-// - An upload or a deletion with conditional headers is a compare-and-swap on the version number: see `changeIf`.
-// - `Transfers` limits the number of concurrent uploads and downloads, and disconnects clients that stall.
-//
-// Files and S3 objects share one namespace. An object can have a name that is not a valid path, and can be stored in
-// "parts", in which case the SHA-256 of its content is unknown. See `takesObjects`.
+// - An upload or a deletion with conditional headers is a compare-and-swap on the version number (see
+//   version-conditions.ts).
+// - transfers.ts limits the number of concurrent uploads and downloads, and disconnects clients that stall.
 import { createHash } from 'node:crypto';
-import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import type { Socket } from 'node:net';
+import type { IncomingHttpHeaders } from 'node:http';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
+import { GrpError, type Clock, type Logger } from '@grp/core';
 import {
   causeText,
   defined,
   diskFullText,
-  fromUtf8,
   withResolvers,
   type ByteRange,
   type ConditionalRequest,
-  type Validators,
 } from '@grp/core/internal';
-import {
-  dfsError,
-  type Manifest,
-  inlineBytesMax,
-  keepsAll,
-  nameFromBytes,
-  ownPrefix,
-  type FoundReply,
-} from '@grp/dfs/internal';
+import { dfsError, type Manifest, inlineBytesMax, keepsAll, type FoundReply } from '@grp/dfs/internal';
 import { asDocument, bytesText, type Input } from '@grp/host/api';
 import {
   headerOf,
   inQuery,
   readClientTimeout,
-  refuseSlow,
   type ClientTimeout,
-  type Query,
   type RecordedRequest,
   type Recorder,
 } from '@grp/host/internal';
@@ -54,87 +39,19 @@ import { asked, fullDiskHint, hasLeader, noQuorum, orUndefined, type DfsSource }
 import type { DfsPart } from '../dfs-part.ts';
 import { putDocument } from './dfs-requests.ts';
 import { isGone } from '../replicas/gone.ts';
-import { evaluate, hasConditions, isRangeWanted, parseRange } from './http-conditions.ts';
-import { fileQuery, goneHint } from './routes.ts';
+import { filesPath, isConfidential, nameInUrl, takesObjects } from './file-names.ts';
+import { isRangeWanted, parseRange } from './http-conditions.ts';
+import { goneHint } from './repair-text.ts';
+import { fileQuery } from './routes.ts';
+import type { Transfers } from './transfers.ts';
+import {
+  changeIf,
+  checkConditions,
+  validatorsOf,
+  type ConditionalChange,
+  type LogCondition,
+} from './version-conditions.ts';
 import { bucketNameOf, parseDetails } from '../version-facts.ts';
-
-/**
- * The lowest accepted upload rate, averaged over `transferStallMs`. Even the slowest mobile networks are ten times as
- * fast.
- */
-const uploadBytesPerSecondMin = 500;
-
-/** Limits the number of concurrent uploads and downloads, and ends those that make no progress. */
-export class Transfers {
-  readonly #max: number;
-  readonly #stallMs: number;
-  #count = 0;
-
-  constructor({ transfersMax, transferStallMs }: { readonly transfersMax: number; readonly transferStallMs: number }) {
-    this.#max = transfersMax;
-    this.#stallMs = transferStallMs;
-  }
-
-  get count(): number {
-    return this.#count;
-  }
-
-  /**
-   * Admits a transfer, which occupies a slot until its response closes. Disconnects the client if the transfer stalls,
-   * or if its upload is too slow.
-   * @throws GrpError DFS_BUSY if all slots are taken
-   */
-  begin({ raw }: FastifyRequest, reply: FastifyReply, clock: Clock): void {
-    if (this.#count >= this.#max) {
-      throw dfsError('DFS_BUSY', {
-        hint: `This node carries ${this.#max} files already: ask another one, or try again.`,
-      });
-    }
-    this.#count++;
-    const releases = [cutWhenStalled(raw.socket, this.#stallMs), cutWhenSlow(raw, clock, this.#stallMs)];
-    reply.raw.once('close', () => {
-      this.#count--;
-      for (const release of releases) release();
-    });
-  }
-}
-
-/**
- * Destroys the socket if no bytes move in either direction for `stallMs`. By default that is longer than the file
- * store's own timeout, so if the store is to blame, its error comes first.
- */
-function cutWhenStalled(socket: Socket, stallMs: number): Cancel {
-  const cut = (): void => void socket.destroy();
-  socket.setTimeout(stallMs);
-  socket.once('timeout', cut);
-  return () => {
-    socket.off('timeout', cut);
-    socket.setTimeout(0);
-  };
-}
-
-/**
- * Rejects an upload with status 408 if it is slower than `uploadBytesPerSecondMin`. Otherwise, a client could keep its
- * slot forever by sending a byte now and then.
- */
-function cutWhenSlow(request: IncomingMessage, clock: Clock, stallMs: number): Cancel {
-  const { socket } = request;
-  const bytesMin = (uploadBytesPerSecondMin * stallMs) / 1_000;
-  let bytesReadBefore = socket.bytesRead;
-  let cancel = clock.wakeAt(clock.now() + stallMs, check);
-  function check(): void {
-    if (request.complete) return;
-    // Unread bytes mean that the store is applying backpressure, so the low rate is not the client's fault.
-    const isWaitingForClient = request.readableLength === 0;
-    if (isWaitingForClient && socket.bytesRead - bytesReadBefore < bytesMin) {
-      refuseSlow(socket, clock);
-      return;
-    }
-    bytesReadBefore = socket.bytesRead;
-    cancel = clock.wakeAt(clock.now() + stallMs, check);
-  }
-  return () => cancel();
-}
 
 /**
  * An upload of up to this length is read into memory first. Unlike a stream, it can then be sent again if a server
@@ -172,52 +89,23 @@ interface FileDependencies {
 }
 
 /** The context of one HTTP request for one file. */
-interface FileRequest<Method extends keyof typeof fileQuery> extends FileDependencies {
+interface FileCall<Method extends keyof typeof fileQuery> extends FileDependencies {
   readonly request: FastifyRequest<WithQuery<Method>>;
   readonly reply: FastifyReply;
   readonly name: string;
-  /** The result of `takesObjects` for this request. */
+  /** Whether the client can handle any S3 object. See file-names.ts. */
   readonly takesObjects: boolean;
   /** From the header `grp-timeout-ms`. Its signal aborts when the client disconnects, or is about to give up. */
   readonly timeout: ClientTimeout;
 }
 
-/**
- * Whether the client has declared, with the header `grp-objects`, that it can handle any S3 object. Such a client does
- * not use names as paths, and knows that an object in parts has no SHA-256. It may also access the store's internal
- * files, so the header is ignored for users with an account (if `userOf` is given).
- */
-export function takesObjects(request: FastifyRequest, userOf?: unknown): boolean {
-  return userOf === undefined && headerOf(request, 'grp-objects') === 'true';
-}
-
-/** The folder for files that are shared in chat rooms. Each room has a subfolder, such as `.rooms/general/`. */
-export const roomsFolder = '.rooms/';
-
-/**
- * Whether a request for `/v1/dfs/files/NAME` needs a token with all rights, instead of the right to read or write. The
- * files of chat rooms are private messages. The store's internal files have the secrets of S3 keys, and `takesObjects`
- * gives access to them, and to the headers of a restore.
- */
-function isConfidential(request: FastifyRequest): boolean {
-  // The handler refuses a name that is not valid UTF-8.
-  const name = fromUtf8(nameBytesInUrl(request.url)) ?? '';
-  return takesObjects(request) || name.startsWith(roomsFolder) || name.startsWith(ownPrefix);
-}
-
-/** Like `isConfidential`, for a route that has the file's name in its body, and refuses the names of internal files. */
-export function namesRoomFile({ body }: FastifyRequest): boolean {
-  const name = (body as { readonly name?: unknown } | null | undefined)?.name;
-  return typeof name === 'string' && name.startsWith(roomsFolder);
-}
-
 /** Registers the routes for `/v1/dfs/files/NAME`. */
 export function fileRoutes(app: FastifyInstance, dependencies: FileDependencies): void {
   const { transfers, clock } = dependencies;
-  const fileRequestOf = <Method extends keyof typeof fileQuery>(
+  const fileCallOf = <Method extends keyof typeof fileQuery>(
     request: FastifyRequest<WithQuery<Method>>,
     reply: FastifyReply,
-  ): FileRequest<Method> => {
+  ): FileCall<Method> => {
     const isObject = takesObjects(request, dependencies.userOf);
     const name = nameInUrl(request.url, isObject);
     return {
@@ -249,21 +137,19 @@ export function fileRoutes(app: FastifyInstance, dependencies: FileDependencies)
 
     scope.put<WithQuery<'put'>>(path, puts, async (request, reply) => {
       transfers.begin(request, reply, clock);
-      return putFile(fileRequestOf(request, reply));
+      return putFile(fileCallOf(request, reply));
     });
     scope.get<WithQuery<'get'>>(path, { ...reads, exposeHeadRoute: false }, async (request, reply) => {
       transfers.begin(request, reply, clock);
-      return getFile(fileRequestOf(request, reply));
+      return getFile(fileCallOf(request, reply));
     });
     scope.head<WithQuery<'get'>>(path, reads, async (request, reply) => {
-      const { manifest } = await lookUp(fileRequestOf(request, reply));
+      const { manifest } = await lookUp(fileCallOf(request, reply));
       const verdict = checkConditions(conditionalOf(request, clock), manifest);
       setContentHeaders(reply, manifest, undefined);
       return reply.code(verdict === 'not-modified' ? 304 : 200).send();
     });
-    scope.delete<WithQuery<'delete'>>(path, deletes, async (request, reply) =>
-      removeFile(fileRequestOf(request, reply)),
-    );
+    scope.delete<WithQuery<'delete'>>(path, deletes, async (request, reply) => removeFile(fileCallOf(request, reply)));
   });
 }
 
@@ -271,8 +157,8 @@ export function fileRoutes(app: FastifyInstance, dependencies: FileDependencies)
  * Stores the request's body as a new version. On its way to the store, the body passes `verifyDigest` if the client has
  * sent a SHA-256, and `confirmAtEnd` if the client is a user with an account.
  */
-async function putFile(ask: FileRequest<'put'>): Promise<object> {
-  const { part, request, reply, name, timeout, userOf } = ask;
+async function putFile(call: FileCall<'put'>): Promise<object> {
+  const { part, request, reply, name, timeout, userOf } = call;
   const unsupported = unsupportedIn(request.headers);
   if (unsupported !== undefined) {
     request.raw.resume();
@@ -287,30 +173,23 @@ async function putFile(ask: FileRequest<'put'>): Promise<object> {
   // error response.
   const body = request.raw.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
 
-  // If one of the checks on the body fails, the put only sees that its source has failed. These variables keep the real
-  // reason for the response.
-  let digestProblem: string | undefined;
+  // If a check of the body fails, the put only sees that its source has failed. The response needs the real reason.
   let refusal: unknown;
-  const pieces =
-    sha256 === undefined ? body : verifyDigest(body, sha256.toLowerCase(), (problem) => (digestProblem = problem));
-  const source = Readable.from(
-    userOf === undefined ? pieces : confirmAtEnd(pieces, request, (cause) => (refusal = cause)),
-    {
-      objectMode: false,
-      highWaterMark,
-    },
-  );
+  const onRefused = (cause: unknown): void => void (refusal = cause);
+  const verified = sha256 === undefined ? body : verifyDigest(body, sha256.toLowerCase(), onRefused);
+  const confirmed = userOf === undefined ? verified : confirmAtEnd(verified, request, onRefused);
+  const source = Readable.from(confirmed, { objectMode: false, highWaterMark });
 
   try {
     const isRepeatable = (bytesHint ?? Infinity) <= bufferedBytesMax;
     const content = isRepeatable ? await readWhole(source) : source;
-    const details = { author: userOf?.(request), ...detailsOf(ask) };
+    const details = { author: userOf?.(request), ...detailsOf(call) };
     const options = { replicas, keep, requestId, bytesHint, signal: timeout.signal, ...details };
-    const { client } = ask.takesObjects ? part.objects : part;
+    const { client } = call.takesObjects ? part.objects : part;
     const run = (when: LogCondition) =>
       client.put(name, content, { ...options, ...when, ifAbsent: ifAbsent || when.ifAbsent === true });
-    const done = await withinQuota(ask, bytesHint, () =>
-      changeFile(ask, { f: 'put', value: sha256 ?? null, isRepeatable, run }),
+    const done = await withinQuota(call, bytesHint, () =>
+      changeFile(call, { f: 'put', value: sha256 ?? null, isRepeatable, run }),
     );
     reply.code(201).headers({ etag: `"${done.sha256}"`, 'grp-version': String(done.version) });
     return putDocument(done);
@@ -318,10 +197,7 @@ async function putFile(ask: FileRequest<'put'>): Promise<object> {
     source.destroy();
     // Read and discard the rest of the body, so that a client that is still sending receives the error.
     request.raw.resume();
-    if (refusal !== undefined) throw refusal;
-    throw digestProblem === undefined
-      ? cause
-      : dfsError('DFS_REQUEST_INVALID', { context: { problem: digestProblem } });
+    throw refusal ?? cause;
   }
 }
 
@@ -331,7 +207,7 @@ async function putFile(ask: FileRequest<'put'>): Promise<object> {
  * @throws GrpError DFS_FULL
  */
 async function withinQuota<Result>(
-  { part, name, userOf }: FileRequest<'put'>,
+  { part, name, userOf }: FileCall<'put'>,
   bytes: number | undefined,
   put: () => Promise<Result>,
 ): Promise<Result> {
@@ -353,27 +229,27 @@ function detailsOf({
   request,
   name,
   takesObjects,
-}: FileRequest<'put'> | FileRequest<'delete'>): ReturnType<typeof parseDetails> {
+}: FileCall<'put'> | FileCall<'delete'>): ReturnType<typeof parseDetails> {
   return takesObjects ? parseDetails(name, (header) => headerOf(request, header)) : {};
 }
 
 /** Removes a file by adding a deletion marker as its newest version, or with `erase` deletes all its versions. */
-async function removeFile(ask: FileRequest<'delete'>): Promise<object> {
-  const { part, request, name, timeout } = ask;
+async function removeFile(call: FileCall<'delete'>): Promise<object> {
+  const { part, request, name, timeout } = call;
   // A restore sends `grp-keeps-all` for a file that keeps all its versions. Such a file is not purged after its
   // removal, so its marker can keep the time from the backup. Any other marker gets the current time, so that the file
   // is not purged before its later versions are restored.
-  const { attributes, at } = detailsOf(ask);
-  const isKept = ask.takesObjects && headerOf(request, 'grp-keeps-all') === 'true';
+  const { attributes, at } = detailsOf(call);
+  const isKept = call.takesObjects && headerOf(request, 'grp-keeps-all') === 'true';
   const marker = isKept ? { attributes, at, keep: keepsAll } : {};
   const { 'request-id': requestId, erase = false } = request.query;
   // `erase: 0` stands for all versions.
   const options = defined({ signal: timeout.signal, requestId, ...(erase ? { erase: 0 } : marker) });
-  const { client } = ask.takesObjects ? part.objects : part;
+  const { client } = call.takesObjects ? part.objects : part;
   // A removal has no `ifAbsent`, so use `ifVersion: 0`. The log then reports that the file does not exist, or a
   // conflict if it was created in the meantime.
   const run = (when: LogCondition) => client.remove(name, { ...options, ...(when.ifAbsent ? { ifVersion: 0 } : when) });
-  const { version } = await changeFile(ask, { f: 'remove', value: null, isRepeatable: true, run });
+  const { version } = await changeFile(call, { f: 'remove', value: null, isRepeatable: true, run });
   return asDocument('dfs.rm', { name, version });
 }
 
@@ -382,20 +258,20 @@ type Change<Result> = Pick<RecordedRequest, 'f' | 'value'> & Pick<ConditionalCha
 
 /** Runs a put or a removal under the request's conditions and timeout, and records it. */
 function changeFile<Result extends object>(
-  ask: FileRequest<'put'> | FileRequest<'delete'>,
+  call: FileCall<'put'> | FileCall<'delete'>,
   { f, value, isRepeatable, run }: Change<Result>,
 ): Promise<Result> {
-  const { request, clock } = ask;
+  const { request, clock } = call;
   const { 'if-version': ifVersion, 'request-id': requestId } = request.query;
   const change = {
     request: conditionalOf(request, clock),
     ifVersion,
     isRepeatable,
     isNamed: requestId !== undefined,
-    lookUp: () => fetchNewest(ask),
+    lookUp: () => fetchNewest(call),
     run,
   };
-  return recordOperation(ask, { f, value }, () => withClientTimeout(ask, () => changeIf(change)));
+  return recordOperation(call, { f, value }, () => withClientTimeout(call, () => changeIf(change)));
 }
 
 /**
@@ -403,7 +279,7 @@ function changeFile<Result extends object>(
  * resulting version number and SHA-256. The content of a file is never recorded.
  */
 async function recordOperation<Result extends object>(
-  { recorder, request, name }: FileRequest<keyof typeof fileQuery>,
+  { recorder, request, name }: FileCall<keyof typeof fileQuery>,
   what: Pick<RecordedRequest, 'f' | 'value'>,
   run: () => Promise<Result>,
 ): Promise<Result> {
@@ -428,22 +304,22 @@ function readWhole(source: Readable): Promise<Buffer> {
  * Sends a version's content, or the requested range of it. The loop repeats only if the newest version is replaced
  * before its first byte is read (see `replacedMsMax`).
  */
-async function getFile(ask: FileRequest<'get'>): Promise<unknown> {
-  const { part, request, reply, name, logger, timeout, clock } = ask;
+async function getFile(call: FileCall<'get'>): Promise<unknown> {
+  const { part, request, reply, name, logger, timeout, clock } = call;
   const { signal } = timeout;
-  const source = sourceOf(ask);
+  const source = sourceOf(call);
   // With this header, the client compares the SHA-256 itself, so the node only checks the CRC of each 1 MiB frame.
   const clientVerifies = headerOf(request, 'grp-verify') === 'frames';
   const retryDeadline = clock.now() + replacedMsMax;
   for (;;) {
     // Look up the version, and settle the cases in which no content is sent.
-    const known = await lookUp(ask, inlineBytesMax);
+    const known = await lookUp(call, inlineBytesMax);
     const { manifest } = known;
     if (checkConditions(conditionalOf(request, clock), manifest) === 'not-modified') {
       reply.headers(validatorHeaders(manifest));
       return reply.code(304).send();
     }
-    await refuseGone(ask, known);
+    await refuseGone(call, known);
 
     // Start the read. Passing `known` saves a second lookup, and `found` resolves once content is available.
     const range = rangeWanted(conditionalOf(request, clock), manifest, reply);
@@ -478,7 +354,7 @@ async function getFile(ask: FileRequest<'get'>): Promise<unknown> {
  * @throws GrpError DFS_UNREADABLE
  */
 async function refuseGone(
-  { part, request, name, clock }: FileRequest<'get'>,
+  { part, request, name, clock }: FileCall<'get'>,
   { manifest, holders }: FoundReply,
 ): Promise<void> {
   const { blob, version, bytes, parts } = manifest;
@@ -496,7 +372,7 @@ async function fetchNewest({
   name,
   clock,
   timeout,
-}: FileRequest<keyof typeof fileQuery>): Promise<Manifest | undefined> {
+}: FileCall<keyof typeof fileQuery>): Promise<Manifest | undefined> {
   const request = { kind: 'lookup', name, readsParts: true } as const;
   return (await orUndefined(asked(part, { request, kind: 'found', clock, signal: timeout.signal })))?.manifest;
 }
@@ -509,16 +385,16 @@ function problemIn(cause: Error): string {
  * Looks up the version that the query asks for, or else the newest one.
  * @param inlineMax the reply may include the content of a file of up to this size
  */
-async function lookUp(ask: FileRequest<'get'>, inlineMax?: number): Promise<FoundReply> {
-  const { clock, request, name, timeout } = ask;
+async function lookUp(call: FileCall<'get'>, inlineMax?: number): Promise<FoundReply> {
+  const { clock, request, name, timeout } = call;
   const { version } = request.query;
   const lookup = { kind: 'lookup', name, version, inlineMax, readsParts: true } as const;
-  const sendLookup = () => asked(sourceOf(ask), { request: lookup, kind: 'found', clock, signal: timeout.signal });
+  const sendLookup = () => asked(sourceOf(call), { request: lookup, kind: 'found', clock, signal: timeout.signal });
   // Record only lookups of the newest version, because only they can be stale. A given version's content never changes,
   // and is verified by its checksum.
-  if (version === undefined) return recordOperation(ask, { f: 'get', value: null }, sendLookup);
+  if (version === undefined) return recordOperation(call, { f: 'get', value: null }, sendLookup);
   const found = await orUndefined(sendLookup());
-  if (found === undefined) throw await missingVersion(ask, version);
+  if (found === undefined) throw await missingVersion(call, version);
   return found;
 }
 
@@ -527,11 +403,11 @@ const versionsNamedMax = 10;
 /**
  * Builds the error for a version that was not found. If the file has other versions, the hint lists the latest few.
  */
-async function missingVersion(ask: FileRequest<'get'>, version: number): Promise<GrpError> {
-  const { clock, name, timeout } = ask;
+async function missingVersion(call: FileCall<'get'>, version: number): Promise<GrpError> {
+  const { clock, name, timeout } = call;
   const request = { kind: 'versions', name, limit: versionsNamedMax } as const;
   const reply = await orUndefined(
-    asked(sourceOf(ask), { request, kind: 'versions-listed', clock, signal: timeout.signal }),
+    asked(sourceOf(call), { request, kind: 'versions-listed', clock, signal: timeout.signal }),
   );
   const numbers = (reply?.versions ?? []).filter(({ blob }) => blob !== undefined).map((one) => one.version);
   if (numbers.length === 0) return dfsError('DFS_NOT_FOUND', { context: { name } });
@@ -544,14 +420,14 @@ async function missingVersion(ask: FileRequest<'get'>, version: number): Promise
  * Chooses the client to read with. The local one uses this node's own replica of the metadata, and the one in `objects`
  * accepts the names of all S3 objects.
  */
-function sourceOf({ part, request, takesObjects }: FileRequest<'get'>): DfsSource {
+function sourceOf({ part, request, takesObjects }: FileCall<'get'>): DfsSource {
   if (request.query.local === true) return part.local;
   return takesObjects ? part.objects : part;
 }
 
 /** Calls `run`, but rejects as soon as the HTTP client has disconnected or its timeout is about to expire. */
 async function withClientTimeout<Value>(
-  { part, timeout }: FileRequest<keyof typeof fileQuery>,
+  { part, timeout }: FileCall<keyof typeof fileQuery>,
   run: () => Promise<Value>,
 ): Promise<Value> {
   // Do not rely on `run` to notice the signal in time, because it may be pausing between two attempts.
@@ -616,13 +492,6 @@ function unsupportedIn(headers: IncomingHttpHeaders): GrpError | undefined {
   return undefined;
 }
 
-/** Evaluates the conditional headers of a GET or HEAD. @throws GrpError DFS_CONFLICT if a condition is not met */
-function checkConditions(conditional: ConditionalRequest, manifest: Manifest): 'holds' | 'not-modified' {
-  const verdict = evaluate(conditional, validatorsOf(manifest));
-  if (verdict === 'failed') throw preconditionFailed(manifest);
-  return verdict;
-}
-
 /** Returns the range to send, or undefined for the whole file. @throws GrpError NODE_RANGE_INVALID */
 function rangeWanted(conditional: ConditionalRequest, manifest: Manifest, reply: FastifyReply): ByteRange | undefined {
   if (!isRangeWanted(conditional, validatorsOf(manifest))) return undefined;
@@ -656,128 +525,6 @@ function validatorHeaders(manifest: Manifest) {
   };
 }
 
-/** A condition that the metadata's log checks atomically when it applies a put or a removal. */
-export interface LogCondition {
-  readonly ifVersion?: number;
-  readonly ifAbsent?: boolean;
-}
-
-/** A put or a removal, as `changeIf` needs it. */
-export interface ConditionalChange<Result> {
-  readonly request: ConditionalRequest;
-  /** Returns the file's newest version, or undefined if the file does not exist. */
-  readonly lookUp: () => Promise<Manifest | undefined>;
-  /** Makes the change. Rejects with DFS_CONFLICT if the condition does not hold. */
-  readonly run: (condition: LogCondition) => Promise<Result>;
-  /** The query parameter `if-version`. It must hold in addition to the headers. */
-  readonly ifVersion: number | undefined;
-  /** Whether `run` can be called again. False for a streamed upload, whose body can be read only once. */
-  readonly isRepeatable: boolean;
-  /** Whether the request has a `request-id`. If so, it may be a retry of a change that was already applied. */
-  readonly isNamed: boolean;
-}
-
-/** How many times `changeIf` tries a change that keeps losing the race against other changes. */
-const triesMax = 10;
-/** No version has this number, so a condition on it never holds. */
-const neverVersion = Number.MAX_SAFE_INTEGER;
-
-/**
- * Makes a change only if the request's conditional headers, such as `If-Match`, hold.
- *
- * The log knows nothing of ETags or dates. So this function evaluates the headers against the newest version, and has
- * the log apply the change only if that version is still the newest. If another change gets in between, it evaluates
- * the headers again, and retries if it can.
- *
- * A request with an id may be a retry whose first attempt succeeded, and thereby made its own headers false. It is
- * therefore sent to the log even if the headers do not hold, but with `neverVersion`. The log then returns the result
- * that it remembers for the id, or else reports a conflict without changing anything.
- * @throws GrpError DFS_CONFLICT. Its context has `precondition` if the headers do not hold. It lacks that field if they
- * hold, but the log has rejected the change and no retry is possible.
- */
-export async function changeIf<Result>(change: ConditionalChange<Result>): Promise<Result> {
-  const { request, lookUp, run, ifVersion, isNamed } = change;
-  if (!hasConditions(request.headers)) return run(ifVersion === undefined ? {} : { ifVersion });
-  const isRepeatable = change.isRepeatable && !isNamed && ifVersion === undefined;
-  let conflict: GrpError | undefined;
-  for (let tries = 1; ; tries++) {
-    const current = await lookUp();
-    // Deleting a missing file fails with "not found" anyway, so the conditions are ignored (RFC 9110 §13.2.1).
-    const isNothingToDelete = request.method === 'DELETE' && current === undefined;
-    const holds = isNothingToDelete || evaluate(request, validatorsOf(current)) === 'holds';
-
-    // After a conflict, this round first decides which error to report: 412 if the headers no longer hold, or else the
-    // conflict itself if no retry is possible.
-    if (!holds && (!isNamed || conflict !== undefined)) throw preconditionFailed(current);
-    if (holds && conflict !== undefined && (!isRepeatable || tries > triesMax)) throw conflict;
-    try {
-      return await run(holds ? unchangedCondition(current, ifVersion) : { ifVersion: neverVersion });
-    } catch (cause) {
-      if (!(cause instanceof GrpError) || cause.code !== 'DFS_CONFLICT') throw cause;
-      conflict = cause;
-    }
-  }
-}
-
-/** Returns a version's ETag and modification time, which the conditional headers are compared with. */
-function validatorsOf(manifest: Manifest): Validators;
-function validatorsOf(manifest: Manifest | undefined): Validators | undefined;
-function validatorsOf(manifest: Manifest | undefined): Validators | undefined {
-  // For an object in parts, `sha256` is not the hash of the content. The suffix keeps clients from taking it for that.
-  return manifest && { tag: manifest.sha256 + (manifest.parts ? '-parts' : ''), modifiedAtMs: manifest.at };
-}
-
-/** The error for a conditional header that does not hold. It is sent with status 412. */
-function preconditionFailed(current: Manifest | undefined): GrpError {
-  const hint = 'Read the file again, and decide anew with its ETag.';
-  return dfsError('DFS_CONFLICT', { context: { version: current?.version ?? 0, precondition: true }, hint });
-}
-
-/**
- * Returns the condition that the file is still in the state `current`, combined with the query's `ifVersion`. If the
- * two name different versions, the condition can never hold.
- */
-function unchangedCondition(current: Manifest | undefined, ifVersion: number | undefined): LogCondition {
-  if (current === undefined) return { ifAbsent: true, ...(ifVersion !== undefined && { ifVersion }) };
-  const { version } = current;
-  return { ifVersion: ifVersion === undefined || ifVersion === version ? version : neverVersion };
-}
-
-/** The start of a file's URL path. The URL-encoded name follows it. */
-export const filesPath = '/v1/dfs/files/';
-
-/**
- * Extracts the file name from a URL. After percent-decoding, it must be valid UTF-8.
- * @param isObject whether to accept any name that an S3 object or an internal file can have
- * @throws GrpError DFS_NAME_INVALID
- */
-export function nameInUrl(url: string, isObject = false): string {
-  return nameFromBytes(nameBytesInUrl(url), isObject);
-}
-
-function nameBytesInUrl(url: string): Uint8Array {
-  // Skip `filesPath` by segments and not by length, because the router also accepts percent-escapes in that part.
-  const segments = (url.split('?', 1)[0] ?? '').split('/');
-  const text = segments.slice(filesPath.split('/').length - 1).join('/');
-  return percentDecoded(text);
-}
-
-/** Returns the file name or the prefix that a request refers to, or '' if it has neither. Access checks use this. */
-export function fileIn({ url, query, body, routeOptions }: FastifyRequest): string {
-  if (routeOptions.url === `${filesPath}*`) return nameInUrl(url);
-  const { name: file, prefix } = { ...(query as Query), ...(body as Query | undefined) };
-  return file ?? prefix ?? '';
-}
-
-/** Decodes percent-escapes into raw bytes, so that the caller can reject invalid UTF-8. A stray `%` is kept. */
-function percentDecoded(text: string): Uint8Array {
-  // Because of the capturing group, the runs of escapes end up at the odd indexes.
-  const pieces = text.split(/((?:%[0-9A-Fa-f]{2})+)/);
-  const bytesOf = (piece: string, at: number): Buffer =>
-    at % 2 === 0 ? Buffer.from(piece) : Buffer.from(piece.replaceAll('%', ''), 'hex');
-  return Buffer.concat(pieces.map(bytesOf));
-}
-
 /**
  * Passes the body through while computing its SHA-256. The last chunk is held back until the digest has matched, so
  * that the put cannot complete with the wrong content.
@@ -785,7 +532,7 @@ function percentDecoded(text: string): Uint8Array {
 async function* verifyDigest(
   body: AsyncIterable<Buffer>,
   sha256: string,
-  onWrong: (problem: string) => unknown,
+  onRefused: (cause: unknown) => void,
 ): AsyncGenerator<Buffer> {
   const hash = createHash('sha256');
   let held: Buffer | undefined;
@@ -797,7 +544,7 @@ async function* verifyDigest(
   const actual = hash.digest('hex');
   if (actual !== sha256) {
     const problem = `the SHA-256 of the bytes is ${actual}, the header grp-sha256 says ${sha256}`;
-    onWrong(problem);
+    onRefused(dfsError('DFS_REQUEST_INVALID', { context: { problem } }));
     throw new Error(problem);
   }
   if (held !== undefined) yield held;
@@ -810,7 +557,7 @@ async function* verifyDigest(
 async function* confirmAtEnd(
   body: AsyncIterable<Buffer>,
   request: FastifyRequest,
-  onRefused: (cause: unknown) => unknown,
+  onRefused: (cause: unknown) => void,
 ): AsyncGenerator<Buffer> {
   yield* body;
   await (request as { readonly confirmUpload?: () => Promise<void> }).confirmUpload?.().catch((cause: unknown) => {

@@ -13,7 +13,7 @@ import { asDocument, inQuery } from '@grp/host/internal';
 import type { FastifyInstance } from 'fastify';
 import { readCurrent } from '../asked.ts';
 import type { DfsPart } from '../dfs-part.ts';
-import { takesObjects } from './file-routes.ts';
+import { takesObjects } from './file-names.ts';
 import { bucketNameOf, factsOf, wholeFactsOf } from '../version-facts.ts';
 
 export function inventoryRoute(app: FastifyInstance, { group, meta, access }: DfsPart, clock: Clock): void {
