@@ -16,12 +16,10 @@
 // `notReady` says what the node is waiting for.
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
-import { setTimeout as pause } from 'node:timers/promises';
-import { formatAddress, type Address, type Streams } from '@grp/core';
+import { formatAddress, type Streams } from '@grp/core';
 import {
   defined,
   parseAddress,
-  sleep,
   sharedAbortController,
   filesGroup,
   nextTurn,
@@ -63,22 +61,8 @@ import {
   type FileServer,
 } from '@grp/dfs/node';
 import type { RoleStop, Unready } from '@grp/host';
-import {
-  encrypted,
-  listenError,
-  type Endpoints,
-  type InternalRoleContext,
-  type ResolvedOptions,
-} from '@grp/host/internal';
-import {
-  AgreedLimits,
-  LeaderPort,
-  lineageOfFork,
-  newcomer,
-  replicatedLog,
-  type Beginning,
-  type HostedGroup,
-} from '@grp/host/internal/raft';
+import { encrypted, listenError, type Endpoints, type InternalRoleContext } from '@grp/host/internal';
+import { AgreedLimits, LeaderPort, lineageOfFork, replicatedLog, type HostedGroup } from '@grp/host/internal/raft';
 import { Access, S3Server } from '@grp/s3';
 import type { Swim } from '@grp/swim';
 import type { Network } from '@grp/transport-udp';
@@ -86,6 +70,7 @@ import type { DfsSource } from './asked.ts';
 import type { DfsServerConfig } from './config.ts';
 import { CorruptReplicas } from './replicas/corrupt-replicas.ts';
 import { forgetReplaced } from './servers/departure.ts';
+import { chooseIdentity } from './servers/identity.ts';
 import { NewDisk } from './servers/new-disk.ts';
 import { objectStore } from './object-store.ts';
 import type { DfsRoleOptions } from './options.ts';
@@ -114,8 +99,12 @@ export interface DfsContext extends Omit<InternalRoleContext, 'network'> {
  * followers that are further behind are read from disk.
  */
 const metaCacheBytes = 1_048_576;
-/** How long `#isRemembered` waits for the other nodes. */
-const rememberedTimeoutMs = 1_000;
+
+/** The port for S3 clients is `checked` until the node has first joined the store. */
+type S3Port =
+  | { readonly phase: 'checked'; readonly listen: () => Promise<number> }
+  | { readonly phase: 'opening'; readonly listening: Promise<number> }
+  | { readonly phase: 'open' };
 
 export class DfsPart {
   readonly meta = new DfsMeta();
@@ -163,8 +152,8 @@ export class DfsPart {
   /** The connections to the file servers. */
   readonly transfers: Peers;
   readonly #stopping = sharedAbortController();
-  /** Opens the S3 port. `checkS3` sets this function, and `#onJoined` clears it once the port is open. */
-  #openS3: (() => Promise<number>) | undefined;
+  /** Undefined before `checkS3`, and on a node that does not serve S3. */
+  #s3Port: S3Port | undefined;
   #starting: Promise<void> | undefined;
   /** True between `start` and `stop`. The node may still be waiting for other nodes, so this does not mean ready. */
   hasStarted = false;
@@ -274,8 +263,7 @@ export class DfsPart {
     });
     const { port } = probe.address() as AddressInfo;
     await new Promise((resolve) => probe.close(resolve));
-    let opening: Promise<number> | undefined;
-    this.#openS3 = () => (opening ??= server.listen(at.host, port));
+    this.#s3Port = { phase: 'checked', listen: () => server.listen(at.host, port) };
 
     const url = `${clients.listener('s3').schemeAt(at.host)}://${formatAddress(at.host, port)}`;
     const summary = () => {
@@ -296,7 +284,9 @@ export class DfsPart {
     if (this.registration.incarnation === 0) {
       return { code: 'no-store', reason: 'its file server has not joined the store yet' };
     }
-    if (this.#openS3 !== undefined) return { code: 'starting', reason: 'its port for S3 clients is not open yet' };
+    if (this.#s3Port !== undefined && this.#s3Port.phase !== 'open') {
+      return { code: 'starting', reason: 'its port for S3 clients is not open yet' };
+    }
     return this.limits.notReady() ?? this.#newDisk.notReady();
   }
 
@@ -329,8 +319,7 @@ export class DfsPart {
   async #onJoined(): Promise<void> {
     if (this.#stopping.signal.aborted) return;
     try {
-      await this.#openS3?.();
-      this.#openS3 = undefined;
+      await this.#openS3Port();
     } catch (cause) {
       this.#context.fail(cause);
     }
@@ -341,6 +330,13 @@ export class DfsPart {
       this.meta,
       this.group.servers().map(({ node }) => node),
     );
+  }
+
+  async #openS3Port(): Promise<void> {
+    if (this.#s3Port?.phase === 'checked') this.#s3Port = { phase: 'opening', listening: this.#s3Port.listen() };
+    if (this.#s3Port?.phase !== 'opening') return;
+    await this.#s3Port.listening;
+    this.#s3Port = { phase: 'open' };
   }
 
   /** Starts the background tasks. Does not wait for the Raft group, which may need nodes that have not started yet. */
@@ -474,7 +470,7 @@ export class DfsPart {
   #openGroup(): AgreedLimits {
     const limited = { ...limitedMeta(this.meta), group: filesGroup, given: this.#context.own.limits };
     return new AgreedLimits(this.#context, limited, {
-      begin: (server) => this.#chooseIdentity(server),
+      begin: (server) => chooseIdentity(server, this.#context, this, this.#stopping.signal),
       describe: describeEntry,
       cacheBytesMax: metaCacheBytes,
       clientRole: 'dfs',
@@ -622,73 +618,6 @@ export class DfsPart {
     const node = this.peers.servers().find((server) => server.id === leader)?.name ?? this.group.manager.nodeOf(leader);
     return this.peers.address(node, 'dfs') ?? this.meta.state.servers.get(node)?.address;
   }
-
-  /**
-   * Decides how this node enters the metadata's Raft group if its directory is empty:
-   * - At the cluster's first start, an initial voter bootstraps the group, with the node's name as its server id. It
-   *   first waits until it knows the addresses of all initial voters.
-   * - Any other node becomes a learner with a new id, and the leader adds it. This includes an initial voter that has
-   *   lost its directory, which must not reuse its id because it has forgotten its votes and its log. It also
-   *   includes any node that still has the content of a store.
-   *
-   * If no initial voters are configured and the option `expect` is set, this returns undefined, and the running nodes
-   * create the group in the host's usual way. If neither is set, a node that has no seeds is the only initial voter.
-   */
-  async #chooseIdentity({ name, address }: Parameters<Beginning>[0]): ReturnType<Beginning> {
-    const { options, own, clock, joinAdvice } = this.#context;
-    if (joinAdvice !== undefined) return newcomer(name);
-    const { given, seeds } = options;
-    const { signal } = this.#stopping;
-    const configuredVoters = firstVoters(own, options);
-    if (configuredVoters === undefined && given.expect !== undefined) return undefined;
-    const names = configuredVoters ?? (seeds.length === 0 ? [name] : []);
-    if (given.bootstrap === false || !names.includes(name) || (await this.#isRemembered())) return newcomer(name);
-
-    // This node is an initial voter. Wait for the addresses of the others.
-    for (;;) {
-      const addresses = names.map((one) => (one === name ? address : addressOf(one, options, this.peers)));
-      if (!addresses.includes(undefined)) {
-        const entries = names.map((one, index) => [one, addresses[index] as Address] as const);
-        return { id: name, bootstrap: { voters: [...names], addresses: Object.fromEntries(entries) } };
-      }
-      await sleep(clock, pollIntervalMs, signal);
-      // If the node is stopping, throw instead of choosing an identity.
-      signal.throwIfAborted();
-    }
-  }
-
-  /**
-   * Whether another node's metadata lists a file server with this node's name, which means that this node has lost its
-   * directory. Ignores nodes that have not responded after `rememberedTimeoutMs`.
-   */
-  async #isRemembered(): Promise<boolean> {
-    let isListed = false;
-    const requests = this.peers.others().map(async (address) => {
-      const reply = await this.askAt(address, { kind: 'servers' });
-      isListed ||= reply?.kind === 'servers-listed' && reply.view.servers.some(({ id }) => id === this.#context.name);
-    });
-    await Promise.race([
-      Promise.allSettled(requests),
-      pause(rememberedTimeoutMs, [], { signal: this.#stopping.signal }),
-    ]);
-    return isListed;
-  }
-}
-
-const votersDefault = 3;
-const pollIntervalMs = 50;
-
-/**
- * Returns the names of the metadata's initial voters: the option `voters`, or else the first three nodes of the option
- * `cluster`. Returns undefined if neither is set.
- */
-function firstVoters({ voters }: DfsRoleOptions, { cluster }: ResolvedOptions): readonly string[] | undefined {
-  if (voters !== undefined && voters.length > 0) return voters;
-  return cluster.length === 0 ? undefined : cluster.slice(0, votersDefault).map(({ id }) => id);
-}
-
-function addressOf(name: string, { cluster }: ResolvedOptions, peers: DfsPeers): string | undefined {
-  return cluster.find(({ id }) => id === name)?.peer ?? peers.address(name, 'raft');
 }
 
 /**
