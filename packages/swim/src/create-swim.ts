@@ -73,7 +73,8 @@ import {
 import { swimConfig, type SwimConfig, type SwimOptions, type SwimPorts, swimPresets } from './config.ts';
 import type { Effect, Input, Removal } from './protocol/effects.ts';
 import { swimError } from './errors.ts';
-import { isBackgroundJoin, joinStall, LastingJoins } from './driver/joiner.ts';
+import { isBackgroundJoin } from './driver/joiner.ts';
+import { joinStall, LastingJoins } from './driver/lasting-joins.ts';
 import { SwimMachine } from './protocol/machine.ts';
 import { requireAllMembers } from './driver/key-change.ts';
 import { checkJoined, Requests, resolveLiteral } from './driver/requests.ts';

@@ -1,29 +1,16 @@
 // Joins a cluster through its "seeds", the addresses or host names at which members are expected, and keeps retrying
 // until that succeeds. The swim role of a grp node (@grp/swim-server) uses `Joiner` directly. `join` with the option
-// `keepTrying` uses it through `LastingJoins`. A node is "ready" once its owner need no longer wait for the join.
+// `keepTrying` uses it through lasting-joins.ts. A node is "ready" once its owner need no longer wait for the join.
 //
-// A `Joiner` works in two phases:
+// A `Joiner` has two tasks, one after the other:
 // 1. It tries the seeds with exponential backoff until one responds. A node that is one of its own seeds may be the
 //    first node of a new cluster, so after `foundingPatienceMs` (5 s) it becomes ready alone, and keeps trying.
 // 2. Once it has joined, it regularly contacts any seeds that are missing from the member list. The protocol itself
 //    only tries to reach members that are down, so it would never find a seed that left and came back, or one that was
 //    unreachable from the start.
 import { GrpError, type Address, type Clock, type Logger, type Millis, type Random, type WaitOptions } from '@grp/core';
-import {
-  causeText,
-  foundingPatienceMs,
-  fraction,
-  sleep,
-  withResolvers,
-  resolveEarly,
-  within,
-  type EarlySeeds,
-  type Stall,
-  type Stalls,
-} from '@grp/core/internal';
+import { causeText, foundingPatienceMs, fraction, sleep, resolveEarly, type EarlySeeds } from '@grp/core/internal';
 import type { JoinResult, Member, Swim } from '../api.ts';
-import { swimError } from '../errors.ts';
-import { checkJoined } from './requests.ts';
 
 /** What a `Joiner` needs. */
 export interface JoinerOptions {
@@ -93,11 +80,13 @@ export class Joiner {
   lastFailure: unknown;
   readonly #options: JoinerOptions;
   readonly #abort = new AbortController();
-  #started = false;
-  #startedAt = 0;
-  #joined = false;
-  /** The node has given up waiting for other seeds, and is ready alone as the first node of the cluster. */
-  #isFirst = false;
+  /** Undefined until `start` is called. */
+  #startedAt: Millis | undefined;
+  /**
+   * A node is `seeking` until it has `joined`. In between, it can be `alone`: it has given up waiting for other seeds,
+   * and is ready as the first node of the cluster. The phase never goes back.
+   */
+  #phase: 'seeking' | 'alone' | 'joined' = 'seeking';
   #isAttempting = false;
   /** When a check for missing seeds last contacted each address. */
   readonly #triedAt = new Map<Address, Millis>();
@@ -114,7 +103,7 @@ export class Joiner {
 
   /** Whether the node has joined, has started without seeds, or has decided that it is the cluster's first node. */
   get ready(): boolean {
-    return this.#joined || this.#isFirst || (this.#started && this.#options.seeds.length === 0);
+    return this.#phase !== 'seeking' || (this.#startedAt !== undefined && this.#options.seeds.length === 0);
   }
 
   /**
@@ -122,14 +111,16 @@ export class Joiner {
    * background.
    */
   async start(): Promise<void> {
-    if (this.#started || this.#abort.signal.aborted) return;
-    this.#started = true;
+    if (this.#startedAt !== undefined || this.#abort.signal.aborted) return;
     const { seeds, remembered, clock } = this.#options;
-    this.#startedAt = clock.now();
+    const startedAt = clock.now();
+    this.#startedAt = startedAt;
     if (seeds.length === 0) this.#options.onJoined();
     if (seeds.length + remembered.length === 0) return;
     const firstAttempt = this.#attempt(1);
-    void firstAttempt.then((shouldRetry) => (shouldRetry ? this.#retry() : undefined)).then(() => this.#watchSeeds());
+    void firstAttempt
+      .then((shouldRetry) => (shouldRetry ? this.#retry(startedAt) : undefined))
+      .then(() => this.#watchSeeds());
     if (seeds.length > 0) await firstAttempt;
   }
 
@@ -138,8 +129,8 @@ export class Joiner {
    * way.
    */
   noteJoined(result?: JoinResult): void {
-    if (this.#joined) return;
-    this.#joined = true;
+    if (this.#phase === 'joined') return;
+    this.#phase = 'joined';
     this.#options.onJoined(result);
   }
 
@@ -147,7 +138,7 @@ export class Joiner {
   noteMembers(): void {
     const { swim, remembered, wasMember = remembered.length > 0 } = this.#options;
     // Wait for an attempt that is in flight, because it may still find that the name is taken.
-    if (this.#joined || !wasMember || this.#isAttempting || this.#abort.signal.aborted) return;
+    if (this.#phase === 'joined' || !wasMember || this.#isAttempting || this.#abort.signal.aborted) return;
     if (swim.members().filter(({ status }) => status === 'alive').length > 1) this.noteJoined();
   }
 
@@ -156,8 +147,8 @@ export class Joiner {
     this.#abort.abort();
   }
 
-  /** Runs the rest of the first phase: repeats the attempt until the node has joined, or retrying cannot help. */
-  async #retry(): Promise<void> {
+  /** Repeats the attempt until the node has joined, or retrying cannot help. */
+  async #retry(startedAt: Millis): Promise<void> {
     const { clock, random, config } = this.#options;
     let pauseMs: number = config.joinRetryMinMs;
     for (let attempt = 2; ; attempt++) {
@@ -165,33 +156,33 @@ export class Joiner {
       // Between 50 and 100 % of the pause, so that nodes that started together do not all try at the same time.
       await sleep(clock, pauseMs * (0.5 + fraction(random) / 2), this.#abort.signal);
       this.noteMembers();
-      if (this.#abort.signal.aborted || this.#joined) return;
+      if (this.#abort.signal.aborted || this.#phase === 'joined') return;
       if (!(await this.#attempt(attempt))) return;
-      await this.#becomeFirstIfAlone();
-      // A node that is ready alone retries as often as the second phase checks, so that it soon finds the others.
-      pauseMs = Math.min(pauseMs * 2, this.#isFirst || this.#joined ? checkIntervalMs : config.joinRetryMaxMs);
+      await this.#becomeFirstIfAlone(startedAt);
+      // A node that is ready alone retries as often as `#watchSeeds` checks, so that it soon finds the others.
+      pauseMs = Math.min(pauseMs * 2, this.#phase === 'seeking' ? config.joinRetryMaxMs : checkIntervalMs);
     }
   }
 
   /** Makes this node ready alone if it is one of its own seeds and no other seed has responded for long enough. */
-  async #becomeFirstIfAlone(): Promise<void> {
+  async #becomeFirstIfAlone(startedAt: Millis): Promise<void> {
     const { clock, seeds, swim, resolve, expect = 1, logger, logPrefix, onJoined } = this.#options;
-    if (this.#joined || this.#isFirst || expect > 1 || clock.now() - this.#startedAt < foundingPatienceMs) return;
+    if (this.#phase !== 'seeking' || expect > 1 || clock.now() - startedAt < foundingPatienceMs) return;
     const resolved = await resolve?.(seeds).catch(() => undefined);
     const self = swim.members()[0]?.address;
-    if (this.#abort.signal.aborted || this.#joined) return;
+    if (this.#abort.signal.aborted || this.#phase !== 'seeking') return;
     if (self === undefined || resolved?.addresses.includes(self) !== true) return;
-    this.#isFirst = true;
+    this.#phase = 'alone';
     logger.log('info', `${logPrefix}.first`, { hint: 'no other seed responds; it is asked again' });
     onJoined();
   }
 
-  /** Runs the second phase: regularly contacts the seeds that are not in the member list. Failures are not logged. */
+  /** After the join, regularly contacts the seeds that are not in the member list. Failures are not logged. */
   async #watchSeeds(): Promise<void> {
     const { seeds, clock, config, resolve } = this.#options;
     const { signal } = this.#abort;
     const pauseMs = resolve === undefined ? config.joinRetryMaxMs : Math.min(checkIntervalMs, config.joinRetryMaxMs);
-    while (seeds.length > 0 && this.#joined) {
+    while (seeds.length > 0 && this.#phase === 'joined') {
       await sleep(clock, pauseMs, signal);
       if (signal.aborted) return;
       if (resolve === undefined) await this.#rejoin(this.#liveOthers().length > 0 ? [] : seeds);
@@ -295,106 +286,6 @@ export class Joiner {
       return !(cause instanceof GrpError && cause.code === 'SWIM_STOPPED');
     } finally {
       this.#isAttempting = false;
-    }
-  }
-}
-
-/** Describes the seeds that a slow join is waiting for, for a warning. Returns undefined if all are alive members. */
-export function joinStall(swim: Pick<Swim, 'members'>, seeds: readonly string[]): Stall | undefined {
-  const members = swim.members();
-  const silent = seeds.filter((seed) => !members.some(({ address, status }) => address === seed && status === 'alive'));
-  const hint =
-    'Check that they run, that UDP and TCP reach them, and that they have the same key and label. A seed that is bound to a loopback address cannot be reached from other hosts.';
-  if (silent.length === 0) return undefined;
-  return { what: `The join of ${members[0]?.name}`, waitsFor: `a response from ${silent.join(', ')}`, hint };
-}
-
-/** What `LastingJoins` needs. Unlike the public `join`, this `swim.join` resolves even if all seeds have failed. */
-type Ports = Pick<JoinerOptions, 'swim' | 'resolve' | 'clock' | 'random' | 'logger'> & { readonly stalls: Stalls };
-
-/** The initial and the longest pause between the attempts of a `keepTrying` join. */
-const pauses = { joinRetryMinMs: 250, joinRetryMaxMs: 10_000 };
-/** The error codes of a malformed seed, for which retrying cannot help. */
-const invalidSeedCodes: ReadonlySet<string> = new Set(['ADDRESS_INVALID', 'SEED_INVALID']);
-
-/**
- * Implements `join` with `keepTrying`, by running a `Joiner` for each call. The joiner of the latest successful call
- * stays active after the call has resolved, and keeps looking for missing seeds.
- */
-export class LastingJoins {
-  readonly #ports: Ports;
-  readonly #attemptMs: Millis;
-  /** The joiners of the pending calls, each with the function that rejects its call. */
-  readonly #waiting = new Map<Joiner, (error: Error) => void>();
-  /** The joiner of the latest successful call. */
-  #watching: Joiner | undefined;
-
-  constructor(ports: Ports, attemptMs: Millis) {
-    this.#ports = ports;
-    this.#attemptMs = attemptMs;
-  }
-
-  async join(seeds: readonly string[], wait: WaitOptions): Promise<JoinResult> {
-    const { stalls, ...ports } = this.#ports;
-    const { promise, resolve, reject } = withResolvers<JoinResult>();
-
-    // Adapt `swim.join` to the joiner, which expects a rejection if no seed responds. `failed` keeps the failures of
-    // the latest attempt, for the result of a member that continues alone.
-    let failed: JoinResult['failed'] = [];
-    const attempt: Swim['join'] = async (attemptSeeds, options) => {
-      const result = await ports.swim.join(attemptSeeds, options);
-      ({ failed } = result);
-      try {
-        return checkJoined(result);
-      } catch (cause) {
-        // Give up if every seed is malformed.
-        if (failed.filter(({ code }) => invalidSeedCodes.has(code)).length === seeds.length) reject(cause);
-        throw cause;
-      }
-    };
-
-    const joiner = new Joiner({
-      ...ports,
-      swim: { join: attempt, members: () => ports.swim.members() },
-      seeds,
-      remembered: [],
-      logPrefix: 'swim',
-      config: { ...pauses, joinTimeoutMs: this.#attemptMs },
-      onJoined: (result = { contacted: [], failed }) => resolve(result),
-      onFatal: reject,
-    });
-
-    // Wait for the joiner within the limits of `wait`. If it succeeds, it replaces the previous one in the background.
-    const timedOut = (): Error =>
-      (joiner.lastFailure as Error | undefined) ??
-      swimError('SWIM_JOIN_FAILED', { context: { seeds: seeds.join(', ') } });
-    // `stalls` warns if the wait is long. A member that is one of its own seeds needs no warning, because it continues
-    // alone after some seconds.
-    const isOwnSeed = seeds.includes(ports.swim.members()[0]?.address ?? '');
-    try {
-      const joined = within(wait, { clock: ports.clock, timedOut }, () => {
-        this.#waiting.set(joiner, reject);
-        void joiner.start();
-        return promise;
-      });
-      const result = await stalls.during(joined, () => (isOwnSeed ? undefined : joinStall(ports.swim, seeds)));
-      this.#watching?.stop();
-      this.#watching = joiner;
-      return result;
-    } catch (cause) {
-      joiner.stop();
-      throw cause;
-    } finally {
-      this.#waiting.delete(joiner);
-    }
-  }
-
-  /** Stops all joiners and rejects the pending calls. Called when the member stops or begins to leave. */
-  stop(error: Error): void {
-    this.#watching?.stop();
-    for (const [joiner, reject] of this.#waiting) {
-      joiner.stop();
-      reject(error);
     }
   }
 }
