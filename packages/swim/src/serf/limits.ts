@@ -36,7 +36,7 @@ export const eventMemoryBytesMax = 1_048_576;
 /** The most queries with the same Lamport time. */
 export const queriesPerTimeMax = 256;
 /** The most received queries that may await the application's response. Beyond it, the oldest is evicted. */
-export const openQueriesMax = 1_024;
+export const unansweredMax = 1_024;
 /** The most queries that may wait for their sender to become a known member. Beyond it, the oldest is evicted. */
 export const earlyQueriesMax = 64;
 /** The most queries that this node may have in flight. Further queries are refused. */

@@ -10,9 +10,6 @@
 //
 // A query can overtake the news that its asker has joined. Such an "early" query is buffered until the asker is known
 // (`keepEarly`, `takeEarlyQueries`). `refuse` counts a message as dropped and returns false.
-//
-// Beware of two similar names in the state: `queries.open` has the queries that this node has asked, and
-// `queries.openQueries` has those that it may still respond to.
 import { invariant, type Address, type Millis } from '@grp/core';
 import { sample } from '@grp/core/internal';
 import { encodeSerf, type Endpoint, type SerfMessage } from '@grp/memberlist-wire';
@@ -23,7 +20,7 @@ import { encodeFilters, readFilters } from './filters.ts';
 import { removalIn, reportKeys, respondToInternal, respondToRemoval } from './keys.ts';
 import { isLamportTime } from './lamport.ts';
 import {
-  openQueriesMax,
+  unansweredMax,
   askedMax,
   earlyQueriesMax,
   passOnBytesMax,
@@ -36,7 +33,7 @@ import {
   responseBytesMax,
 } from './limits.ts';
 import { broadcast, output, refuse, sendTo } from './send.ts';
-import type { OpenQuery, Asked, Purpose, QueryMessage } from './state.ts';
+import type { ReceivedQuery, Asked, Purpose, QueryMessage } from './state.ts';
 
 type ResponseMessage = Extract<SerfMessage, { type: 'query-response' }>;
 /**
@@ -70,14 +67,14 @@ export function askQuery(
 ): void {
   const message = queryMessage(swim, name, options);
   const body = encodeSerf(message);
-  if (body.length > queryBytesMax || swim.queries.open.size >= askedMax) {
+  if (body.length > queryBytesMax || swim.queries.asked.size >= askedMax) {
     const reason = body.length > queryBytesMax ? 'query-too-long' : 'busy';
     return output(swim, { type: 'refused', ticket, reason, bytes: body.length });
   }
 
   swim.queries.clock.take(); // the message carries the clock's current time, which is now used up
   const key = queryKeyOf(message);
-  swim.queries.open.set(key, { ticket, purpose, ...expectedResponses(swim, options, message) });
+  swim.queries.asked.set(key, { ticket, purpose, ...expectedResponses(swim, options, message) });
   swim.queries.deadlines.set(key, swim.now + message.timeoutMs);
   broadcast(swim, body, broadcastKey(message));
   // This node answers its own query like any other member.
@@ -86,9 +83,9 @@ export function askQuery(
 
 /** Ends a query of this node without a result. */
 export function cancelQuery({ queries }: SwimState, ticket: number): void {
-  for (const [key, asked] of queries.open) {
+  for (const [key, asked] of queries.asked) {
     if (asked.ticket !== ticket) continue;
-    queries.open.delete(key);
+    queries.asked.delete(key);
     queries.deadlines.delete(key);
   }
 }
@@ -96,7 +93,7 @@ export function cancelQuery({ queries }: SwimState, ticket: number): void {
 /** Records a response or an acknowledgement for a query of this node. Ends the query if nothing else is awaited. */
 export function takeResponse(swim: SwimState, response: ResponseMessage): void {
   const key = queryKeyOf(response);
-  const asked = swim.queries.open.get(key);
+  const asked = swim.queries.asked.get(key);
   if (asked === undefined) {
     refuse(swim, 'no-such-query'); // the query has ended, or this node never asked it
     return;
@@ -166,13 +163,13 @@ function deadlineOf({ now }: SwimState, { timeoutMs }: QueryMessage): Millis {
  * oversized response is counted as dropped.
  */
 export function respond(swim: SwimState, queryKey: string, payload: Uint8Array): void {
-  const query = swim.queries.openQueries.get(queryKey);
+  const query = swim.queries.unanswered.get(queryKey);
   if (query === undefined) return;
   if (responseBytes(swim.self.name, payload) > responseBytesMax) {
     refuse(swim, 'response-too-long');
     return;
   }
-  swim.queries.openQueries.delete(queryKey);
+  swim.queries.unanswered.delete(queryKey);
   if (swim.now <= query.deadline) sendResponse(swim, query, 0, payload);
 }
 
@@ -246,9 +243,9 @@ function storeResponse(swim: SwimState, asked: Asked, { from, payload }: Respons
 
 /** Ends a query of this node, and reports the responses that have arrived. */
 function finishQuery(swim: SwimState, key: string): void {
-  const asked = swim.queries.open.get(key);
+  const asked = swim.queries.asked.get(key);
   invariant(asked !== undefined, 'a query ends only once');
-  swim.queries.open.delete(key);
+  swim.queries.asked.delete(key);
   swim.queries.deadlines.delete(key);
   const { ticket, purpose, acknowledgements, memberCount } = asked;
   const responses = [...asked.responses].map(([from, payload]) => ({ from, payload }));
@@ -284,38 +281,36 @@ function selectsThisNode(swim: SwimState, { filters }: QueryMessage): boolean {
 function handleQuery(swim: SwimState, query: QueryMessage, deadline = deadlineOf(swim, query)): void {
   const { time, id, source, relayCount, name, flags } = query;
   const payload = query.payload.slice();
-  const openQuery: OpenQuery = { time, id, source, relayCount, deadline };
-  if ((flags & queryFlags.acknowledge) !== 0) sendResponse(swim, openQuery, queryFlags.acknowledge, new Uint8Array());
+  const received: ReceivedQuery = { time, id, source, relayCount, deadline };
+  if ((flags & queryFlags.acknowledge) !== 0) sendResponse(swim, received, queryFlags.acknowledge, new Uint8Array());
   if (!name.startsWith(internalPrefix)) {
-    return output(swim, { type: 'query', queryKey: keepOpen(swim, openQuery), name, payload, from: source.name });
+    return output(swim, { type: 'query', queryKey: keepUnanswered(swim, received), name, payload, from: source.name });
   }
   const command = name.slice(internalPrefix.length);
   const removal = removalIn(command, payload);
   if (removal !== undefined && swim.checksRemovals) {
-    return output(swim, { type: 'check-removal', queryKey: keepOpen(swim, openQuery), removal });
+    return output(swim, { type: 'check-removal', queryKey: keepUnanswered(swim, received), removal });
   }
   const response = removal === undefined ? respondToInternal(swim, command, payload) : respondToRemoval(swim, removal);
-  if (response !== undefined) sendResponse(swim, openQuery, 0, response);
+  if (response !== undefined) sendResponse(swim, received, 0, response);
 }
 
 /** Remembers a query whose response comes later, and returns the key with which to call `respond`. */
-function keepOpen(swim: SwimState, query: OpenQuery): string {
+function keepUnanswered(swim: SwimState, query: ReceivedQuery): string {
   const queryKey = queryKeyOf(query);
-  if (swim.queries.openQueries.size >= openQueriesMax) makeRoom(swim);
-  swim.queries.openQueries.set(queryKey, query);
+  if (swim.queries.unanswered.size >= unansweredMax) makeRoom(swim);
+  swim.queries.unanswered.set(queryKey, query);
   return queryKey;
 }
 
-/** Frees a slot in `openQueries` by removing the expired queries, or else the oldest one. */
+/** Frees a slot in `unanswered` by removing the expired queries, or else the oldest one. */
 function makeRoom(swim: SwimState): void {
-  const { now } = swim;
-  for (const [key, { deadline }] of swim.queries.openQueries) if (deadline < now) swim.queries.openQueries.delete(key);
-  if (swim.queries.openQueries.size < openQueriesMax) return;
-  for (const oldest of swim.queries.openQueries.keys()) {
-    swim.queries.openQueries.delete(oldest);
-    refuse(swim, 'answers-limit');
-    return;
-  }
+  const { unanswered } = swim.queries;
+  for (const [key, { deadline }] of unanswered) if (deadline < swim.now) unanswered.delete(key);
+  if (unanswered.size < unansweredMax) return;
+  const [oldest] = unanswered.keys();
+  unanswered.delete(oldest as string);
+  refuse(swim, 'answers-limit');
 }
 
 /**
@@ -323,7 +318,7 @@ function makeRoom(swim: SwimState): void {
  */
 function sendResponse(
   swim: SwimState,
-  { time, id, source, relayCount }: OpenQuery,
+  { time, id, source, relayCount }: ReceivedQuery,
   flags: number,
   payload: Uint8Array,
 ): void {

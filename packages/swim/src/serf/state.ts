@@ -43,12 +43,12 @@ export class QueryState {
   readonly idRandom: Random;
   readonly clock = new LamportClock();
   /** The unfinished queries that this node has asked, by query key. Each has an entry in `deadlines`. */
-  readonly open = new Map<string, Asked>();
+  readonly asked = new Map<string, Asked>();
   readonly deadlines = new Deadlines<string>();
   /** The ids of the queries seen at each recent Lamport time, to detect duplicates. */
   readonly recent = new RecentTimes<Set<number>>(this.clock);
   /** The received queries that the application has not responded to yet, by query key and oldest first. */
-  readonly openQueries = new Map<string, OpenQuery>();
+  readonly unanswered = new Map<string, ReceivedQuery>();
   /** Queries whose sender is not a known member yet, with their deadlines, oldest first. */
   readonly early = new Map<QueryMessage, Millis>();
 
@@ -85,6 +85,6 @@ export interface Asked {
 }
 
 /** A query that this node has seen and may still respond to. */
-export interface OpenQuery extends Pick<QueryMessage, 'time' | 'id' | 'source' | 'relayCount'> {
+export interface ReceivedQuery extends Pick<QueryMessage, 'time' | 'id' | 'source' | 'relayCount'> {
   readonly deadline: Millis;
 }
