@@ -8,8 +8,9 @@
  */
 export { nodeAead } from './aead.ts';
 export type { RefusingTransport } from './datagrams.ts';
-export { faultConfig, injectFaults } from './faults.ts';
-export type { FaultSettings, FaultOptions, Faults, FaultyParts } from './faults.ts';
+export { faultConfig, type FaultSettings } from './fault-state.ts';
+export { injectFaults } from './faults.ts';
+export type { FaultOptions, Faults, FaultyParts } from './faults.ts';
 export {
   openNetwork,
   resolveAddress,

@@ -36,7 +36,8 @@ import {
 import { checkOpenOptions } from './edge.ts';
 import { canonicalHost, type Family } from './endpoints.ts';
 import { networkError } from './errors.ts';
-import { injectFaults, type Faults, type FaultSettings } from './faults.ts';
+import { injectFaults, type Faults } from './faults.ts';
+import type { FaultSettings } from './fault-state.ts';
 import { keyOptionChecks, keyringOf, keysOf } from './key-options.ts';
 import { openDatagrams, resolveAddress, type Network } from './network.ts';
 import type { NetworkOptions } from './options.ts';
