@@ -374,7 +374,7 @@ export class LinkDriver implements OpenedLinks {
 
   resetIfStalled(peer: string): void {
     checkValue('links.resetIfStalled', 'the address', peer, is.string);
-    this.#streams?.of(peer as Address).sender?.resetIfStalled();
+    this.#streams?.of(peer as Address).sender?.stalls.resetIfStalled();
   }
 
   stats(): LinkStats {

@@ -18,30 +18,18 @@
 // If an open stream breaks, messages may have been lost. Both sides then report a `reset` to the application and go
 // back to datagrams.
 //
-// TCP can be slow to recover from packet loss, so the sender also gives up a stream that has stalled:
-// - A stream is "silent" while it has unacknowledged bytes and no more get acknowledged. The application is told, and
-//   the stream is aborted after `silentMsMax` (see `#watch`).
-// - It is "overdue" once the silence has outlasted a grace period, which the stream earns by making progress.
-// - If the application calls `resetIfStalled` on an overdue stream, the sender pings the peer in datagrams. If the
-//   pings get through while the stream stays silent, it is "overtaken", and is aborted early (see `#ping`).
-import type { Address, ByteStream, Cancel, Clock, Millis, Random, StreamHandlers, Streams } from '@grp/core';
+// TCP can be slow to recover from packet loss, so the sender also gives up a stream that has stalled
+// (stream-stalls.ts).
+import type { Address, ByteStream, Cancel, Millis, Random, StreamHandlers, Streams } from '@grp/core';
 import { FrameReader, equalBytes, freeBytes, joined } from '@grp/core/internal';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
-import type { LinkSettings } from './config.ts';
-import type { LinkListeners } from './event-queue.ts';
+import { ackDelayMs, StallWatch, type StallPorts } from './stream-stalls.ts';
 
-export interface PeerStreamsOptions {
+export interface PeerStreamsOptions extends StallPorts {
   readonly streams: Streams;
-  readonly clock: Clock;
   readonly random: Random;
-  readonly settings: LinkSettings;
   /** Sends a ticket to the peer in a datagram. Returns false if the datagram queue for that peer is full. */
   readonly sendTicket: (to: Address, ticket: Uint8Array) => boolean;
-  /** Whether the peer has acknowledged all datagrams, and so also the ticket, which was sent last. */
-  readonly hasTicket: (peer: Address) => boolean;
-  /** Pings the peer in a datagram. If the ping or its response is lost, `onPong` may never be called. */
-  readonly ping: (to: Address, onPong: () => void) => void;
-  readonly listeners: LinkListeners;
   /** Called when a peer has acknowledged everything that was flushed to its stream. */
   readonly onFlushed: () => void;
 }
@@ -89,22 +77,6 @@ const sendersMax = 64;
 const ticketsMax = 256;
 /** How long a receiver waits for its ticket, which may be held up in the sender's full datagram queue. */
 const ticketMs = 60_000;
-/**
- * How long a receiver delays an ack. This is well below `silentMs` (200 ms by default), after which the
- * sender treats the stream as silent.
- */
-const ackDelayMs = 20;
-/**
- * A sender aborts its stream after this long without an ack. Because of TCP's exponential backoff, a stream can stay
- * idle after an outage for about as long as the outage lasted, whereas datagrams recover sooner.
- */
-const silentMsMax = 1_500;
-/** A silent stream is overtaken once the peer has responded to this many pings. */
-const pongsMax = 4;
-/** The milliseconds of grace period that a transfer earns for each millisecond of progress (see `#watch`). */
-const graceShare = 1 / 2;
-/** The longest grace period. It is enough for TCP to retransmit a segment that is lost twice. */
-const graceMsMax = 600;
 /**
  * The minimum exponent of the backoff after an overtaken stream, which gives a wait of 80 s. A new stream would suffer
  * the same packet loss.
@@ -243,7 +215,7 @@ export class PeerStreams {
       if (this.#senders.get(to) !== sender) return;
       this.#senders.delete(to);
       if (sender.isOpen && clock.now() - dialledAt >= steadyMs) traffic.failures = 0;
-      if (sender.isOvertaken) traffic.failures = Math.max(traffic.failures, overtakenFailures);
+      if (sender.stalls.isOvertaken) traffic.failures = Math.max(traffic.failures, overtakenFailures);
       traffic.dialAt = clock.now() + redialMs * 2 ** traffic.failures;
       traffic.failures = Math.min(traffic.failures + 1, redialDoublingsMax);
       if (sender.isOpen) listeners.reset(to);
@@ -278,6 +250,7 @@ export class PeerStreams {
  * that one system call sends many messages.
  */
 class Sender {
+  readonly stalls: StallWatch;
   readonly #options: PeerStreamsOptions;
   readonly #peer: Address;
   readonly #stream: ByteStream;
@@ -285,8 +258,6 @@ class Sender {
   isOpen = false;
   /** Whether `send` has refused a message, so that the application is waiting for `writable`. */
   isRefusing = false;
-  /** Whether the stream was aborted because it stayed silent while pings got through. */
-  isOvertaken = false;
   #ticket: Uint8Array | undefined;
   /** Received bytes that do not yet form a whole ticket or ack. */
   #rest: Uint8Array = new Uint8Array(0);
@@ -306,27 +277,13 @@ class Sender {
   /** How many of `#sentBytes` the peer has acknowledged. */
   releasedBytes = 0;
   #isClosed = false;
-  /**
-   * Whether the peer is known to read this stream, because it has acknowledged the ticket's datagram or sent an ack on
-   * the stream. Until then, silence is expected here, and the datagram link detects an unresponsive peer.
-   */
-  #isPeerReading = false;
-  /** How long the stream has been silent, which means that bytes are outstanding and no more get acknowledged. */
-  #silenceMs = 0;
-  /** How much longer the stream may be silent before it becomes overdue. */
-  #graceMs = 0;
-  /** Whether the silence has outlasted the grace period, which allows `resetIfStalled` to start pinging. */
-  #isOverdue = false;
-  /** How many pings the peer has responded to since its last ack on the stream. */
-  #pongCount = 0;
-  #cancelWatch: Cancel | undefined;
-  #cancelPing: Cancel | undefined;
 
   constructor(options: PeerStreamsOptions, freeBlocks: Block[], peer: Address, onClose: () => void) {
     this.#options = options;
     this.#freeBlocks = freeBlocks;
     this.#peer = peer;
     this.#block = this.#takeBlock();
+    this.stalls = new StallWatch(options, peer, this, () => this.#stream.abort());
     const handlers: StreamHandlers = {
       onData: (bytes) => this.#receive(bytes),
       onDrain: () => this.#onDrain(),
@@ -393,7 +350,7 @@ class Sender {
     this.#flushedBytes = block.used;
 
     this.#writeWaiting();
-    if (this.#cancelWatch === undefined) this.#watch();
+    this.stalls.start();
   }
 
   /** Aborts the stream, which drops any bytes that it has not sent yet. */
@@ -402,15 +359,9 @@ class Sender {
     this.#stream.abort();
   }
 
-  /** If the stream is overdue, starts pinging the peer to find out whether datagrams would do better. */
-  resetIfStalled(): void {
-    if (this.#isOverdue) this.#ping(this.releasedBytes);
-  }
-
   #stop(): void {
     this.#isClosed = true;
-    this.#cancelWatch?.();
-    this.#cancelPing?.();
+    this.stalls.stop();
   }
 
   /** Writes the flushed parts to the stream. After it signals backpressure, only a limited amount more is written. */
@@ -485,62 +436,10 @@ class Sender {
       // the full count, because less than 4 GiB is outstanding.
       const acked = new ByteReader(rest, wholeAckBytes - ackBytes).u32();
       this.releasedBytes = this.#sentBytes - ((this.#sentBytes - acked) >>> 0);
-      this.#isPeerReading = true;
-      this.#isOverdue = false;
-      this.#pongCount = 0;
-      if (this.isFlushed) {
-        this.#graceMs = 0;
-        this.#options.onFlushed();
-      }
+      this.stalls.noteAck();
+      if (this.isFlushed) this.#options.onFlushed();
     }
     this.#rest = rest.slice(wholeAckBytes);
-  }
-
-  /**
-   * Checks every `silentMs` that the peer is acknowledging, for as long as bytes are outstanding. Reports a silent
-   * stream as `trouble`, and aborts it after `silentMsMax`.
-   *
-   * The application may react to `trouble` by calling `resetIfStalled`. A reset would restart a long transfer, so
-   * progress earns a grace period in which that call does nothing. For example, with the default `silentMs` of 200, a
-   * transfer that has advanced for 1.2 s has earned 600 ms, and becomes overdue only at the fourth silent check.
-   */
-  #watch(): void {
-    const { clock, settings, listeners, hasTicket } = this.#options;
-    const acked = this.releasedBytes;
-    this.#cancelWatch = clock.wakeAt(clock.now() + settings.silentMs, () => {
-      this.#cancelWatch = undefined;
-      const isSilent = this.#isPeerReading && !this.isFlushed && acked === this.releasedBytes;
-      this.#silenceMs = isSilent ? this.#silenceMs + settings.silentMs : 0;
-      if (this.#silenceMs >= silentMsMax) return this.#stream.abort();
-
-      const graceMs = this.#graceMs + settings.silentMs * (isSilent ? -1 : graceShare);
-      this.#graceMs = Math.max(0, Math.min(graceMs, graceMsMax));
-      this.#isOverdue = graceMs < 0;
-      if (isSilent) listeners.trouble(this.#peer, 'silent');
-      this.#isPeerReading ||= hasTicket(this.#peer);
-      if (!this.isFlushed) this.#watch();
-    });
-  }
-
-  /**
-   * Aborts the stream if the peer responds to `pongsMax` pings in a row while the stream stays at `acked` bytes. For
-   * example, a segment that is lost three times stalls TCP for 1.4 s, where datagrams would need a few round trips.
-   *
-   * A busy or distant peer, or a long queue in the network, does not cause an abort, because it delays the pings too.
-   * After each response, the peer gets `ackDelayMs` to send an ack that it may have delayed.
-   */
-  #ping(acked: number): void {
-    const { clock, ping } = this.#options;
-    if (acked !== this.releasedBytes) return;
-    this.isOvertaken = this.#pongCount >= pongsMax;
-    if (this.isOvertaken) return this.#stream.abort();
-
-    this.#cancelPing?.();
-    ping(this.#peer, () => {
-      if (this.#isClosed || acked !== this.releasedBytes) return;
-      this.#pongCount++;
-      this.#cancelPing = clock.wakeAt(clock.now() + ackDelayMs, () => this.#ping(acked));
-    });
   }
 }
 
@@ -548,18 +447,19 @@ class Sender {
 class Receiver {
   readonly ticket: Uint8Array;
   readonly handlers: StreamHandlers;
-  isClosed = false;
+  /** The phase only moves forward. The stream can close in any phase. */
+  #phase: 'awaiting-greeting' | 'awaiting-ticket' | 'delivering' | 'closed' = 'awaiting-greeting';
   readonly #options: PeerStreamsOptions;
   readonly #stream: ByteStream;
   readonly #reader: FrameReader;
   /** The peer that returned the ticket, or undefined until the ticket has arrived. */
   #from: Address | undefined;
-  #isGreeted = false;
   /** Bytes that cannot be handled yet: first an incomplete greeting, and later messages that overtook the ticket. */
   #early: Uint8Array = new Uint8Array(0);
   receivedBytes = 0;
-  /** Cancels the timeout for the ticket or, after `begin`, the delayed ack. */
-  #cancelTimer: Cancel | undefined;
+  readonly #cancelTicketTimeout: Cancel;
+  /** Set while an ack is delayed. */
+  #cancelAck: Cancel | undefined;
 
   constructor(options: PeerStreamsOptions, stream: ByteStream, onClose: (from: Address) => void) {
     const { clock, random, settings } = options;
@@ -577,7 +477,11 @@ class Receiver {
         if (this.#from !== undefined) onClose(this.#from);
       },
     };
-    this.#cancelTimer = clock.wakeAt(clock.now() + ticketMs, () => stream.abort());
+    this.#cancelTicketTimeout = clock.wakeAt(clock.now() + ticketMs, () => stream.abort());
+  }
+
+  get isClosed(): boolean {
+    return this.#phase === 'closed';
   }
 
   /** Whether the receiver is between messages, rather than in the middle of one. */
@@ -587,9 +491,9 @@ class Receiver {
 
   /** Starts delivering messages. Called when the ticket arrives, which is after all messages sent before it. */
   begin(from: Address): void {
+    this.#phase = 'delivering';
     this.#from = from;
-    this.#cancelTimer?.();
-    this.#cancelTimer = undefined;
+    this.#cancelTicketTimeout();
     this.#acknowledge();
     const early = this.#early;
     this.#early = new Uint8Array(0);
@@ -604,21 +508,34 @@ class Receiver {
   }
 
   #stop(): void {
-    this.isClosed = true;
-    this.#cancelTimer?.();
+    this.#phase = 'closed';
+    this.#cancelTicketTimeout();
+    this.#cancelAck?.();
   }
 
   #receive(bytes: Uint8Array): void {
-    if (this.isClosed) return;
-    if (this.#from !== undefined) return this.#deliver(this.#from, bytes);
+    switch (this.#phase) {
+      case 'delivering':
+        return this.#deliver(this.#from as Address, bytes);
+      case 'awaiting-greeting':
+        return this.#readGreeting(bytes);
+      case 'awaiting-ticket':
+        // Messages have overtaken the ticket. Stop reading until `begin`, so that they cannot pile up in memory.
+        this.#early = joined([this.#early, bytes]);
+        return this.#stream.pause();
+      case 'closed':
+        return;
+    }
+  }
+
+  /** Responds with the ticket once the whole greeting has arrived. */
+  #readGreeting(bytes: Uint8Array): void {
     this.#early = joined([this.#early, bytes]);
-    // Messages have overtaken the ticket. Stop reading until `begin`, so that they cannot pile up in memory.
-    if (this.#isGreeted) return this.#stream.pause();
     if (this.#early.length < greeting.length) return;
     // A sender writes nothing after the greeting until it has the ticket, so extra bytes are an error too.
     if (!equalBytes(this.#early, greeting)) return this.#stream.abort();
     this.#early = new Uint8Array(0);
-    this.#isGreeted = true;
+    this.#phase = 'awaiting-ticket';
     this.#stream.write(this.ticket);
   }
 
@@ -629,8 +546,8 @@ class Receiver {
     freeBytes(bytes); // the reader has copied them
     if (messages === undefined) return this.#stream.abort(); // a message is longer than `maxPayloadBytes`
     for (const message of messages) if (!this.isClosed) listeners.deliver(from, message);
-    this.#cancelTimer ??= clock.wakeAt(clock.now() + ackDelayMs, () => {
-      this.#cancelTimer = undefined;
+    this.#cancelAck ??= clock.wakeAt(clock.now() + ackDelayMs, () => {
+      this.#cancelAck = undefined;
       this.#acknowledge();
     });
   }

@@ -45,7 +45,7 @@ function accepted() {
       trouble: note('trouble'),
     },
   });
-  const receive = (bytes: Uint8Array): void => void handlers.onData?.(bytes);
+  const receive = (bytes: Uint8Array): void => handlers.onData?.(bytes);
   const returnTicket = (): boolean => streams.noteReceived(peer, written[0] as Uint8Array);
   return { clock, log, written, handlers, streams, receive, returnTicket };
 }
