@@ -1,8 +1,8 @@
 // The settings of @grp/link. The doc comments in this file are published in docs/reference/settings.md.
 //
 // A link numbers its datagrams and retransmits them until the peer sends an acknowledgement (ack), much as TCP does.
-// send-window.ts applies the settings for windows and timeouts, peer.ts those for receiving, and engine.ts those for
-// handshakes and the number of peers.
+// send-window.ts applies the settings for windows and timeouts, receive-window.ts those for receiving, and engine.ts
+// those for handshakes and the number of peers.
 import { defineConfig, flag, setting, type ConfigOf } from '@grp/core';
 
 /** The limits and timeouts of a node's links. */

@@ -20,7 +20,7 @@
 // - With the setting `announcesAddress`, a hello contains its sender's advertised address. That becomes the sender's
 //   name, even if the host has several addresses and sends from a different one (`#nameOf`).
 //
-// A peer with something to send is marked "dirty" by `peer.touch()`, and `flush` visits only those peers.
+// A peer with something to send is "dirty", and `flush` visits only those peers.
 // `peer.send.heldBytes` is the size of its queue, which holds both unsent and unacknowledged messages.
 import { Deadlines, type Address, type Clock, type Millis, type Random } from '@grp/core';
 import type { LinkSettings } from './config.ts';
@@ -167,7 +167,7 @@ export class Engine {
 
   /** Whether everything has been acknowledged, except by peers that have been reported as silent twice in a row. */
   get isFlushed(): boolean {
-    for (const peer of this.peers.values()) if (peer.send.heldBytes > 0 && peer.problemCount < 2) return false;
+    for (const peer of this.peers.values()) if (peer.send.heldBytes > 0 && peer.silentReportCount < 2) return false;
     return true;
   }
 
@@ -203,7 +203,7 @@ export class Engine {
     else if (message.length > this.#settings.maxPayloadBytes) peer.drop('send.too-long');
     else if (peer.send.add(message)) {
       peer.counters.messagesSent++;
-      peer.touch();
+      peer.markDirty();
       return true;
     } else {
       peer.wantedBytes = message.length; // the peer emits `writable` when there is room for this much
@@ -235,7 +235,7 @@ export class Engine {
     if (!peer.isProven) peer.prove();
     if (from === peer.path) peer.isHeardOnPath = true;
     else if (this.#followsPorts) this.#challenge(peer, from);
-    peer.take(packet, type, now);
+    peer.onPacket(packet, type, now);
   }
 
   /** Forgets a peer, and tells it that the session has ended. */
@@ -243,8 +243,8 @@ export class Engine {
     this.#pending.delete(address);
     const peer = this.peers.get(address);
     if (peer === undefined) return;
-    peer.dismiss();
-    peer.isGone = true;
+    peer.sendReset();
+    peer.isForgotten = true;
     this.#node.timers.delete(peer);
     peer.send.clear();
     peer.receive.clear();
@@ -268,7 +268,7 @@ export class Engine {
     this.#node.dirty = [];
     for (const peer of dirty) {
       peer.isDirty = false;
-      if (peer.isGone) continue;
+      if (peer.isForgotten) continue;
       if (peer.session !== undefined) peer.flush(peer.session, now);
       else if (peer.state === 'idle' && peer.send.heldBytes > 0 && peer.greetAt === Infinity) {
         this.#startHandshake(peer, now);
@@ -328,7 +328,7 @@ export class Engine {
     // The flag says that the peer has received data in this session, so that data must not be sent again in the next.
     if (((packet[offsets.type] as number) & usedFlag) !== 0) peer.prove();
     // Ending the session drops the queued messages if it was proven. Otherwise they need a new session.
-    peer.leave(now);
+    peer.endSession(now);
     if (peer.send.heldBytes > 0) this.#startHandshake(peer, now);
   }
 
@@ -367,7 +367,7 @@ export class Engine {
     peer.greetAt = now + Math.min(rtoInitialMs * 2 ** peer.greetCount, rtoMaxMs);
     peer.greetedAt = now;
     peer.greetCount = Math.min(peer.greetCount + 1, 20); // limits the exponent of the backoff
-    peer.watch(now); // reports the peer as silent if it does not respond
+    peer.watchSilence(now); // reports the peer as silent if it does not respond
 
     const hello = { type: 'hello', source: peer.local, destination: { low: 0, high: 0 } } as const;
     if (this.#self === undefined) return this.#sendGreeting(peer.address, hello);
@@ -431,10 +431,10 @@ export class Engine {
     // Measure the first round trip, so that an early loss need not wait for `rtoInitialMs`. After several hellos, it is
     // unclear which one the welcome answers, so nothing is measured (Karn's algorithm).
     if (peer.greetCount === 1) peer.send.roundTrips.sample(now - peer.greetedAt);
-    peer.heard(now);
+    peer.noteHeard(now);
     // Send an ack even if there is no data, to prove the session to the peer.
     peer.receive.ackDue = true;
-    peer.touch();
+    peer.markDirty();
   }
 
   /**
@@ -462,7 +462,7 @@ export class Engine {
       this.#drop(undefined, 'receive.peers-full');
       return undefined;
     }
-    if (peer.session !== undefined) peer.leave(now);
+    if (peer.session !== undefined) peer.endSession(now);
     this.#open(peer, pending.session, pending.windowPackets);
     return peer;
   }

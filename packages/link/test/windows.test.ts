@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ChunkPool } from '../src/packer.ts';
 import { linkConfig } from '../src/config.ts';
-import { ReceiveWindow } from '../src/peer.ts';
+import { ReceiveWindow } from '../src/receive-window.ts';
 import { SendWindow } from '../src/send-window.ts';
 import { decodeGreeting, encodeGreeting, epochOf, framesAreSound, readI32, sessionKey } from '../src/wire.ts';
 
