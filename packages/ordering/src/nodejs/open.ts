@@ -49,14 +49,9 @@ import type {
   Typed,
   UnsettledMessage,
 } from '../api.ts';
-import {
-  isMember,
-  orderingChecks,
-  orderingError,
-  OrderingNode,
-  viewCheck,
-  type OrderingOptions,
-} from '../create-ordering.ts';
+import { orderingChecks, OrderingNode, type OrderingOptions } from '../create-ordering.ts';
+import { isMember, viewCheck } from '../given-views.ts';
+import { orderingError } from '../errors.ts';
 import { commonEvents, Listeners } from '../listeners.ts';
 
 /** A member of a view: its `host:port`, or an object with that address and the `id` that the member was opened with. */
