@@ -40,7 +40,7 @@ import {
   refuse,
   resendDoublingsMax,
   transmit,
-  type Debt,
+  type Inbound,
   type Epoch,
   type MemberState,
 } from './state.ts';
@@ -82,9 +82,12 @@ export function waitingFor(state: MemberState): readonly NodeId[] {
 }
 
 function silentMembers(state: MemberState, target: OrderingView): readonly OrderingMember[] {
-  const { cut, states, ready } = state.flush;
-  const responded = cut === undefined ? states : ready;
-  return target.members.filter((_, rank) => (leads(state, target) ? !responded.has(rank) : rank === 0));
+  return target.members.filter((_, rank) => (leads(state, target) ? !hasResponded(state.flush, rank) : rank === 0));
+}
+
+/** At the leader, whether a member has sent what it waits for now: STATE until there is a cut, and then READY. */
+function hasResponded({ cut, states, ready }: FlushState, rank: number): boolean {
+  return (cut === undefined ? states : ready).has(rank);
 }
 
 /** Like `waitingFor`, but returns addresses and leaves out this member itself. */
@@ -114,12 +117,11 @@ export function retryFlush(state: MemberState): void {
  * @param only restricts this to one member, whose link was reset
  */
 export function askAgain(state: MemberState, only?: Address): void {
-  const { target, cut, states, ready } = state.flush;
+  const { target, cut } = state.flush;
   if (target === undefined || !leads(state, target)) return;
-  const responded = cut === undefined ? states : ready;
   const message: Message = cut ?? { type: 'request', view: target.number };
   const to = othersOf(target)
-    .filter((peer, index) => !responded.has(index + 1) && (only === undefined || peer === only))
+    .filter((peer, index) => !hasResponded(state.flush, index + 1) && (only === undefined || peer === only))
     .filter((peer) => !isUnderWay(state, peer, isLike(message)));
   transmit(state, to, message);
 }
@@ -179,7 +181,7 @@ function onRequest(state: MemberState, target: OrderingView, leader: Address): v
 function sendState(state: MemberState, target: OrderingView): void {
   const { number: view } = target;
   if (!leads(state, target)) sendTerms(state, target, awaitedAddresses(state, target));
-  const { epoch, order, flush, isAble: offersSequencer } = state;
+  const { epoch, order, flush, offersSequencer } = state;
   // In a large group, most members may have sent nothing. To save space, end the list at the last member that has.
   const senderCount = (epoch?.logs.findLastIndex(({ have }) => have > 0) ?? -1) + 1;
   // ABLE must go first, because the leader decides on the sequencer as soon as it has every member's STATE.
@@ -199,40 +201,46 @@ function sendState(state: MemberState, target: OrderingView): void {
   });
 }
 
-/** At the leader, records a member's response. The last STATE triggers PREPARE, and the last READY triggers INSTALL. */
+/** Dispatches a response, which only the leader has any use for. */
 function onResponse(state: MemberState, target: OrderingView, rank: number, response: FlushResponse): void {
-  const { able, states, ready, cut } = state.flush;
-  const { members, number: view } = target;
   if (!leads(state, target)) return response.type === 'able' ? undefined : refuse(state, 'not-coordinator');
-  if (response.type === 'able') able.add(rank);
-  else if (response.type === 'state') {
-    if (!isWellFormed(state, response)) return refuse(state, 'state');
-    if (cut !== undefined) return;
-    states.set(rank, response);
-    if (states.size < members.length) return;
+  if (response.type === 'able') state.flush.sequencerOffers.add(rank);
+  else if (response.type === 'state') onState(state, target, rank, response);
+  else onReady(state, target, rank, response.position);
+}
 
-    // All states are in, so compute the cut and send PREPARE. Sort by rank, so that the cut does not depend on the
-    // order in which the states arrived.
-    const reports = [...states]
-      .map(([memberRank, reported]) => ({ rank: memberRank, state: reported }))
-      .toSorted((a, b) => a.rank - b.rank);
-    const computed = decideCut(state, target, reports);
-    const prepare = able.size === members.length ? { ...computed, isSequenced: true } : computed;
-    state.flush.cut = prepare;
-    transmit(state, othersOf(target), prepare);
-    onPrepare(state, target, prepare);
-  } else {
-    if (cut === undefined) return refuse(state, 'ready-early');
-    ready.set(rank, response.position);
-    if (ready.size < members.length || state.flush.isInstalled) return;
+/** At the leader, records a member's STATE. With the last one, computes the cut and sends PREPARE. */
+function onState(state: MemberState, target: OrderingView, rank: number, response: MessageOf<'state'>): void {
+  const { sequencerOffers, states, cut } = state.flush;
+  const { members } = target;
+  if (!isWellFormed(state, response)) return refuse(state, 'state');
+  if (cut !== undefined) return;
+  states.set(rank, response);
+  if (states.size < members.length) return;
 
-    // All members have stored the cut, so send INSTALL. Fresh members have reported the position 0, and learn the real
-    // one from it.
-    state.flush.isInstalled = true;
-    const position = Math.max(...ready.values());
-    transmit(state, othersOf(target), { type: 'install', view, position });
-    onInstall(state, target, position);
-  }
+  // Sort by rank, so that the cut does not depend on the order in which the states arrived.
+  const reports = [...states]
+    .map(([memberRank, reported]) => ({ rank: memberRank, state: reported }))
+    .toSorted((a, b) => a.rank - b.rank);
+  const computed = decideCut(state, target, reports);
+  const prepare = sequencerOffers.size === members.length ? { ...computed, isSequenced: true } : computed;
+  state.flush.cut = prepare;
+  transmit(state, othersOf(target), prepare);
+  onPrepare(state, target, prepare);
+}
+
+/** At the leader, records that a member has stored the cut. With the last one, sends INSTALL. */
+function onReady(state: MemberState, target: OrderingView, rank: number, reportedPosition: number): void {
+  const { flush } = state;
+  if (flush.cut === undefined) return refuse(state, 'ready-early');
+  flush.ready.set(rank, reportedPosition);
+  if (flush.ready.size < target.members.length || flush.hasSentInstall) return;
+
+  // Fresh members have reported the position 0, and learn the real one from INSTALL.
+  flush.hasSentInstall = true;
+  const position = Math.max(...flush.ready.values());
+  transmit(state, othersOf(target), { type: 'install', view: target.number, position });
+  onInstall(state, target, position);
 }
 
 /**
@@ -332,11 +340,11 @@ function fetchMissing(state: MemberState, target: OrderingView, prepare: Prepare
 
 /**
  * Takes a sender's missing rounds, up to round `to`, from the DATA messages that arrived after the flush began. These
- * were set aside in `debts`, the receiving side's record for each sender.
+ * were set aside by `keepLate` in receiving.ts.
  */
 function refillFromLate(state: MemberState, epoch: Epoch, sender: number, to: number): void {
   const log = epoch.logs[sender] as SenderLog;
-  const { late } = epoch.debts[sender] as Debt;
+  const { lateRounds: late } = epoch.inbound[sender] as Inbound;
   for (let round = late.get(log.have + 1); round !== undefined && round.round <= to; round = late.get(log.have + 1)) {
     late.delete(round.round);
     refill(state, epoch, sender, log, round);

@@ -12,8 +12,8 @@
 // order comes in two forms. With `epoch.isSequenced`, the member of rank 0, the "sequencer", sends all rounds. With
 // `epoch.total`, the members agree on a key for each round (the ISIS algorithm).
 //
-// For each sender, the epoch has a `Debt`, which tracks the responses that are owed to it and any gap in its rounds,
-// and a log of its rounds (orders.ts). Each of the log's marks is the number of the last round to reach a stage:
+// For each sender, the epoch has an `Inbound`, which tracks the pending responses to it and any gap in its rounds, and
+// a log of its rounds (orders.ts). Each of the log's marks is the number of the last round to reach a stage:
 // `have` (received without a gap), `proposed` (this member has proposed a key), `decided` (the agreed key is known),
 // `delivered`, and `floor` (discarded, because it is "stable": all members have delivered it).
 //
@@ -24,7 +24,7 @@ import { compareKeys, greaterKey, noKey, type MessageOf, type RoundBody } from '
 import { CausalOrder, holdRound, roundBytes, type HeldRound, type SenderLog } from './orders.ts';
 import { isUnderWay } from './repeats.ts';
 import { areSenders } from './sequencer.ts';
-import { arm, refuse, resendDoublingsMax, transmit, type Debt, type Epoch, type MemberState } from './state.ts';
+import { arm, refuse, resendDoublingsMax, transmit, type Inbound, type Epoch, type MemberState } from './state.ts';
 
 /**
  * Stores a round. If it is next in sequence, passes it and any rounds that waited for it to the order rule, which
@@ -49,12 +49,13 @@ export function onData(state: MemberState, epoch: Epoch, sender: number, data: M
 
 /** Keeps a round that arrives after a view change has begun, so that this member need not fetch it if it is needed. */
 export function keepLate(state: MemberState, epoch: Epoch, sender: number, data: MessageOf<'data'>): void {
-  const debt = epoch.debts[sender] as Debt;
-  const bytes = debt.lateBytes + roundBytes(data.payloads);
+  const inbound = epoch.inbound[sender] as Inbound;
+  const bytes = inbound.lateBytes + roundBytes(data.payloads);
   const hasRoom = bytes + (epoch.logs[sender] as SenderLog).bytes <= state.config.holdBackBytesMax;
-  if (!hasRoom || debt.late.has(data.round) || reasonToRefuse(state, epoch, sender, data) !== undefined) return;
-  debt.late.set(data.round, data);
-  debt.lateBytes = bytes;
+  if (!hasRoom || inbound.lateRounds.has(data.round)) return;
+  if (reasonToRefuse(state, epoch, sender, data) !== undefined) return;
+  inbound.lateRounds.set(data.round, data);
+  inbound.lateBytes = bytes;
 }
 
 /** Handles the sender's announcement that all members have delivered its rounds up to `stable`. */
@@ -102,15 +103,15 @@ export function fits({ isSequenced, logs, rule }: Epoch, { vector, payloads }: R
 function accept(state: MemberState, epoch: Epoch, sender: number, round: HeldRound): void {
   const { rule, total, isPair } = epoch;
   rule.accept(round);
-  const debt = epoch.debts[sender] as Debt;
+  const inbound = epoch.inbound[sender] as Inbound;
   if (total === undefined) {
-    debt.hasNews = true; // the arrival is acknowledged even if the round cannot be delivered yet
+    inbound.hasNews = true; // the arrival is acknowledged even if the round cannot be delivered yet
     return arm(state, 'ack', state.now + epoch.ackDelayMs);
   }
 
   queueProposal(state, epoch, sender, round);
   // In a view of two members, this member now knows both proposals, so it does not need to wait for FINAL.
-  if (isPair) debt.early.set(round.round, greaterKey({ counter: round.counter, proposer: sender }, round.key));
+  if (isPair) inbound.earlyKeys.set(round.round, greaterKey({ counter: round.counter, proposer: sender }, round.key));
   decide(state, epoch, sender);
 }
 
@@ -119,22 +120,22 @@ function accept(state: MemberState, epoch: Epoch, sender: number, round: HeldRou
  * A PROPOSE covers consecutive rounds, so the queue is sent first if this round does not continue it.
  */
 function queueProposal(state: MemberState, epoch: Epoch, sender: number, { round, proposal }: HeldRound): void {
-  const debt = epoch.debts[sender] as Debt;
-  if (debt.proposed !== undefined && debt.proposed.round + debt.proposed.counters.length !== round) {
+  const inbound = epoch.inbound[sender] as Inbound;
+  if (inbound.proposed !== undefined && inbound.proposed.round + inbound.proposed.counters.length !== round) {
     sendProposals(state, epoch, sender);
   }
-  if (debt.proposed === undefined) {
-    debt.proposed = { round, counters: [proposal] };
+  if (inbound.proposed === undefined) {
+    inbound.proposed = { round, counters: [proposal] };
     epoch.proposedTo.push(sender);
-  } else debt.proposed.counters.push(proposal);
+  } else inbound.proposed.counters.push(proposal);
 }
 
 function sendProposals(state: MemberState, epoch: Epoch, sender: number): void {
-  const debt = epoch.debts[sender] as Debt;
-  const { proposed } = debt;
+  const inbound = epoch.inbound[sender] as Inbound;
+  const { proposed } = inbound;
   if (proposed === undefined) return;
-  debt.proposed = undefined;
-  debt.unackedRounds = 0;
+  inbound.proposed = undefined;
+  inbound.unackedRounds = 0;
   const { marks } = epoch.logs[sender] as SenderLog;
   transmit(state, [addressOf(epoch, sender)], { type: 'propose', view: epoch.view.number, ...marks, ...proposed });
 }
@@ -170,14 +171,14 @@ function onDuplicate(state: MemberState, epoch: Epoch, sender: number, round: nu
 
 /** Acknowledges to this sender without the usual delay, by making the `ack` timer fire in the current step. */
 function acknowledgeNow(state: MemberState, epoch: Epoch, sender: number): void {
-  (epoch.debts[sender] as Debt).unackedRounds = Infinity;
+  (epoch.inbound[sender] as Inbound).unackedRounds = Infinity;
   state.timers.set('ack', state.now);
 }
 
-/** Handles the agreed keys of consecutive rounds. Each key waits in `debt.early` until `decide` can apply it. */
+/** Handles the agreed keys of consecutive rounds. Each key waits in `inbound.earlyKeys` until `decide` can apply it. */
 export function onFinal(state: MemberState, epoch: Epoch, sender: number, message: MessageOf<'final'>): void {
   const log = epoch.logs[sender] as SenderLog;
-  const { early } = epoch.debts[sender] as Debt;
+  const { earlyKeys } = epoch.inbound[sender] as Inbound;
   const { total, view } = epoch;
   const { clockLeapMax, holdBackRoundsMax } = state.config;
   if (total === undefined) return refuse(state, 'final-without-total');
@@ -188,7 +189,7 @@ export function onFinal(state: MemberState, epoch: Epoch, sender: number, messag
     else if (key.proposer >= view.members.length) refuse(state, 'final-proposer');
     else if (key.counter > total.clock + clockLeapMax) refuse(state, 'final-leaps');
     else if (round > log.floor + holdBackRoundsMax) refuse(state, 'beyond-window');
-    else if (!early.has(round)) early.set(round, key);
+    else if (!earlyKeys.has(round)) earlyKeys.set(round, key);
   }
   decide(state, epoch, sender);
   log.raiseFloor(message.stable);
@@ -196,28 +197,28 @@ export function onFinal(state: MemberState, epoch: Epoch, sender: number, messag
 }
 
 /** Applies the sender's agreed keys in the order of its rounds, and stops at the first missing round or key. */
-function decide(state: MemberState, { logs, debts, total }: Epoch, sender: number): void {
-  const log = logs[sender] as SenderLog;
-  const debt = debts[sender] as Debt;
+function decide(state: MemberState, epoch: Epoch, sender: number): void {
+  const log = epoch.logs[sender] as SenderLog;
+  const inbound = epoch.inbound[sender] as Inbound;
   while (log.decided < log.proposed) {
     const round = log.decided + 1;
-    const key = debt.early.get(round);
+    const key = inbound.earlyKeys.get(round);
     if (key === undefined) return;
-    debt.early.delete(round);
+    inbound.earlyKeys.delete(round);
     // A valid agreed key is at least as high as this member's proposal, and higher than the sender's previous key.
-    const isTooLow = compareKeys(key, log.get(round)?.key ?? noKey) < 0 || compareKeys(key, debt.lastKey) <= 0;
+    const isTooLow = compareKeys(key, log.get(round)?.key ?? noKey) < 0 || compareKeys(key, inbound.lastKey) <= 0;
     if (isTooLow) return refuse(state, 'final-too-low');
-    debt.lastKey = key;
-    total?.decide(sender, key);
+    inbound.lastKey = key;
+    epoch.total?.decide(sender, key);
   }
 }
 
 /** Schedules the acknowledgement of a delivered round. It is delayed unless `ackRounds` rounds have accumulated. */
 export function onDelivered(state: MemberState, epoch: Epoch, sender: number): void {
   if (sender === epoch.rank) return;
-  const debt = epoch.debts[sender] as Debt;
-  debt.unackedRounds++;
-  if (debt.unackedRounds >= epoch.ackRounds) state.timers.set('ack', state.now);
+  const inbound = epoch.inbound[sender] as Inbound;
+  inbound.unackedRounds++;
+  if (inbound.unackedRounds >= epoch.ackRounds) state.timers.set('ack', state.now);
   else arm(state, 'ack', state.now + epoch.ackDelayMs);
   arm(state, 'floor', state.now + state.config.resendMs);
 }
@@ -233,16 +234,16 @@ export function resend(state: MemberState, epoch: Epoch, sender: number): void {
 
 /** Handles the `ack` timer: sends the marks to every sender that is owed an acknowledgement. */
 export function acknowledge(state: MemberState, epoch: Epoch): void {
-  for (const [sender, { unackedRounds, hasNews }] of epoch.debts.entries()) {
+  for (const [sender, { unackedRounds, hasNews }] of epoch.inbound.entries()) {
     if (unackedRounds > 0 || hasNews) sendMarks(state, epoch, sender, /* ask */ 0);
   }
 }
 
 /** Sends an ACK. To request a retransmission, `ask` is the last round of the gap. Otherwise it is 0. */
 function sendMarks(state: MemberState, epoch: Epoch, sender: number, ask: number): void {
-  const debt = epoch.debts[sender] as Debt;
-  debt.unackedRounds = 0;
-  debt.hasNews = false;
+  const inbound = epoch.inbound[sender] as Inbound;
+  inbound.unackedRounds = 0;
+  inbound.hasNews = false;
   const { marks } = epoch.logs[sender] as SenderLog;
   transmit(state, [addressOf(epoch, sender)], { type: 'ack', view: epoch.view.number, ...marks, ask });
 }
@@ -267,17 +268,15 @@ export function remind(state: MemberState, epoch: Epoch): void {
  */
 function watchGap(state: MemberState, epoch: Epoch, sender: number): void {
   const log = epoch.logs[sender] as SenderLog;
-  const debt = epoch.debts[sender] as Debt;
+  const inbound = epoch.inbound[sender] as Inbound;
   if (log.ahead > 0) {
-    debt.gapSince ??= state.now;
-    return arm(state, 'gap', debt.gapSince + state.config.gapMs);
+    inbound.gap ??= { since: state.now, askedCount: 0, isReported: false };
+    return arm(state, 'gap', inbound.gap.since + state.config.gapMs);
   }
-  if (debt.gapSince === undefined) return;
-  if (debt.askedCount > 0) state.counters.gapsFilled++;
-  if (debt.isReported) reportGap(state, epoch, sender, 'filled');
-  debt.gapSince = undefined;
-  debt.askedCount = 0;
-  debt.isReported = false;
+  if (inbound.gap === undefined) return;
+  if (inbound.gap.askedCount > 0) state.counters.gapsFilled++;
+  if (inbound.gap.isReported) reportGap(state, epoch, sender, 'filled');
+  inbound.gap = undefined;
 }
 
 /**
@@ -287,21 +286,20 @@ function watchGap(state: MemberState, epoch: Epoch, sender: number): void {
 export function askForGaps(state: MemberState, epoch: Epoch): void {
   const { config, now } = state;
   let wakeAt = Infinity;
-  for (const [sender, debt] of epoch.debts.entries()) {
-    const { gapSince } = debt;
-    if (gapSince === undefined) continue;
-    const dueAt = (): Millis => gapSince + config.gapMs * 2 ** debt.askedCount;
+  for (const [sender, { gap }] of epoch.inbound.entries()) {
+    if (gap === undefined) continue;
+    const dueAt = (): Millis => gap.since + config.gapMs * 2 ** gap.askedCount;
     if (dueAt() <= now) {
-      debt.askedCount++;
+      gap.askedCount++;
       // Do not ask again while the previous request is still in flight.
       const isAsking = isUnderWay(state, addressOf(epoch, sender), (sent) => sent.type === 'ack' && sent.ask > 0);
       if (!isAsking) sendMarks(state, epoch, sender, (epoch.logs[sender] as SenderLog).firstAhead() - 1);
     }
-    if (now - gapSince >= config.gapReportMs && !debt.isReported) {
-      debt.isReported = true;
+    if (now - gap.since >= config.gapReportMs && !gap.isReported) {
+      gap.isReported = true;
       reportGap(state, epoch, sender, 'open');
     }
-    const reportAt = debt.isReported ? Infinity : gapSince + config.gapReportMs;
+    const reportAt = gap.isReported ? Infinity : gap.since + config.gapReportMs;
     wakeAt = Math.min(wakeAt, Math.max(now + 1, Math.min(dueAt(), reportAt)));
   }
   if (wakeAt < Infinity) state.timers.set('gap', wakeAt);

@@ -17,7 +17,7 @@
 // `epoch` is this member's state for the view (state.ts), and a "rank" is an index into the view's members.
 // - `epoch.own` is the log of this member's rounds. It has the same marks, so `own.have` is the last round sent.
 // - `epoch.stable` is this member's last stable round, and `epoch.total` is set only with ISIS.
-// - `epoch.receivers` has a record for each other member. In it, `handed` is the last round given to the link, and
+// - `epoch.receivers` has a record for each other member. In it, `lastSent` is the last round given to the link, and
 //   `sentStable` is the last stable round that was announced to that member.
 import { invariant, type Address, type Millis } from '@grp/core';
 import { greaterKey, type Key, type Marks, type Message, type MessageOf } from './messages.ts';
@@ -48,7 +48,7 @@ function maySend(state: MemberState, epoch: Epoch): boolean {
   return (
     waitingCount(state, epoch) > 0 &&
     // Backpressure: every link must have room, and must have accepted all earlier rounds.
-    epoch.receivers.every(({ isFull, handed }) => !isFull && handed >= own.have) &&
+    epoch.receivers.every(({ isFull, lastSent }) => !isFull && lastSent >= own.have) &&
     own.have - epoch.stable < windowRoundsMax &&
     epoch.unstableBytes < windowBytesMax &&
     epoch.polls.length < roundsInFlightMax &&
@@ -59,14 +59,14 @@ function maySend(state: MemberState, epoch: Epoch): boolean {
 /**
  * Returns false if this member is a sequencer that must pause: the application has put it on hold, or a round is
  * `resendMs` old and no majority has received it. A sequencer in a minority would otherwise keep ordering messages that
- * the majority never delivers. `epoch.doubtful` lists the rounds that have yet to pass this check, with the times at
- * which they were sent. Those that pass are removed.
+ * the majority never delivers. `epoch.awaitingMajority` lists the rounds that have yet to pass this check, with the
+ * times at which they were sent. Those that pass are removed.
  */
 function checkMajority({ now, config, isHeld }: MemberState, epoch: Epoch): boolean {
-  const { doubtful, receivers } = epoch;
+  const { awaitingMajority, receivers } = epoch;
   if (epoch.isSequenced && isHeld) return false;
 
-  for (let [oldest] = doubtful; oldest !== undefined; [oldest] = doubtful) {
+  for (let [oldest] = awaitingMajority; oldest !== undefined; [oldest] = awaitingMajority) {
     const { round, at } = oldest;
     if (round > epoch.stable) {
       if (now - at < config.resendMs) break;
@@ -74,7 +74,7 @@ function checkMajority({ now, config, isHeld }: MemberState, epoch: Epoch): bool
       const count = 1 + receivers.filter(({ marks }) => marks.have >= round).length;
       if (count * 2 <= receivers.length + 1) return false;
     }
-    doubtful.shift();
+    awaitingMajority.shift();
   }
   return true;
 }
@@ -86,19 +86,21 @@ function sendRound(state: MemberState, epoch: Epoch): void {
   const round = own.have + 1;
   const taken = sequencer === undefined ? takeOwn(state) : takeOrdered(state.config, sequencer);
   const held = holdRound({ round, counter, vector, ...taken }, rank);
-  if (epoch.isSequenced) epoch.doubtful.push({ round, at: state.now });
+  if (epoch.isSequenced) epoch.awaitingMajority.push({ round, at: state.now });
 
   invariant(own.insert(held) && own.advance() === held, 'own rounds come in their order');
   epoch.held++;
   rule.accept(held);
   epoch.unstableBytes += held.bytes;
   state.counters.roundsSent++;
-  if (total !== undefined) epoch.polls.push({ round, heard: new Set([rank]), greatest: { counter, proposer: rank } });
+  if (total !== undefined) {
+    epoch.polls.push({ round, proposers: new Set([rank]), greatest: { counter, proposer: rank } });
+  }
 
   transmit(state, epoch.others, dataOf(epoch, held));
   for (const receiver of epoch.receivers) {
     receiver.sentStable = epoch.stable;
-    receiver.handed = round;
+    receiver.lastSent = round;
   }
   state.timers.delete('stable'); // DATA already tells the receivers which rounds are stable
   armResendTimer(state, epoch);
@@ -117,7 +119,7 @@ export function onFull(epoch: Epoch, peer: Address, round: number | undefined, m
   const receiver = epoch.peers.get(peer);
   if (receiver === undefined) return;
   receiver.isFull = true;
-  if (round !== undefined) receiver.handed = Math.min(receiver.handed, round - 1);
+  if (round !== undefined) receiver.lastSent = Math.min(receiver.lastSent, round - 1);
   epoch.isBehind = true; // makes `catchUp` look for rounds to send again
 
   // If the peer is the sequencer (rank 0), note where to resume submitting. If the caller did not say which message was
@@ -136,7 +138,7 @@ export function onFull(epoch: Epoch, peer: Address, round: number | undefined, m
  */
 export function onWritable(state: MemberState, epoch: Epoch, receiver: Receiver, isLost: boolean): void {
   receiver.isFull = false;
-  if (isLost) receiver.handed = receiver.marks.have;
+  if (isLost) receiver.lastSent = receiver.marks.have;
   epoch.isBehind = true;
   resendKeys(state, epoch, receiver);
 
@@ -156,16 +158,16 @@ export function catchUp(state: MemberState, epoch: Epoch): void {
   epoch.isBehind = false;
   const { own } = epoch;
   for (const receiver of epoch.receivers) {
-    if (receiver.handed >= own.have) continue;
+    if (receiver.lastSent >= own.have) continue;
     epoch.isBehind = true;
     if (receiver.isFull) continue;
-    receiver.handed = sendAgain(
+    receiver.lastSent = sendAgain(
       state,
       epoch,
       receiver.address,
-      Math.max(receiver.handed, receiver.marks.have, own.floor) + 1,
+      Math.max(receiver.lastSent, receiver.marks.have, own.floor) + 1,
     );
-    if (receiver.handed < own.have) arm(state, 'catch-up', state.now);
+    if (receiver.lastSent < own.have) arm(state, 'catch-up', state.now);
   }
 }
 
@@ -191,8 +193,8 @@ export function onProposal(state: MemberState, epoch: Epoch, proposer: number, m
   for (const [index, counter] of message.counters.entries()) {
     const poll = epoch.polls[message.round + index - firstPolledRound];
     if (counter > clockMax) refuse(state, 'proposal-leaps');
-    else if (poll !== undefined && !poll.heard.has(proposer)) {
-      poll.heard.add(proposer);
+    else if (poll !== undefined && !poll.proposers.has(proposer)) {
+      poll.proposers.add(proposer);
       poll.greatest = greaterKey(poll.greatest, { counter, proposer });
     }
   }
@@ -206,7 +208,7 @@ export function decide(state: MemberState, epoch: Epoch): void {
   const { total, own, rank, view, isPair, stable } = epoch;
   const round = own.decided + 1;
   const keys: Key[] = [];
-  for (let [poll] = epoch.polls; poll?.heard.size === view.members.length; [poll] = epoch.polls) {
+  for (let [poll] = epoch.polls; poll?.proposers.size === view.members.length; [poll] = epoch.polls) {
     epoch.polls.shift();
     total?.decide(rank, poll.greatest);
     keys.push(poll.greatest);
@@ -341,7 +343,7 @@ export function resendDue(state: MemberState, epoch: Epoch): void {
 
 /** The oldest round that still lacks the proposal of the member with this rank. */
 function firstWithoutProposal({ polls }: Epoch, rank: number): number | undefined {
-  return polls.find(({ heard }) => !heard.has(rank))?.round;
+  return polls.find(({ proposers }) => !proposers.has(rank))?.round;
 }
 
 /**

@@ -146,7 +146,7 @@ export function settleOwn({ submissions, logs }: Epoch): void {
 // For example, the sequencer Ann delivers Cat's message, and closes before Bob's acknowledgement arrives. The message
 // is settled when Cat has DELIVERED from both Ann and Bob. Bob sends his when he receives Ann's, or when he closes.
 //
-// `submissions.told` is the last round for which the senders need no further DELIVERED from this member. It is
+// `submissions.lastConfirmed` is the last round for which the senders need no further DELIVERED from this member. It is
 // undefined in normal operation, so setting it is what starts the direct acknowledgements.
 
 /**
@@ -161,7 +161,7 @@ export function sendLastDelivered(state: MemberState, epoch: Epoch): void {
     if (round > floor) transmit(state, others, { type: 'delivered', view: view.number, round });
     return;
   }
-  submissions.told ??= floor;
+  submissions.lastConfirmed ??= floor;
   tellSenders(state, epoch);
 }
 
@@ -172,25 +172,25 @@ export function sendLastDelivered(state: MemberState, epoch: Epoch): void {
 export function onDeliveredBy({ submissions, logs, others }: Epoch, rank: number, round: number): void {
   if (submissions === undefined) return;
   const { deliveredBy } = submissions;
-  if (rank === 0) submissions.told ??= (logs[0] as SenderLog).floor;
+  if (rank === 0) submissions.lastConfirmed ??= (logs[0] as SenderLog).floor;
   deliveredBy.set(rank, Math.max(round, deliveredBy.get(rank) ?? 0));
   if (deliveredBy.size < others.length) return;
   submissions.stable = Math.max(submissions.stable, Math.min(...deliveredBy.values()));
 }
 
 /**
- * Sends DELIVERED to the senders of the messages in the delivered rounds after `submissions.told`. Does nothing until
- * the sequencer or this member closes.
+ * Sends DELIVERED to the senders of the messages in the delivered rounds after `submissions.lastConfirmed`. Does
+ * nothing until the sequencer or this member closes.
  */
 export function tellSenders(state: MemberState, { submissions, logs, receivers, view }: Epoch): void {
-  if (submissions?.told === undefined) return;
-  const { told, lastRounds } = submissions;
+  if (submissions?.lastConfirmed === undefined) return;
+  const { lastConfirmed, lastRounds } = submissions;
   const { delivered: round } = logs[0] as SenderLog;
   // `lastRounds` has, by rank, the last round delivered here that contained a message of that member.
-  const senders = receivers.filter(({ rank }) => rank > 0 && (lastRounds.get(rank) ?? 0) > told);
+  const senders = receivers.filter(({ rank }) => rank > 0 && (lastRounds.get(rank) ?? 0) > lastConfirmed);
   const to = senders.map(({ address }) => address);
   transmit(state, to, { type: 'delivered', view: view.number, round });
-  submissions.told = round;
+  submissions.lastConfirmed = round;
 }
 
 /**

@@ -63,8 +63,8 @@ export class MemberState {
   readonly self: OrderingMember;
   readonly order: Order;
   readonly config: OrderingConfig;
-  /** Whether this member is able to use a sequencer. A view has a sequencer only if all its members are. */
-  readonly isAble: boolean;
+  /** A view has a sequencer only if all its members offer to use one. */
+  readonly offersSequencer: boolean;
   /** Undefined if the links do not track their messages. Timers alone then decide when to retransmit. */
   lines: Lines | undefined;
   /** The time of the current step. */
@@ -152,7 +152,7 @@ export class MemberState {
     this.self = self;
     this.order = order;
     this.config = config;
-    this.isAble = order === 'total' && sequencer;
+    this.offersSequencer = order === 'total' && sequencer;
   }
 }
 
@@ -210,11 +210,11 @@ export class Epoch {
    * is cut off with a minority would keep ordering messages that the majority never delivers. So it pauses if one of
    * these rounds is `resendMs` old and has still not reached a majority.
    */
-  readonly doubtful: { readonly round: number; readonly at: Millis }[] = [];
+  readonly awaitingMajority: { readonly round: number; readonly at: Millis }[] = [];
 
   // The receiving side (receiving.ts).
-  /** The responses that this member owes to each sender, by rank. */
-  readonly debts: readonly Debt[];
+  /** What this member tracks for each sender, by rank. */
+  readonly inbound: readonly Inbound[];
   /** The ranks of the senders for which the current step has queued proposals. */
   proposedTo: number[] = [];
   /** How many times in a row the `floor` timer has repeated acks. It determines the timer's backoff. */
@@ -248,7 +248,7 @@ export class Epoch {
       .filter(({ rank }) => rank !== this.rank);
     this.peers = new Map(this.receivers.map((receiver) => [receiver.address, receiver]));
     this.others = [...this.peers.keys()];
-    this.debts = members.map(() => new Debt());
+    this.inbound = members.map(() => new Inbound());
 
     // Large groups acknowledge less often. Scaling stops at a quarter of the send window and a quarter of `resendMs`,
     // so that it neither stalls the sender nor causes retransmissions.
@@ -270,7 +270,7 @@ export class Receiver {
   readonly address: Address;
   readonly rank: number;
   /** The last round that was handed to the link to this receiver. It is lowered if the link is full or loses rounds. */
-  handed = 0;
+  lastSent = 0;
   /** The link to this receiver had no room for a message, and has not yet reported that it has room again. */
   isFull = false;
   /** How far the receiver has got with this member's rounds, according to its acks. */
@@ -299,7 +299,7 @@ export class Receiver {
 export interface Poll {
   readonly round: number;
   /** The ranks of the members that have proposed a key. */
-  readonly heard: Set<number>;
+  readonly proposers: Set<number>;
   /** The highest proposal so far. It becomes the agreed key once all members have proposed. */
   greatest: Key;
 }
@@ -308,7 +308,7 @@ export interface Poll {
  * What this member, as a receiver, tracks for one sender: the acks and proposals that it owes to that sender, and any
  * gap in the sender's rounds. It is the counterpart of `Receiver`.
  */
-export class Debt {
+export class Inbound {
   /** How many rounds were delivered since the last ack to this sender. It is set to Infinity to force an ack. */
   unackedRounds = 0;
   /**
@@ -317,20 +317,24 @@ export class Debt {
    */
   hasNews = false;
   /** Rounds that arrived during a flush, by round number. They are used only if the cut includes them. */
-  readonly late = new Map<number, MessageOf<'data'>>();
+  readonly lateRounds = new Map<number, MessageOf<'data'>>();
   lateBytes = 0;
   /** The proposals that the current step has queued, for consecutive rounds starting at `round`. */
   proposed: { readonly round: number; readonly counters: number[] } | undefined;
   /** Agreed keys that have arrived early: their round, or the key of an earlier round, is missing. By round number. */
-  readonly early = new Map<number, Key>();
+  readonly earlyKeys = new Map<number, Key>();
   /** The last agreed key of this sender's rounds. The next key must be higher. */
   lastKey = noKey;
-  /** When a gap in this sender's rounds appeared. Undefined if there is no gap. */
-  gapSince: Millis | undefined;
+  /** Set while later rounds of this sender wait behind a missing one. */
+  gap: OpenGap | undefined;
+}
+
+interface OpenGap {
+  readonly since: Millis;
   /** How many times the missing rounds have been requested. It determines the backoff. */
-  askedCount = 0;
+  askedCount: number;
   /** Whether the gap has been reported to the application. */
-  isReported = false;
+  isReported: boolean;
 }
 
 /** A batch of messages that is about to be sent as a round, or submitted to the sequencer. */
@@ -376,7 +380,7 @@ class Submissions {
    * How far this member has got with sending DELIVERED. For example, if this is 7 and round 8 is delivered here, the
    * members with a message in round 8 still have to be told. Undefined until the sequencer or this member closes.
    */
-  told: number | undefined;
+  lastConfirmed: number | undefined;
 
   /**
    * The number of retransmissions since one of this member's messages was last delivered, up to `resendDoublingsMax`.
@@ -443,14 +447,13 @@ export class FlushState {
   // Only the leader uses the remaining fields. The maps and the set are keyed by rank in `target`.
   /** The STATE of each member that has sent one. The cut is computed from them. */
   readonly states = new Map<number, MessageOf<'state'>>();
-  /** The members that have reported that they are able to use a sequencer (`MemberState.isAble`). */
-  readonly able = new Set<number>();
+  /** The members that have sent ABLE, and so offer to use a sequencer. */
+  readonly sequencerOffers = new Set<number>();
   /** The members that have sent READY, each with the `position` that it has reported. */
   readonly ready = new Map<number, number>();
   /** The cut that the leader has sent. */
   cut: PrepareMessage | undefined;
-  /** The leader has told the members to install the view. */
-  isInstalled = false;
+  hasSentInstall = false;
 }
 
 /** A member has at most one timer of each kind. `onTimer` in machine.ts dispatches them. */

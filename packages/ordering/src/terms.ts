@@ -48,7 +48,7 @@ export function onTerms(state: MemberState, from: Address, theirs: Terms): void 
   state.effects.push({ type: 'disagreement', number: view.number, peer: from, difference });
 }
 
-function termsOf({ order, isAble, config }: MemberState, { number, members }: OrderingView): Terms {
+function termsOf({ order, offersSequencer, config }: MemberState, { number, members }: OrderingView): Terms {
   const addresses = members.map(({ address }) => address);
   return {
     type: 'terms',
@@ -57,7 +57,7 @@ function termsOf({ order, isAble, config }: MemberState, { number, members }: Or
     memberSet: digestOf(addresses.toSorted()),
     memberList: digestOf(addresses),
     order: orders.indexOf(order),
-    sequencer: Number(isAble),
+    sequencer: Number(offersSequencer),
     settings: sharedSettings.map((name) => config[name]),
   };
 }
