@@ -76,7 +76,8 @@ import type {
   TypedGroupOptions,
   View,
 } from './api.ts';
-import { Captures, incompleteState, isRestoreAtomic, Restores } from './driver/application-state.ts';
+import { Captures, incompleteState, Restores } from './driver/application-state.ts';
+import { isRestoreAtomic } from './driver/value-state.ts';
 import {
   addressesCheck,
   checkMembership,
@@ -141,13 +142,22 @@ export function environmentOf(group: object): Environment {
 
 /** Like `group.join`, for a caller that looks up the seeds itself and derives the join's options from the result. */
 export function joinAfterLookup(group: GroupHandle, lookUp: SeedLookup, options: MulticastOptions): Promise<View> {
-  if (group.status === 'closed' || group.status === 'left') return Promise.reject(gmsError('GMS_CLOSED'));
+  if (hasEnded(group)) return Promise.reject(gmsError('GMS_CLOSED'));
   return GroupNode.joiningOf(group as GroupNode).join([], options, lookUp);
 }
 
 /** Returns a member's protocol machine. @grp/gms-server uses it for details that the public interface does not have. */
 export function machineOf(group: GroupHandle): GroupMachine {
   return GroupNode.machineOf(group as GroupNode);
+}
+
+function hasEnded({ status }: { readonly status: GroupStatus }): boolean {
+  return status === 'closed' || status === 'left';
+}
+
+/** The error for a multicast that the group may still deliver, although this member will not learn of it. */
+function outcomeUnknown(reason: string): GrpError {
+  return gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason } });
 }
 
 interface Environment {
@@ -360,7 +370,7 @@ class GroupNode implements LocalGroup<unknown> {
 
   join(seeds: readonly string[] = [], given: JoinOptions = {}): Promise<View> {
     return namingCaller(given, () => {
-      if (this.#isClosed || this.#machine.status === 'left') throw gmsError('GMS_CLOSED');
+      if (hasEnded(this)) throw gmsError('GMS_CLOSED');
       checkValue('group.join', 'seeds', seeds, addressesCheck);
       const options = checkOptions('group.join', given, joinChecks);
       options.signal?.throwIfAborted();
@@ -462,7 +472,7 @@ class GroupNode implements LocalGroup<unknown> {
       this.#captures.stop();
       this.#comparisons.stop();
       this.#joining.failAll(gmsError('GMS_CLOSED'));
-      this.#receipts.rejectAll(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason } }));
+      this.#receipts.rejectAll(outcomeUnknown(reason));
       this.#listeners.close();
       return this.#release();
     }, this.#failure);
@@ -499,8 +509,7 @@ class GroupNode implements LocalGroup<unknown> {
    */
   #checkSend(payload: Uint8Array, { mayWait }: { readonly mayWait: boolean }): void {
     const { payloadBytesMax: max } = this.#config;
-    const { status } = this;
-    if (status === 'closed' || status === 'left') throw gmsError('GMS_CLOSED');
+    if (hasEnded(this)) throw gmsError('GMS_CLOSED');
     if (payload.length > max) throw gmsError('GMS_PAYLOAD_TOO_LARGE', { context: { bytes: payload.length, max } });
     checkMembership(this.#machine, mayWait);
     if (this.#joining.isLeaving) throw gmsError('GMS_CLOSED');
@@ -611,16 +620,14 @@ class GroupNode implements LocalGroup<unknown> {
       case 'blocked':
         if (effect.reason === 'minority') {
           // The majority may still deliver the pending messages. An error that said "not sent" would invite duplicates.
-          this.#receipts.rejectAll(
-            gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: 'it has lost the majority of its group' } }),
-          );
+          this.#receipts.rejectAll(outcomeUnknown('it has lost the majority of its group'));
         }
         return this.#listeners.emit({ type: 'blocked', reason: effect.reason });
       case 'unblocked':
         this.#stalls.progress();
         return this.#view && this.#listeners.emit({ type: 'unblocked', view: this.#view });
       case 'excluded':
-        this.#receipts.rejectDelivered(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: this.#exclusionReason } }));
+        this.#receipts.rejectDelivered(outcomeUnknown(this.#exclusionReason));
         return this.#listeners.emit({ type: 'excluded', view: effect.view });
       case 'yielded': {
         // This group was "fenced": it has lost against another group of the same name or, with `quorum: 'none'`,
@@ -634,9 +641,9 @@ class GroupNode implements LocalGroup<unknown> {
       case 'covered': {
         // After a rejoin, pending multicasts with request numbers below `next` will not be delivered here, because the
         // state may already contain them.
-        const context = { reason: this.#exclusionReason };
+        const error = outcomeUnknown(this.#exclusionReason);
         this.#exclusionReason = defaultExclusionReason;
-        return this.#receipts.covered(effect.next, gmsError('GMS_OUTCOME_UNKNOWN', { context }));
+        return this.#receipts.covered(effect.next, error);
       }
       case 'discarded':
         return this.#onDiscarded(effect);
@@ -690,7 +697,7 @@ class GroupNode implements LocalGroup<unknown> {
         // Prevent a deadlock: the restore waits for the readers, and a reader's loop may be awaiting a multicast, which
         // cannot be delivered before the restore.
         if (!this.#listeners.areReadersDone) {
-          this.#receipts.rejectAll(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: this.#exclusionReason } }));
+          this.#receipts.rejectAll(outcomeUnknown(this.#exclusionReason));
         }
         // `missedCount` is set only if no member has a state to give. The application then keeps the state that it has,
         // which may lack that many messages.

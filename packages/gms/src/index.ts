@@ -34,7 +34,7 @@ export type {
   View,
   ViewChange,
 } from './api.ts';
-export { valueState, type ValueState } from './driver/application-state.ts';
+export { valueState, type ValueState } from './driver/value-state.ts';
 export { gmsConfig, type GmsConfig } from './config.ts';
 export { createHeartbeatDetector, heartbeatConfig } from './heartbeat.ts';
 export type { HeartbeatConfig, HeartbeatDetector, HeartbeatOptions } from './heartbeat.ts';

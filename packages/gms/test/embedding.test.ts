@@ -4,7 +4,7 @@ import { jsonCodec, type GrpError } from '@grp/core';
 import { stateDigest } from '@grp/core/internal';
 import type { World } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
-import type { DigestedState } from '../src/driver/application-state.ts';
+import type { DigestedState } from '../src/driver/value-state.ts';
 import { valueState, type GroupHandle, type GroupOptions, type OpenedGroup } from '../src/index.ts';
 import { addressOf, groupWorld, joinAll, outcome } from './support/world.ts';
 

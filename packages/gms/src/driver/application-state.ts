@@ -9,117 +9,13 @@
 //
 // A "reader" is an iterator from `messages()` or `events()`. Unlike a listener, it can lag behind the deliveries, and
 // so can a state that the application updates from it. Both classes therefore first wait for the readers to catch up.
-//
-// This file also has `valueState`, which builds the two callbacks for a state that is a single value. A `valueState`
-// also calculates its own digest, the hash by which `group.verify()` compares the members' states.
-import { jsonCodec, type Codec, type Cancel, GrpError, type Check, type Report } from '@grp/core';
-import {
-  causeText,
-  callbackError,
-  callNow,
-  checkOptions,
-  checkValue,
-  is,
-  isThenable,
-  decodeState,
-  digestOf,
-  encodeOlderState,
-  encodeState,
-  joined,
-  stateDigest,
-} from '@grp/core/internal';
+import { type Cancel, GrpError, type Check, type Report } from '@grp/core';
+import { causeText, callbackError, callNow, checkValue, is, isThenable } from '@grp/core/internal';
 import type { StateTransfer } from '../api.ts';
-import { codecCheck } from './checks.ts';
 import { gmsError } from '../errors.ts';
 import type { Listeners } from './listeners.ts';
 import type { Input } from '../protocol/state.ts';
-
-/** The callbacks of `valueState`, for an application whose state is a single value. */
-export interface ValueState<State> {
-  /** Returns the current state. Called between two deliveries. */
-  capture(): State;
-  /** Called before the first delivery, with the state that another member has captured. It may return a promise. */
-  restore(state: State): unknown;
-  /**
-   * Encodes the state. The default is JSON, extended to preserve a `Map`, a `Set`, a `bigint` and a typed array. If the
-   * default would change the state, for example a `Date` or an object that is in two places, no new member gets it, and
-   * `onError` receives GMS_STATE_NEEDS_CODEC.
-   */
-  readonly codec?: Codec;
-}
-
-/**
- * Creates the option `state` for an application whose state is a single value. The value is encoded in one piece, so it
- * should not be larger than a few megabytes. For a larger state, write a `StateTransfer`.
- * @example
- * let items = new Set<string>();
- * const state = valueState<Set<string>>({ capture: () => items, restore: (all) => (items = all) });
- * const group = createGroup(ports, { state });
- */
-export function valueState<State>(state: ValueState<State>): StateTransfer {
-  checkValue('valueState', 'the argument', state, is.objectWith('capture', 'restore'));
-  // Check only `codec`, because `state` may have other properties, for example if it is an instance of a class.
-  const { codec: chosenCodec = jsonCodec } = checkOptions('valueState', { codec: state.codec }, { codec: codecCheck });
-  const codec = chosenCodec === jsonCodec ? stateCodec : chosenCodec;
-  const comparedCodec = chosenCodec === jsonCodec ? digestCodec : chosenCodec;
-  const captureWith = (encoder: Codec): Uint8Array => {
-    const value = callNow('capture', () => state.capture());
-    const bytes = callNow('codec.encode', () => encoder.encode(value));
-    checkValue('valueState', 'the result of codec.encode', bytes, is.bytes);
-    return new Uint8Array(bytes); // a copy, because it is sent while the state changes
-  };
-  const transfer: DigestedState = {
-    capture: () => [captureWith(codec)],
-    // Hashes the decoded value, as a new member would get it, because the encoded bytes depend on the order of keys.
-    [stateDigest]: async () => digestOf(await codec.decode(captureWith(comparedCodec)), /* isExtended */ true),
-    async restore(chunks) {
-      const parts: Uint8Array[] = [];
-      for await (const chunk of chunks) parts.push(chunk);
-      await state.restore((await codec.decode(joined(parts))) as State);
-    },
-  };
-  return transfer;
-}
-
-/** A state that may calculate its own digest for `verify`, as a `valueState` does. */
-export interface DigestedState extends StateTransfer {
-  readonly [stateDigest]?: () => Promise<number>;
-}
-
-/**
- * Whether an interrupted transfer is sure to leave the application's state unchanged. A `valueState`, recognized by its
- * digest method, changes only after the last chunk has arrived. Any other state may change with the first chunk.
- */
-export function isRestoreAtomic(state: StateTransfer | undefined): boolean {
-  return state === undefined || stateDigest in state;
-}
-
-/** The default codec of `valueState`. */
-const stateCodec: Codec = {
-  encode(value) {
-    try {
-      return encodeState(value).bytes;
-    } catch (cause) {
-      throw gmsError('GMS_STATE_NEEDS_CODEC', { context: { reason: causeText(cause) }, cause });
-    }
-  },
-  decode: (bytes) => decodeState(bytes).state,
-};
-
-/**
- * Replaces `stateCodec` for digests. It prefers the older format, in which a typed array becomes a plain object,
- * because members of 0.9.0 calculate their digests from that format.
- */
-const digestCodec: Codec = {
-  ...stateCodec,
-  encode(value) {
-    try {
-      return encodeOlderState(value, { isQuiet: true }).bytes;
-    } catch {
-      return encodeState(value).bytes; // a `BigInt64Array`, which the older format cannot hold
-    }
-  },
-};
+import { isRestoreAtomic } from './value-state.ts';
 
 type Chunks = Iterator<Uint8Array> | AsyncIterator<Uint8Array>;
 
@@ -290,6 +186,13 @@ export function captureError(cause: unknown): GrpError {
   return callbackError('Capturing the state', cause);
 }
 
+/** A transfer whose chunks go directly to `restoreChunk`. */
+interface DirectRestore {
+  readonly transfer: number;
+  /** Whether the next chunk is the first. */
+  isFirst: boolean;
+}
+
 /**
  * The new member's side of state transfers. If a transfer is interrupted, the protocol begins another one with a higher
  * transfer number. Chunks go directly to `restoreChunk` if the application has that callback and no reader is behind.
@@ -301,9 +204,8 @@ export class Restores {
   /** Set while a non-atomic restore has begun but none has succeeded, so the application may hold half a state. */
   isPartial = false;
   readonly #ports: TransferPorts;
-  #feed: Feed | undefined;
-  /** The current transfer, if its chunks go directly to `restoreChunk`. */
-  #direct: { readonly transfer: number; isFirst: boolean } | undefined;
+  /** Where the chunks of the current transfer go. Undefined if there is none, or `restoreChunk` has failed. */
+  #target: Feed | DirectRestore | undefined;
   /**
    * Settles when the latest attempt has ended. The next attempt waits for it, so that calls of `restore` never overlap.
    */
@@ -327,12 +229,12 @@ export class Restores {
 
     // `chunk` can call the application synchronously, so no queue is needed.
     if (state?.restoreChunk !== undefined && !mustWait) {
-      this.#direct = { transfer, isFirst: true };
+      this.#target = { transfer, isFirst: true };
       return this.#noteBegun(transfer);
     }
 
     const feed = new Feed((bytes) => push({ type: 'consumed', transfer, bytes }));
-    this.#feed = feed;
+    this.#target = feed;
     // This path avoids promises, so that a member with nothing to restore joins as soon as the last chunk arrives.
     if (state === undefined) return feed.skip(() => this.#succeed(transfer));
 
@@ -354,15 +256,19 @@ export class Restores {
 
   /** Takes the next chunk of the current transfer. It goes either into the feed or directly to `restoreChunk`. */
   chunk(bytes: Uint8Array, isLast: boolean): void {
+    const target = this.#target;
+    if (target instanceof Feed) target.add(bytes, isLast);
+    else if (target !== undefined) this.#restoreDirectly(target, bytes, isLast);
+  }
+
+  #restoreDirectly(direct: DirectRestore, bytes: Uint8Array, isLast: boolean): void {
     const { state, push } = this.#ports;
-    this.#feed?.add(bytes, isLast);
-    if (this.#direct === undefined) return;
-    const { transfer, isFirst } = this.#direct;
-    this.#direct.isFirst = false;
+    const { transfer, isFirst } = direct;
+    direct.isFirst = false;
     try {
       restoreChunk(state, bytes, { isFirst, isLast });
     } catch (cause) {
-      this.#direct = undefined;
+      this.#target = undefined;
       return this.#fail(transfer, cause);
     }
     if (bytes.length > 0) push({ type: 'consumed', transfer, bytes: bytes.length });
@@ -376,10 +282,9 @@ export class Restores {
   }
 
   stop(): void {
-    this.#feed?.abort();
+    if (this.#target instanceof Feed) this.#target.abort();
     this.#endWait?.();
-    this.#feed = undefined;
-    this.#direct = undefined;
+    this.#target = undefined;
   }
 
   /**

@@ -24,13 +24,8 @@ import {
   stateDigest,
 } from '@grp/core/internal';
 import type { GroupVerification, MulticastOptions, View } from '../api.ts';
-import {
-  capturedChunks,
-  captureError,
-  chunkCheck,
-  type DigestedState,
-  type TransferPorts,
-} from './application-state.ts';
+import { capturedChunks, captureError, chunkCheck, type TransferPorts } from './application-state.ts';
+import type { DigestedState } from './value-state.ts';
 import { gmsError } from '../errors.ts';
 import type { DigestResponse, Mark } from '../protocol/messages.ts';
 

@@ -4,12 +4,12 @@
 //
 // Readers complicate state transfer. The application's state has to be captured, compared or restored at an exact
 // position in the stream of messages, but a reader may not have applied all messages up to that position yet. So
-// application-state.ts and comparisons.ts call `whenRead`, which sets a "stop": a barrier at the current position.
-// Readers that arrive at the stop wait there. When the last one arrives, the callback runs and they all continue.
+// application-state.ts and comparisons.ts call `whenRead`, which sets a barrier at the current position. Readers that
+// arrive at the barrier wait there. When the last one arrives, the callback runs and they all continue.
 // A "position" counts the messages emitted to the application so far. It is not the group's sequence number.
 //
-// An iterator that the application has abandoned would block a stop forever. `#dropIdleReaders` ends such a reader if
-// the state cannot depend on it. It never ends a "loop", which is a reader that is consumed by `for await`.
+// An iterator that the application has abandoned would block a barrier forever. `#dropIdleReaders` ends such a reader
+// if the state cannot depend on it. It never ends a "loop", which is a reader that is consumed by `for await`.
 import type { Cancel, Clock, GrpError, IterateOptions, Millis, Report } from '@grp/core';
 import { Events, callbackError, checkOptions, checkValue, is, stoppable } from '@grp/core/internal';
 import type { DeliveredBatch, GroupEvent, GroupEvents } from '../api.ts';
@@ -33,11 +33,11 @@ interface Reader {
    * The position of the last message that the application has finished processing. A message is finished when the
    * application asks for the next event. The position is Infinity once the reader has lost an event.
    */
-  position: number;
+  finishedPosition: number;
   /** The position of the last message that was yielded to the application. */
-  given: number;
+  yieldedPosition: number;
   /** How many events were lost because the buffer overflowed. Stays 0 if the reader tolerates losses. */
-  behind: number;
+  lostCount: number;
   /**
    * Whether a `for await` loop consumes this reader. A loop may be what maintains the state, so it is never dropped,
    * however slow it is.
@@ -59,11 +59,11 @@ interface ListenerPorts {
   readonly idleMs: Millis;
 }
 
-/** A barrier after the message at `position`. No reader passes it until all readers have reached it. */
-interface Stop {
+/** No reader passes the message at `position` until all readers have finished with it. */
+interface Barrier {
   readonly position: number;
   readonly onReached: () => void;
-  /** One function for each reader that waits at this stop. Calling it lets that reader continue. */
+  /** One function for each reader that waits at this barrier. Calling it lets that reader continue. */
   readonly releases: (() => void)[];
 }
 
@@ -84,16 +84,16 @@ export class Listeners {
   readonly #messageReaders: Events<MessageEvent>;
   readonly #eventReaders: Events<Event>;
   readonly #readers = new Set<Reader>();
-  readonly #stops = new Set<Stop>();
+  readonly #barriers = new Set<Barrier>();
   /**
    * The number of messages emitted so far. Sequence numbers would not work as positions, because they can go backwards
    * when the member rejoins after an exclusion.
    */
   #position = 0;
   /** The position of the last message that a listener received. */
-  #heardPosition = 0;
+  #lastWithListener = 0;
   /** The position of the last message that was emitted while there was neither a listener nor a loop. */
-  #unheardPosition = 0;
+  #lastWithoutConsumer = 0;
   #cancelIdleCheck: Cancel | undefined;
 
   constructor(ports: ListenerPorts) {
@@ -140,8 +140,8 @@ export class Listeners {
     if (event.type === 'message') {
       this.#position++;
       if (named.listenerCount + this.#all.listenerCount + this.batches.listenerCount > 0) {
-        this.#heardPosition = this.#position;
-      } else if (!this.#hasLoop()) this.#unheardPosition = this.#position;
+        this.#lastWithListener = this.#position;
+      } else if (!this.#hasLoop()) this.#lastWithoutConsumer = this.#position;
       if (this.#messageReaders.listenerCount > 0) this.#messageReaders.emit(event);
     }
     if (this.#eventReaders.listenerCount > 0) this.#eventReaders.emit(event);
@@ -167,17 +167,17 @@ export class Listeners {
    */
   whenRead(onReached: (isInStep: boolean) => void): Cancel {
     const position = this.#position;
-    const stop: Stop = { position, onReached: () => onReached(this.#heardPosition <= position), releases: [] };
-    this.#stops.add(stop);
+    const barrier: Barrier = { position, onReached: () => onReached(this.#lastWithListener <= position), releases: [] };
+    this.#barriers.add(barrier);
     this.#dropIdleReaders();
-    return () => this.#removeStop(stop);
+    return () => this.#removeBarrier(barrier);
   }
 
-  /** Removes all listeners and stops. Readers still receive their buffered events, and then end. */
+  /** Removes all listeners and barriers. Readers still receive their buffered events, and then end. */
   close(): void {
     const lists = [this.#all, this.#messageReaders, this.#eventReaders, this.batches, ...Object.values(this.#byName)];
     for (const events of lists) events.close();
-    for (const stop of this.#stops) this.#removeStop(stop);
+    for (const barrier of this.#barriers) this.#removeBarrier(barrier);
   }
 
   /** Creates a reader that starts at the current position. With `failsAfterLoss`, a buffer overflow makes it throw. */
@@ -193,9 +193,9 @@ export class Listeners {
       signal: is.anything,
     });
     const reader: Reader = {
-      position: this.#position,
-      given: this.#position,
-      behind: 0,
+      finishedPosition: this.#position,
+      yieldedPosition: this.#position,
+      lostCount: 0,
       isLoop: false,
       idleSince: this.#ports.clock.now(),
       isDropped: false,
@@ -204,9 +204,9 @@ export class Listeners {
 
     const onDropped = (count: number): void => {
       if (failsAfterLoss && this.#isOnlyConsumer(reader)) this.isStateIncomplete = true;
-      // After a loss, the reader's position is unknown, so stops no longer wait for it.
-      reader.position = Infinity;
-      if (failsAfterLoss) reader.behind += count;
+      // After a loss, the reader's position is unknown, so barriers no longer wait for it.
+      reader.finishedPosition = Infinity;
+      if (failsAfterLoss) reader.lostCount += count;
       return options.onDropped?.(count);
     };
 
@@ -223,7 +223,7 @@ export class Listeners {
   }
 
   /**
-   * Yields the events of `source`, tracks the reader's position, and waits at stops. The first value is a dummy,
+   * Yields the events of `source`, tracks the reader's position, and waits at barriers. The first value is a dummy,
    * which `#read` consumes to start the generator.
    */
   async *#follow<Value extends Event>(
@@ -232,10 +232,10 @@ export class Listeners {
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Value, void, void> {
     const forget = (): void => {
-      const leavesMessagesUnread = reader.position !== Infinity && reader.given < this.#position;
+      const leavesMessagesUnread = reader.finishedPosition !== Infinity && reader.yieldedPosition < this.#position;
       if (leavesMessagesUnread && this.#isOnlyConsumer(reader)) this.isStateIncomplete = true;
       this.#readers.delete(reader);
-      this.#completeReachedStops();
+      this.#completeReachedBarriers();
     };
     const onNext = (): void => {
       if (reader.isDropped) throw gmsError('GMS_READER_DROPPED');
@@ -248,20 +248,21 @@ export class Listeners {
       yield undefined as never;
       onNext();
       for await (const event of source) {
-        if (reader.behind > 0) throw gmsError('GMS_READER_BEHIND', { context: { count: reader.behind } });
+        if (reader.lostCount > 0) throw gmsError('GMS_READER_BEHIND', { context: { count: reader.lostCount } });
         const isMessage = event.type === 'message';
-        // If there is a stop just before this message, wait until the other readers have reached it, too.
-        for (const { position, releases } of this.#stops) {
-          if (isMessage && position === reader.position) await new Promise<void>((release) => releases.push(release));
+        // If there is a barrier just before this message, wait until the other readers have reached it, too.
+        for (const { position, releases } of this.#barriers) {
+          if (!isMessage || position !== reader.finishedPosition) continue;
+          await new Promise<void>((release) => releases.push(release));
         }
-        if (isMessage) reader.given++;
+        if (isMessage) reader.yieldedPosition++;
         if (!reader.isLoop) reader.idleSince = this.#ports.clock.now();
         yield event;
 
         // The application has asked for the next event, so it has finished with this one.
         onNext();
-        if (isMessage) reader.position++;
-        this.#completeReachedStops();
+        if (isMessage) reader.finishedPosition++;
+        this.#completeReachedBarriers();
       }
     } finally {
       signal?.removeEventListener('abort', forget);
@@ -273,7 +274,7 @@ export class Listeners {
   /** Whether `reader` is a loop, and nobody else receives the messages that it has yet to read. */
   #isOnlyConsumer(reader: Reader): boolean {
     const isOnlyReader = this.#readers.size === 1 && this.#readers.has(reader);
-    return reader.isLoop && isOnlyReader && this.#heardPosition <= reader.given;
+    return reader.isLoop && isOnlyReader && this.#lastWithListener <= reader.yieldedPosition;
   }
 
   #hasLoop(): boolean {
@@ -282,43 +283,43 @@ export class Listeners {
   }
 
   /**
-   * Drops each reader that blocks a stop because the application has not read it for `idleMs`. This is safe only if all
-   * its unread messages also went to a listener or a loop, so that the state does not depend on this reader. The check
-   * repeats on a timer for as long as there is a stop.
+   * Drops each reader that blocks a barrier because the application has not read it for `idleMs`. This is safe only if
+   * all its unread messages also went to a listener or a loop, so that the state does not depend on this reader. The
+   * check repeats on a timer for as long as there is a barrier.
    */
   #dropIdleReaders(): void {
     const { clock, idleMs, warn } = this.#ports;
     const now = clock.now();
     for (const reader of this.#readers) {
       const isIdle = !reader.isLoop && now - (reader.idleSince ?? now) >= idleMs;
-      const isInTheWay = [...this.#stops].some(({ position }) => reader.position < position);
-      const mayHoldOnlyCopy = this.#unheardPosition > reader.given;
+      const isInTheWay = [...this.#barriers].some(({ position }) => reader.finishedPosition < position);
+      const mayHoldOnlyCopy = this.#lastWithoutConsumer > reader.yieldedPosition;
       if (!isIdle || !isInTheWay || mayHoldOnlyCopy) continue;
       reader.isDropped = true;
       reader.end();
       this.#readers.delete(reader);
       warn(gmsError('GMS_READER_DROPPED'));
     }
-    this.#completeReachedStops();
+    this.#completeReachedBarriers();
     this.#cancelIdleCheck?.();
-    if (this.#stops.size > 0) this.#cancelIdleCheck = clock.wakeAt(now + idleMs / 10, () => this.#dropIdleReaders());
+    if (this.#barriers.size > 0) this.#cancelIdleCheck = clock.wakeAt(now + idleMs / 10, () => this.#dropIdleReaders());
   }
 
-  #completeReachedStops(): void {
-    for (const stop of this.#stops) {
-      if (!this.#haveReached(stop.position)) continue;
-      this.#removeStop(stop);
-      stop.onReached();
+  #completeReachedBarriers(): void {
+    for (const barrier of this.#barriers) {
+      if (!this.#haveReached(barrier.position)) continue;
+      this.#removeBarrier(barrier);
+      barrier.onReached();
     }
   }
 
   #haveReached(position: number): boolean {
-    return [...this.#readers].every((reader) => reader.position >= position);
+    return [...this.#readers].every((reader) => reader.finishedPosition >= position);
   }
 
-  #removeStop(stop: Stop): void {
-    this.#stops.delete(stop);
-    if (this.#stops.size === 0) this.#cancelIdleCheck?.();
-    for (const release of stop.releases.splice(0)) release();
+  #removeBarrier(barrier: Barrier): void {
+    this.#barriers.delete(barrier);
+    if (this.#barriers.size === 0) this.#cancelIdleCheck?.();
+    for (const release of barrier.releases.splice(0)) release();
   }
 }
