@@ -2,7 +2,7 @@ import { GrpError, type Address } from '@grp/core';
 import type { World } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import type { GroupHandle, JoinOptions } from '../src/index.ts';
-import { membersNeeded } from '../src/views/founding.ts';
+import { membersNeeded } from '../src/views/opening.ts';
 import { compareGroups, type GroupStrength } from '../src/views/history.ts';
 import { Ring } from './support/ring.ts';
 import { addressOf, groupWorld } from './support/world.ts';

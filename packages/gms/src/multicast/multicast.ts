@@ -23,11 +23,10 @@
 // - `multicast`: the acknowledgements and queued views. Its `sequencer` is set only at the leader.
 // - `isSettled`: whether this member has the application's state. A new member delivers nothing before that.
 //
-// The end of the file has three smaller mechanisms: detecting a slow member (`watchStall`), backpressure on the
-// application (`watchQueue`), and buffering messages that arrive ahead of their view (`holdEarly`).
+// The end of the file has two smaller mechanisms: detecting a slow member (`watchStall`), and backpressure on the
+// application (`watchQueue`).
 import type { Address } from '@grp/core';
 import type { ViewChange } from '../api.ts';
-import type { GroupMessage } from '../protocol/messages.ts';
 import {
   bodyOf,
   headerBytes,
@@ -49,7 +48,7 @@ import {
 import { firstChange, type ViewTable } from '../views/view-table.ts';
 import { requestMessage } from './send-queue.ts';
 import { Pace, Sequencer } from './sequencer.ts';
-import { drop, emit, logEvent, tryRepeat, send, type GroupState } from '../protocol/state.ts';
+import { emit, logEvent, tryRepeat, send, type GroupState } from '../protocol/state.ts';
 
 /**
  * In a view of up to this many members, the leader does not hold requests back to fill its frames (`Pace.isDue`). The
@@ -133,11 +132,22 @@ export function onMemberReset(group: GroupState, peer: Address): void {
   group.own.resend();
 }
 
-/** Called after all inputs of a step. Sends, orders, delivers and acknowledges messages. */
+/**
+ * Called after all inputs of a step. Sends, orders, delivers and acknowledges messages.
+ *
+ * One pass orders at most a send window of messages. Normally, an acknowledgement triggers the next pass, but a member
+ * that is alone in its view never receives one, so it continues here.
+ */
 export function orderAndDeliver(group: GroupState): void {
+  let hasOrdered: boolean;
+  do hasOrdered = runPass(group);
+  while (group.table?.size === 1 && hasOrdered && !group.own.isDrained);
+}
+
+/** One pass of `orderAndDeliver`. Returns whether it has ordered any messages. */
+function runPass(group: GroupState): boolean {
   const { multicast } = group;
-  multicast.hasOrdered = false;
-  multicast.hasRequested = false;
+  let hasOrdered = false;
   if (group.table !== undefined && group.blockedAt === undefined) {
     updateStable(group);
     release(group); // first, because `order` stops when the log is full
@@ -145,21 +155,14 @@ export function orderAndDeliver(group: GroupState): void {
     // A group is open when it has enough members to accept messages.
     const { isOpen } = group.opening;
     if (group.isSettled && isOpen) sendOwn(group, group.table);
-    if (multicast.sequencer !== undefined && isOpen) order(group, group.table, multicast.sequencer);
+    if (multicast.sequencer !== undefined && isOpen) hasOrdered = order(group, group.table, multicast.sequencer);
   }
   if (group.table !== undefined) announceSecured(group, group.table);
   deliverToMarks(group);
   deliver(group);
   if (group.table !== undefined && group.blockedAt === undefined) acknowledge(group, group.table);
   watchQueue(group);
-}
-
-/**
- * Whether `orderAndDeliver` must run again in this step. One run orders at most a send window of messages. Normally, an
- * acknowledgement triggers the next run, but a member that is alone in its view never receives one.
- */
-export function hasMoreToOrder({ table, multicast, own }: GroupState): boolean {
-  return table?.size === 1 && multicast.hasOrdered && !own.isDrained;
+  return hasOrdered;
 }
 
 /**
@@ -213,11 +216,11 @@ export function queueView(group: GroupState, table: ViewTable, change: ViewChang
   multicast.pace = new Pace(group.config.paceBytes);
   // By rank, the last message that each member has acknowledged, and whether it has been heard from in this view.
   multicast.acks = table.view.members.map(() => 0);
-  multicast.heard = table.view.members.map((_, rank) => rank === table.selfRank);
+  multicast.isHeardFrom = table.view.members.map((_, rank) => rank === table.selfRank);
   multicast.stall = undefined;
   group.speed.ackSamples = [];
   group.speed.leaderCheck = undefined;
-  multicast.isOrdering = false;
+  multicast.hasLoggedOrdering = false;
   multicast.unackedBytes = 0;
   const { heartbeatMs } = group.config;
   if (table.isLeader && table.size > 1) group.deadlines.set('heartbeat', group.now + heartbeatMs);
@@ -282,8 +285,8 @@ export function beginDeliveries(group: GroupState, sequence: number): void {
   multicast.installs = multicast.installs.filter((install) => !before.includes(install));
   if (first === undefined) return;
   const { view } = first.table;
-  // After a rejoin, `shown` is the last view that the application saw, from which the change lists who is gone.
-  multicast.installs.unshift({ table: first.table, change: firstChange(group.shown, view) });
+  // After a rejoin, the change lists who is gone since the last view that the application saw.
+  multicast.installs.unshift({ table: first.table, change: firstChange(group.applicationView, view) });
   multicast.emittedStable = sequence;
 }
 
@@ -294,7 +297,7 @@ export function stopMulticast(group: GroupState): void {
   multicast.installs = [];
   multicast.marks = [];
   multicast.acks = [];
-  multicast.heard = [];
+  multicast.isHeardFrom = [];
   for (const key of ['ack', 'stable', 'heartbeat', 'slow'] as const) group.deadlines.delete(key);
 }
 
@@ -313,6 +316,7 @@ function sendOwn(group: GroupState, table: ViewTable): void {
   // Send nothing if an overdue leave has given up these messages, or if this member's state is `outdated`, which means
   // that another member's state is about to replace it.
   if (group.leave.stage === 'backlog-dropped' || group.outdated !== undefined) return;
+  let hasRequested = false;
   for (let batch = own.take(); batch !== undefined; batch = own.take()) {
     if (multicast.sequencer !== undefined) {
       const { first, count, frame } = batch;
@@ -322,40 +326,42 @@ function sendOwn(group: GroupState, table: ViewTable): void {
     }
     const message = requestMessage(batch, table.stamp, log.received);
     emit(group, { type: 'send', to: table.leader.address, message });
-    multicast.hasRequested = true;
+    hasRequested = true;
   }
-  if (multicast.hasRequested) noteAckSent(group);
+  if (hasRequested) noteAckSent(group);
 }
 
 /**
  * At the leader, turns queued requests into frames and sends them to the followers. Two limits apply.
  * `unstableBytesMax` caps the size of the log, and so how far the leader can get ahead of the slowest member. `Pace`
- * limits how far it can get ahead of the majority.
+ * limits how far it can get ahead of the majority. Returns whether any messages were ordered.
  */
-function order(group: GroupState, table: ViewTable, sequencer: Sequencer): void {
+function order(group: GroupState, table: ViewTable, sequencer: Sequencer): boolean {
   const { log, config, multicast } = group;
   multicast.pace.acked(multicast.acks);
   const isDue = table.size <= fewMembers || multicast.pace.isDue(sequencer.waitingBytes);
   // A limit of 0 skips the loop, so that the requests accumulate for fuller frames.
   const unstableBytesMax = isDue ? config.unstableBytesMax : 0;
+  let hasOrdered = false;
   while (log.bytes < unstableBytesMax && multicast.pace.isOpen) {
     const message = sequencer.next(log.received + 1, log.stable);
     if (message === undefined) break;
     if (table.others.length > 0) emit(group, { type: 'fan-out', to: table.others, message });
     awaitMajority(group, appendToLog(group, table, message));
     if (table.others.length > 0) multicast.pace.sent(log.received, message.frame.length);
-    multicast.hasOrdered = true;
+    hasOrdered = true;
   }
 
   // The requests have been copied into frames, so the network messages that carried them can be freed.
   free(group, sequencer.takeOrdered());
-  if (multicast.hasOrdered) {
+  if (hasOrdered) {
     multicast.announcedStable = log.stable;
-    if (!multicast.isOrdering) logEvent(group, 'gms.orders', { view: table.view.id });
-    multicast.isOrdering = true;
+    if (!multicast.hasLoggedOrdering) logEvent(group, 'gms.orders', { view: table.view.id });
+    multicast.hasLoggedOrdering = true;
   }
   updateStable(group);
-  watchStall(group, sequencer.waitingBytes > 0);
+  watchStall(group, { isWaiting: sequencer.waitingBytes > 0, hasOrdered });
+  return hasOrdered;
 }
 
 /** Appends a frame to the log, and tells the send queue which of this member's own messages are now ordered. */
@@ -461,9 +467,9 @@ function free(group: GroupState, frames: readonly Uint8Array[]): void {
  * 16 MiB (the default `unstableBytesMax`) behind, the log is full and that member sets the speed of the whole group. It
  * then has at most `slowExcludeMs` to acknowledge those 16 MiB.
  */
-function watchStall(group: GroupState, isWaiting: boolean): void {
+function watchStall(group: GroupState, { isWaiting, hasOrdered }: { isWaiting: boolean; hasOrdered: boolean }): void {
   const { deadlines, now, config, multicast, log } = group;
-  const { stall, hasOrdered } = multicast;
+  const { stall } = multicast;
   if (!isWaiting) {
     multicast.stall = undefined;
     deadlines.delete('slow');
@@ -497,50 +503,4 @@ export function watchQueue(group: GroupState): void {
     multicast.isFlowBlocked = false;
     emit(group, { type: 'unblocked' });
   }
-}
-
-// Early messages. Members install a view at slightly different times, so a message of the next view can arrive before
-// this member has that view. Such messages are buffered, and processed once the view is installed. If the buffer is
-// full, they are dropped and have to be retransmitted.
-
-/** How long early messages wait before this member requests their view. */
-const earlyTimeoutMs = 50;
-/** The estimated size of a control message in the buffer. */
-const controlBytes = 200;
-
-export function holdEarly(group: GroupState, from: Address, message: GroupMessage): void {
-  const { config, deadlines, now, early } = group;
-  const size = 'frame' in message ? message.frame.length : controlBytes;
-  if (deadlines.get('early') === undefined) deadlines.set('early', now + earlyTimeoutMs);
-  if (early.bytes + size > config.holdBackBytesMax) return drop(group, 'hold-back buffer full');
-  early.epoch = message.epoch;
-  early.held.push({ from, message });
-  early.bytes += size;
-}
-
-/** Whether there are early messages whose view has now been installed. */
-export function isEarlyDue(group: GroupState): boolean {
-  const { early } = group;
-  return early.held.length > 0 && group.table !== undefined && group.table.view.id >= early.epoch;
-}
-
-export function takeEarly(group: GroupState): GroupState['early']['held'] {
-  const held = group.early.held;
-  clearEarly(group);
-  return held;
-}
-
-export function clearEarly(group: GroupState): void {
-  const { early } = group;
-  early.held = [];
-  early.bytes = 0;
-  group.deadlines.delete('early');
-}
-
-/** Called when early messages have waited too long. Asks their senders for the missing view, and keeps retrying. */
-export function onEarlyDeadline(group: GroupState): void {
-  const { deadlines, now } = group;
-  if (group.early.held.length === 0) return;
-  for (const from of new Set(group.early.held.map((early) => early.from))) need(group, from);
-  deadlines.set('early', now + 2 * earlyTimeoutMs);
 }

@@ -24,24 +24,13 @@
 import type { Address, Machine, Millis, NodeId, Wake } from '@grp/core';
 import type { Stall } from '@grp/core/internal';
 import type { DeliveredMark, GroupMember, GroupStatus, View } from '../api.ts';
-import {
-  askForGroup,
-  askToJoin,
-  forgetMember,
-  isAwaitingFounders,
-  learnContacts,
-  learnSeeds,
-  onCandidate,
-  onFoundersDeadline,
-  onOpenDeadline,
-  onRefusal,
-  watchOutsiders,
-} from '../views/founding.ts';
+import { askForGroup, askToJoin, learnSeeds, onCandidate, onRefusal } from '../views/founding.ts';
+import { forgetMember, learnContacts, watchOutsiders } from '../views/outsiders.ts';
+import { isAwaitingFounders, onFoundersDeadline, onOpenDeadline } from '../views/opening.ts';
 import {
   continueFlush,
   onAccepted,
   onDown,
-  onDrained,
   onFilled,
   onFlushAdvance,
   onFlushTimeout,
@@ -56,6 +45,7 @@ import {
   propose,
   proposeIfDue,
 } from '../views/flush.ts';
+import { onDrained } from '../views/fills.ts';
 import { onOutdatedDeadline } from '../transfer/kept-state.ts';
 import {
   onLeaveOverdue,
@@ -103,21 +93,17 @@ import type { ControlMessage, GroupMessage, JoinRefusal } from './messages.ts';
 import {
   confirmView,
   excuseStall,
-  hasMoreToOrder,
-  holdEarly,
-  isEarlyDue,
   need,
   onAck,
-  onEarlyDeadline,
   onMemberReset,
   onMulticastDeadline,
   onOrdered,
   onRequest,
   onStable,
   orderAndDeliver,
-  takeEarly,
   watchQueue,
 } from '../multicast/multicast.ts';
+import { holdEarly, isEarlyDue, onEarlyDeadline, takeEarly } from '../multicast/early.ts';
 import { isMajoritySilent } from '../multicast/majority.ts';
 import type { ViewTable } from '../views/view-table.ts';
 import { onExcluded, onOvertakeDeadline, overtakeRivals, recheckRivals, sendExcluded } from '../views/sides.ts';
@@ -269,7 +255,7 @@ export class GroupMachine implements Machine<Input, Effect> {
 
   /** The last view that was given to the application. */
   get view(): View | undefined {
-    return this.#group.shown;
+    return this.#group.applicationView;
   }
 
   /** The addresses of the other members. Unlike `view`, they are available before this member has the state. */
@@ -451,8 +437,7 @@ function handleStateInput(group: GroupState, input: Input): void {
  */
 function endStep(group: GroupState): void {
   const { table, isSettled } = group;
-  do orderAndDeliver(group);
-  while (hasMoreToOrder(group));
+  orderAndDeliver(group);
   startDonations(group);
   continueTransfer(group);
 
@@ -510,7 +495,7 @@ function receive(group: GroupState, from: Address, message: GroupMessage): void 
   if (lag < -1) return need(group, from); // asks the sender for the missed messages and the next view
   if (lag > 0) return receiveFromEarlierView(group, from, message);
 
-  group.multicast.heard[rank] = true;
+  group.multicast.isHeardFrom[rank] = true;
   if (rank === 0) group.progress.heardAt = group.now;
   handleInView(group, rank, from, message);
 }

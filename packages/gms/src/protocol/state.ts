@@ -52,7 +52,7 @@ export class GroupState {
   /** The current view, with lookup tables. It is set from the moment of joining, even before the state has arrived. */
   table: ViewTable | undefined;
   /** The last view that was given to the application. */
-  shown: View | undefined;
+  applicationView: View | undefined;
   /** The ordered messages that this member holds until they are both delivered and stable. */
   log = new Log(0);
   /** The messages that this member has multicast, until they are stable. */
@@ -89,7 +89,7 @@ export class GroupState {
   /** When data in flight to or from any member last made progress. */
   advancedAt: Millis = -Infinity;
   /** For each lineage, the newest view that has ended for this member. A late message must not install it again. */
-  readonly over = new Map<number, number>();
+  readonly endedViews = new Map<number, number>();
   /** The id of the view that this member last lost, or of the view that excluded it. 0 if it has never lost a view. */
   lastEpoch = 0;
   readonly multicast: MulticastState;
@@ -116,11 +116,11 @@ export class GroupState {
   readonly fills = new Map<Address, Fill>();
   /**
    * For each node outside the view, how many periodic messages were sent to it since it was last heard from. This keeps
-   * them from piling up in the queue to a node that never responds (`noteSending` in founding.ts).
+   * them from piling up in the queue to a node that never responds (`noteSending` in outsiders.ts).
    */
   readonly sentSinceHeard = new Map<Address, number>();
   /** When each rate-limited action was last taken, by subject. See `tryRepeat`. */
-  readonly respondedAt = new Map<string, Millis>();
+  readonly lastActionAt = new Map<string, Millis>();
   /** If set, provides the advice on declaring the named member dead, for users who cannot call `group.down()`. */
   adviseDown: ((name: string) => string) | undefined;
   /** How many messages were dropped, by reason. */
@@ -232,7 +232,7 @@ class MulticastState {
   /** By rank, the last sequence number that each member has acknowledged. Only the leader uses it. */
   acks: number[] = [];
   /** By rank, whether the member has been heard from in this view, which proves that it has installed the view. */
-  heard: boolean[] = [];
+  isHeardFrom: boolean[] = [];
   /** Decided views that the application has not seen yet. Each waits until the messages up to its cut are delivered. */
   installs: { readonly table: ViewTable; readonly change: ViewChange }[] = [];
   /** The upcoming positions at which states are compared (marks.ts), in order. Each asking member has at most one. */
@@ -245,12 +245,8 @@ class MulticastState {
   announcedStable = 0;
   /** The last sequence number that was reported to the application as stable. */
   emittedStable = 0;
-  /** Whether the current call of `orderAndDeliver` has ordered any messages. */
-  hasOrdered = false;
-  /** Whether the current call of `orderAndDeliver` has sent any requests to the leader. */
-  hasRequested = false;
-  /** Whether this member has ordered a message in this view. Only the first time is logged. */
-  isOrdering = false;
+  /** Only the first message that this member orders in a view is logged. */
+  hasLoggedOrdering = false;
   /**
    * Set at the leader while flow control holds requests back. `since` is when the current wait began, and `last` is the
    * last sequence number that had been assigned by then.
@@ -286,7 +282,7 @@ class MajorityState {
 
 /**
  * A retransmission of the ordered messages that a member lacks. It is recorded so that it is not repeated while it is
- * still in flight (`sendMissing` in flush.ts).
+ * still in flight (fills.ts).
  */
 interface Fill {
   /** The id of the view that the receiver was in. */
@@ -301,7 +297,7 @@ interface Fill {
   readonly backoffMs: number;
 }
 
-/** Messages of the next view that have arrived before this member has installed that view (multicast.ts). */
+/** Messages of the next view that have arrived before this member has installed that view (early.ts). */
 class EarlyState {
   held: { readonly from: Address; readonly message: GroupMessage }[] = [];
   /** The id of the view that the held messages are waiting for. */
@@ -429,7 +425,7 @@ class SearchState {
    * The first view that has added this node with a `nextRequest` that the node no longer holds. The leader would wait
    * for that request forever, so the node declines this view (`mustDecline` in lifecycle.ts).
    */
-  outdated: { readonly epoch: number; readonly nextRequest: number } | undefined;
+  outdatedRequest: { readonly epoch: number; readonly nextRequest: number } | undefined;
 }
 
 /** Another node that is looking for the group and may create it. Most fields come from its last `join` message. */
@@ -449,7 +445,7 @@ interface Candidate {
   readonly heardAt: Millis;
 }
 
-/** Tracks whether the group is open, which means that it accepts messages (founding.ts). */
+/** Tracks whether the group is open, which means that it accepts messages (opening.ts). */
 class OpeningState {
   /** The request numbers of the multicasts that wait for the members of a new group. Posts are not listed. */
   readonly waitingMulticasts = new Set<number>();
@@ -589,12 +585,10 @@ class IncomingTransfer {
   head: Extract<ControlBody, { kind: 'state-head' }> | undefined;
   /** Whether the last chunk has arrived. */
   isComplete = false;
-  /** Whether the application is currently restoring this state. */
-  isRestoring = false;
+  /** How far the application has come with this state. A restore that fails goes back to `none`. */
+  restore: 'none' | 'running' | 'done' = 'none';
   /** How many bytes have arrived that the application has not read yet. */
   unreadBytes = 0;
-  /** Whether the application has finished restoring this state. */
-  isRestored = false;
   /** When the transfer last made progress. The donor times out `stateTimeoutMs` later. */
   heardAt: Millis = 0;
   /** Set if the donor has been pinged since the last progress. See `onTransferAdvance`. */
@@ -806,13 +800,13 @@ const rateLimitSubjectsMax = 1_024;
  * A rate limiter that prevents floods of repeated requests and responses. Returns true, and records the time, unless it
  * has already returned true for the same `subject` within the last `intervalMs`.
  */
-export function tryRepeat({ respondedAt, now }: GroupState, subject: string, intervalMs = rateLimitMs): boolean {
-  const last = respondedAt.get(subject);
+export function tryRepeat({ lastActionAt, now }: GroupState, subject: string, intervalMs = rateLimitMs): boolean {
+  const last = lastActionAt.get(subject);
   if (last !== undefined && now - last < intervalMs) return false;
   // Reinsert the subject, so that the map's first entry is the oldest and can be evicted.
-  respondedAt.delete(subject);
-  respondedAt.set(subject, now);
-  if (respondedAt.size > rateLimitSubjectsMax) respondedAt.delete(respondedAt.keys().next().value as string);
+  lastActionAt.delete(subject);
+  lastActionAt.set(subject, now);
+  if (lastActionAt.size > rateLimitSubjectsMax) lastActionAt.delete(lastActionAt.keys().next().value as string);
   return true;
 }
 

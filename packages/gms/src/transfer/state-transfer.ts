@@ -181,7 +181,7 @@ export function onDonorAck(group: GroupState, from: Address): void {
 export function onStateRestoring(group: GroupState, transfer: number): void {
   const { incoming, options } = group;
   if (options.isRestoreAtomic !== true) group.kept = undefined;
-  if (transfer === incoming.transfer && incoming.head !== undefined) incoming.isRestoring = true;
+  if (transfer === incoming.transfer && incoming.head !== undefined) incoming.restore = 'running';
 }
 
 /** Called when the application has processed `bytes` more bytes. Gives the donor the same amount of new credit. */
@@ -200,8 +200,7 @@ export function onStateConsumed(group: GroupState, transfer: number, bytes: numb
 export function onStateRestored(group: GroupState, transfer: number, isOk: boolean): boolean {
   const { incoming } = group;
   if (transfer !== incoming.transfer || incoming.head === undefined) return true; // belongs to an abandoned transfer
-  incoming.isRestored = isOk;
-  incoming.isRestoring = false;
+  incoming.restore = isOk ? 'done' : 'none';
   noteDonorProgress(group);
 
   const { sequence, requests, hash, ageMs = 0 } = incoming.head;
@@ -225,10 +224,10 @@ export function checkDonor(group: GroupState): boolean {
   if (incoming.donor === undefined) return askDonor(group);
 
   // The donor is not to blame while the local application is still working on bytes that have already arrived.
-  const isOwnDelay = incoming.isRestoring && (incoming.isComplete || incoming.unreadBytes > 0);
+  const isOwnDelay = incoming.restore === 'running' && (incoming.isComplete || incoming.unreadBytes > 0);
   // After the restore, this member only waits for the messages up to the state's position. They will arrive soon,
   // unless the donor was the only member to have them and has crashed.
-  const awaitsLog = incoming.isRestored && !isOut(group, incoming.donor);
+  const awaitsLog = incoming.restore === 'done' && !isOut(group, incoming.donor);
   if (isOwnDelay || awaitsLog) noteDonorProgress(group);
   const deadline = incoming.heardAt + config.stateTimeoutMs;
   if (now < deadline) {
@@ -347,11 +346,10 @@ function abortTransfer(group: GroupState): void {
 
 function resetIncoming({ incoming }: GroupState): void {
   incoming.isComplete = false;
-  incoming.isRestoring = false;
+  incoming.restore = 'none';
   incoming.unreadBytes = 0;
   incoming.donor = undefined;
   incoming.head = undefined;
-  incoming.isRestored = false;
 }
 
 /** Restarts the donor's timeout. */

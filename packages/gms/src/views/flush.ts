@@ -22,8 +22,8 @@
 //   that has asked to leave.
 // - A member is "settled" once it has received the application's state.
 // - `log.received` is the sequence number of a member's last message. A member that lacks messages asks for them with
-//   `need`, and the retransmission is called a "fill".
-// - `group.blockedAt` is set during a flush, and `own` is the attempt that this member leads (`flush.proposing`).
+//   `need`, and the retransmission is called a "fill" (fills.ts).
+// - `group.blockedAt` is set during a flush, and `flush.proposing` is the attempt that this member leads.
 //
 // Leavers cause two special cases. The last member that has the state stays until it has passed the state on
 // (`proposalWithState`). And a leaver whose time has run out may reset its links, so that its vote is not stuck behind
@@ -33,7 +33,8 @@
 // acts on those at the end of the step, which is one batch of inputs.
 import { invariant, type Address, type NodeId } from '@grp/core';
 import { below } from '@grp/core/internal';
-import { announceDead } from './founding.ts';
+import { sendMissing } from './fills.ts';
+import { announceDead } from './outsiders.ts';
 import type { Stamp } from '../protocol/frames.ts';
 import { install } from './lifecycle.ts';
 import {
@@ -208,17 +209,17 @@ function ownPromise({ log, flush, isSettled, options, incoming }: GroupState): F
 
 /** Records a promise. If it arrives after the proposal was chosen, the member gets its `sync` now. */
 export function onPromise(group: GroupState, rank: number, from: Address, message: Message<'promise'>): void {
-  const own = ownProposal(group, message.ballot);
-  if (own === undefined) return;
-  own.promises.set(rank, message);
-  if (own.proposal !== undefined && !own.accepts.has(rank)) {
-    sendSync(group, own.ballot, own.proposal, from, message.received);
+  const attempt = attemptWith(group, message.ballot);
+  if (attempt === undefined) return;
+  attempt.promises.set(rank, message);
+  if (attempt.proposal !== undefined && !attempt.accepts.has(rank)) {
+    sendSync(group, attempt.ballot, attempt.proposal, from, message.received);
   }
 }
 
 /** Returns the address of a member, not out, from which the proposer can fetch messages that it still lacks. */
-function sourceOf(group: GroupState, table: ViewTable, own: Proposing): Address | undefined {
-  for (const [rank, { received }] of own.promises) {
+function sourceOf(group: GroupState, table: ViewTable, attempt: Proposing): Address | undefined {
+  for (const [rank, { received }] of attempt.promises) {
     const { id, address } = table.memberAt(rank);
     if (received > group.log.received && !isOut(group, id)) return address;
   }
@@ -231,8 +232,8 @@ function sourceOf(group: GroupState, table: ViewTable, own: Proposing): Address 
  */
 export function onReject(group: GroupState, { promised }: Message<'reject'>): void {
   const { table, deadlines, now, options, flush } = group;
-  const own = flush.proposing;
-  if (own === undefined || table === undefined || compareBallots(promised, own.ballot) <= 0) return;
+  const attempt = flush.proposing;
+  if (attempt === undefined || table === undefined || compareBallots(promised, attempt.ballot) <= 0) return;
   flush.proposing = undefined;
   flush.promised = promised;
   const rival = table.view.members[promised.rank];
@@ -259,7 +260,7 @@ export function onSync(group: GroupState, from: Address, { ballot, proposal }: M
 }
 
 export function onAccepted(group: GroupState, rank: number, { ballot }: Message<'accepted'>): void {
-  ownProposal(group, ballot)?.accepts.add(rank);
+  attemptWith(group, ballot)?.accepts.add(rank);
 }
 
 /**
@@ -299,15 +300,15 @@ export function onNeed(group: GroupState, from: Address, epoch: number, received
  */
 export function onFlushAdvance(group: GroupState, peer: Address): void {
   const { table, flush, deadlines, now } = group;
-  const own = flush.proposing;
+  const attempt = flush.proposing;
   if (table === undefined || group.blockedAt === undefined) return;
 
   const awaited = flush.pending?.from ?? table.view.members[flush.promised?.rank ?? -1]?.address;
   if (peer === awaited && deadlines.get('flush') !== undefined) armTimeout(group);
-  if (own === undefined) return;
+  if (attempt === undefined) return;
 
-  const isAwaited = awaitedMembers(group, table, own).some(({ address }) => address === peer);
-  if (isAwaited || peer === sourceOf(group, table, own)) own.advancedAt = now;
+  const isAwaited = awaitedMembers(group, table, attempt).some(({ address }) => address === peer);
+  if (isAwaited || peer === sourceOf(group, table, attempt)) attempt.advancedAt = now;
 }
 
 /**
@@ -327,9 +328,9 @@ export function continueFlush(group: GroupState): void {
     const { proposal, from } = flush.pending;
     return install(group, proposal, from);
   }
-  const own = flush.proposing;
-  if (own !== undefined && own.proposal === undefined) gatherPromises(group, table, own);
-  if (own?.proposal !== undefined) decide(group, table, own, own.proposal);
+  const attempt = flush.proposing;
+  if (attempt !== undefined && attempt.proposal === undefined) gatherPromises(group, table, attempt);
+  if (attempt?.proposal !== undefined) decide(group, table, attempt, attempt.proposal);
   noteFlushMinority(group, table);
 }
 
@@ -340,17 +341,17 @@ export function continueFlush(group: GroupState): void {
 export function onRetry(group: GroupState): void {
   const { table, now, config, flush } = group;
   if (table === undefined) return;
-  const own = flush.proposing;
-  if (own === undefined) {
+  const attempt = flush.proposing;
+  if (attempt === undefined) {
     if (group.blockedAt !== undefined) propose(group, 'again');
     return;
   }
   // In phase 2, giving up on a member helps only once a quorum has accepted. Until then, its vote may be needed.
-  const mayGiveUp = own.proposal === undefined || isQuorum(group, table, own.accepts.size);
+  const mayGiveUp = attempt.proposal === undefined || isQuorum(group, table, attempt.accepts.size);
   if (mayGiveUp && now - flush.silentSince >= config.silentExcludeMs) {
-    for (const { id } of awaitedMembers(group, table, own)) markFailed(group, id);
+    for (const { id } of awaitedMembers(group, table, attempt)) markFailed(group, id);
   }
-  askAgain(group, table, own, { isRetry: true });
+  askAgain(group, table, attempt, { isRetry: true });
 }
 
 /** The proposer has not finished in time. Asks the failure detector to check it, and takes the flush over. */
@@ -363,16 +364,16 @@ export function onFlushTimeout(group: GroupState): void {
 }
 
 /** Returns the flush that this member is leading, if it has this ballot. */
-function ownProposal(group: GroupState, ballot: Ballot): Proposing | undefined {
-  const own = group.flush.proposing;
-  return own !== undefined && compareBallots(own.ballot, ballot) === 0 ? own : undefined;
+function attemptWith(group: GroupState, ballot: Ballot): Proposing | undefined {
+  const attempt = group.flush.proposing;
+  return attempt !== undefined && compareBallots(attempt.ballot, ballot) === 0 ? attempt : undefined;
 }
 
 /** Promises `ballot`, abandons any other ballot that this member was proposing, and waits for the proposer. */
 function follow(group: GroupState, ballot: Ballot): void {
   const { flush } = group;
   flush.promised = ballot;
-  if (ownProposal(group, ballot) === undefined) {
+  if (attemptWith(group, ballot) === undefined) {
     flush.proposing = undefined;
     group.deadlines.delete('retry');
   }
@@ -408,10 +409,10 @@ function armTimeout(group: GroupState): void {
 function awaitedMembers(
   group: GroupState,
   table: ViewTable,
-  own: Proposing,
+  attempt: Proposing,
 ): readonly { readonly id: NodeId; readonly address: Address }[] {
   const hasResponded = (rank: number): boolean =>
-    own.proposal === undefined ? own.promises.has(rank) : own.accepts.has(rank);
+    attempt.proposal === undefined ? attempt.promises.has(rank) : attempt.accepts.has(rank);
   return table.view.members.filter(({ id }, rank) => !hasResponded(rank) && !isOut(group, id));
 }
 
@@ -419,26 +420,26 @@ function awaitedMembers(
  * Sends `propose` or `sync` to each member that needs it, and schedules the next retry. Members that are out are asked
  * too: after a partition in which no side had a majority, their responses are what lets the flush finish.
  */
-function askAgain(group: GroupState, table: ViewTable, own: Proposing, { isRetry }: { isRetry: boolean }): void {
+function askAgain(group: GroupState, table: ViewTable, attempt: Proposing, { isRetry }: { isRetry: boolean }): void {
   const { deadlines, now, config, log } = group;
-  const { ballot, proposal } = own;
-  const isAdvancing = now - own.advancedAt < config.flushTimeoutMs;
+  const { ballot, proposal } = attempt;
+  const isAdvancing = now - attempt.advancedAt < config.flushTimeoutMs;
   // A `hint` asks the failure detector to check a member.
-  if (isRetry) for (const { id } of awaitedMembers(group, table, own)) emit(group, { type: 'hint', member: id });
+  if (isRetry) for (const { id } of awaitedMembers(group, table, attempt)) emit(group, { type: 'hint', member: id });
   for (const [rank, { address }] of table.view.members.entries()) {
     if (rank === table.selfRank) continue;
-    const response = own.promises.get(rank);
-    if (response !== undefined && proposal !== undefined && !own.accepts.has(rank)) {
+    const response = attempt.promises.get(rank);
+    if (response !== undefined && proposal !== undefined && !attempt.accepts.has(rank)) {
       // If the member still lacks messages, it responds with `need`.
       send(group, address, { kind: 'sync', ballot, proposal }, isRetry);
-    } else if (response === undefined || own.awaitsTransfer || isAdvancing) {
+    } else if (response === undefined || attempt.awaitsTransfer || isAdvancing) {
       // While the flush waits for a state transfer or a slow link, even members that have promised are asked again.
       // That restarts their flush timeouts, and their new promises say whether they have the state by now.
       const body = { kind: 'propose', ballot, received: log.received, current: table.proposal } as const;
       send(group, address, body, isRetry);
     }
   }
-  if (!isRetry || !group.flush.isMinority) askApplicants(group, table, own);
+  if (!isRetry || !group.flush.isMinority) askApplicants(group, table, attempt);
   deadlines.set('retry', now + config.flushRetryMs);
 }
 
@@ -457,36 +458,36 @@ function askApplicants(group: GroupState, table: ViewTable, { ballot, proposal }
  * Phase 1 at the proposer. Once it has the promises of a quorum and of every member that is not out, and all of their
  * messages, it chooses the proposal and starts phase 2. Until then, it is called again in each step.
  */
-function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): void {
+function gatherPromises(group: GroupState, table: ViewTable, attempt: Proposing): void {
   const { log } = group;
   // Wait for the messages that other members have, and for the promises of a quorum.
-  const source = sourceOf(group, table, own);
+  const source = sourceOf(group, table, attempt);
   if (source !== undefined) return need(group, source);
-  if (awaitedMembers(group, table, own).length > 0) return;
-  let survivors = continuingRanks(group, table, own);
+  if (awaitedMembers(group, table, attempt).length > 0) return;
+  let survivors = continuingRanks(group, table, attempt);
   if (!isQuorum(group, table, survivors.length)) {
     // There is no quorum without the members that were marked as slow or silent, so take back those that have promised.
-    for (const rank of own.promises.keys()) unmarkFailed(group, table.memberAt(rank).id);
-    survivors = continuingRanks(group, table, own);
-    if (!isQuorum(group, table, survivors.length) || sourceOf(group, table, own) !== undefined) return;
+    for (const rank of attempt.promises.keys()) unmarkFailed(group, table.memberAt(rank).id);
+    survivors = continuingRanks(group, table, attempt);
+    if (!isQuorum(group, table, survivors.length) || sourceOf(group, table, attempt) !== undefined) return;
   }
 
   // A member that is still ahead of the proposer has failed before its messages could be fetched. Treat it as if it had
   // never responded.
-  for (const [rank, { received }] of own.promises) if (received > log.received) own.promises.delete(rank);
-  own.promises.set(table.selfRank, ownPromise(group));
-  const responses = [...own.promises.values()];
+  for (const [rank, { received }] of attempt.promises) if (received > log.received) attempt.promises.delete(rank);
+  attempt.promises.set(table.selfRank, ownPromise(group));
+  const responses = [...attempt.promises.values()];
 
   // If none of the survivors (the members that have promised and are not out) has the state, wait until a transfer has
   // finished.
-  own.awaitsTransfer = !survivors.some((rank) => own.promises.get(rank)?.isSettled);
-  if (own.awaitsTransfer) return;
+  attempt.awaitsTransfer = !survivors.some((rank) => attempt.promises.get(rank)?.isSettled);
+  if (attempt.awaitsTransfer) return;
 
   // Give the applicants a moment to confirm their requests.
   const { deadlines, now } = group;
   expireApplicants(group);
-  if (now < own.since + applicantsMs && silentApplicants(group).length > 0) {
-    return deadlines.set('retry', own.since + applicantsMs);
+  if (now < attempt.since + applicantsMs && silentApplicants(group).length > 0) {
+    return deadlines.set('retry', attempt.since + applicantsMs);
   }
 
   // Choose the proposal. One that a member has already accepted takes precedence over a new one.
@@ -495,25 +496,28 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
   // A leaver accepts a proposal without having the messages before its cut. If that is how the proposer learned of it,
   // the proposer may lack those messages too. It could not deliver them, so it must not adopt the proposal yet.
   if (adopted !== undefined && adopted.cut > log.received) return;
-  own.proposal = adopted ?? proposalWithState(group, table, continuing, own);
-  own.awaitsTransfer = own.proposal === undefined;
-  if (own.proposal === undefined) return;
+  attempt.proposal = adopted ?? proposalWithState(group, table, continuing, attempt);
+  attempt.awaitsTransfer = attempt.proposal === undefined;
+  if (attempt.proposal !== undefined) askToAccept(group, table, attempt, attempt.proposal);
+}
 
-  // Start phase 2. Applicants that have not confirmed must not trigger another flush, so they are marked as unreached.
-  group.flush.accepted = { ballot: own.ballot, proposal: own.proposal };
-  own.accepts.add(table.selfRank);
-  group.flush.silentSince = now;
-  for (const [rank, { received }] of own.promises) {
+/** Starts phase 2: the proposer accepts its proposal, and sends it to the members that have promised. */
+function askToAccept(group: GroupState, table: ViewTable, attempt: Proposing, proposal: Proposal): void {
+  group.flush.accepted = { ballot: attempt.ballot, proposal };
+  attempt.accepts.add(table.selfRank);
+  group.flush.silentSince = group.now;
+  for (const [rank, { received }] of attempt.promises) {
     if (rank === table.selfRank) continue;
-    sendSync(group, own.ballot, own.proposal, table.memberAt(rank).address, received);
+    sendSync(group, attempt.ballot, proposal, table.memberAt(rank).address, received);
   }
+  // Applicants that have not confirmed must not trigger another flush, so they are marked as unreached.
   for (const { id } of silentApplicants(group)) noteUnreached(group, id);
 }
 
 /** Returns the ranks of the members that have promised and are not out, in ascending order. */
-function continuingRanks(group: GroupState, table: ViewTable, own: Proposing): number[] {
+function continuingRanks(group: GroupState, table: ViewTable, attempt: Proposing): number[] {
   const isIn = (rank: number): boolean => !isOut(group, table.memberAt(rank).id);
-  return [...own.promises.keys()].filter(isIn).toSorted((a, b) => a - b);
+  return [...attempt.promises.keys()].filter(isIn).toSorted((a, b) => a - b);
 }
 
 /**
@@ -613,21 +617,21 @@ function sendSync(group: GroupState, ballot: Ballot, proposal: Proposal, to: Add
 }
 
 /** Phase 2 at the proposer. Announces and installs the view once a quorum has accepted it. */
-function decide(group: GroupState, table: ViewTable, own: Proposing, proposal: Proposal): void {
-  if (!isQuorum(group, table, own.accepts.size)) return;
+function decide(group: GroupState, table: ViewTable, attempt: Proposing, proposal: Proposal): void {
+  if (!isQuorum(group, table, attempt.accepts.size)) return;
   // A quorum is not enough: every member that stays and is not out must also have accepted, which proves that it has
   // the messages before the cut. Members deliver these on `install`, and `safe` delivery promises that the others have
   // a message even if the first member to deliver it crashes.
   const isAwaitingMember = proposal.members.some(({ id, isJoiner }) => {
     const rank = isJoiner ? undefined : table.rankOf(id);
-    return rank !== undefined && !own.accepts.has(rank) && !isOut(group, id);
+    return rank !== undefined && !attempt.accepts.has(rank) && !isOut(group, id);
   });
   if (isAwaitingMember) return;
 
   const recipients = proposal.members.filter(({ id }) => id !== group.self.id);
   for (const { address } of recipients) send(group, address, { kind: 'install', proposal });
   // Also tell the members that have promised but are not in the next view, because they leave or are excluded.
-  for (const rank of own.promises.keys()) {
+  for (const rank of attempt.promises.keys()) {
     const { id, address } = table.memberAt(rank);
     if (rank === table.selfRank || proposal.members.some((member) => member.id === id)) continue;
     send(group, address, { kind: 'install', proposal });
@@ -671,52 +675,4 @@ function compareBallots(first: Ballot, second: Ballot): number {
 function isQuorum({ options, membership }: GroupState, table: ViewTable, count: number): boolean {
   const size = table.view.members.filter(({ id }) => !membership.downed.has(id)).length;
   return options.quorum === 'none' ? count > 0 : count * 2 > size;
-}
-
-// Fills, which retransmit the ordered messages that a member lacks.
-//
-// A fill is not repeated while its first copy is still in flight, because the copies would overload a slow link (ADR
-// 38). Once it has left the send queue, it may be repeated with exponential backoff. After a link reset, it may be
-// repeated immediately.
-//
-// Example: eve has message 100 of 600, and a slow link. Bob sends her 101 to 600, which takes 20 s. Meanwhile, each of
-// her requests still says that she lacks messages, but only because they have not arrived yet. So bob ignores them.
-
-const fillBackoffMaxMs = 30_000;
-
-/** How far a member has come: the id of its view, and the sequence number of its last message. */
-interface Position {
-  readonly epoch: number;
-  readonly received: number;
-}
-
-/** Sends a fill with the messages after `received`, up to `upTo`, unless an earlier fill may still be in flight. */
-function sendMissing(group: GroupState, to: Address, { epoch, received }: Position, upTo = Infinity): void {
-  const { log, fills, now, config } = group;
-  const earlier = fills.get(to);
-  const isRepeat = earlier?.epoch === epoch && received < earlier.last;
-  // The receiver is making progress, so the earlier fill is still arriving. Restart the backoff.
-  if (isRepeat && received > earlier.received) {
-    earlier.received = received;
-    earlier.idleSince = Math.max(earlier.idleSince, now);
-  }
-  if (isRepeat && now < earlier.idleSince + earlier.backoffMs) return;
-  if (!log.holdsAfter(received)) return drop(group, 'cannot fill');
-
-  const batches = [...log.after(received)].filter((batch) => batch.last <= upTo);
-  const last = batches.at(-1)?.last;
-  if (last === undefined) return;
-  for (const { message } of batches) emit(group, { type: 'send', to, message });
-  // `track` makes the links report when the fill has left the send queue (`onDrained`). Until then, `idleSince` is
-  // Infinity, so the backoff cannot expire.
-  emit(group, { type: 'track', peer: to });
-
-  const backoffMs = isRepeat ? Math.min(2 * earlier.backoffMs, fillBackoffMaxMs) : config.flushTimeoutMs;
-  fills.set(to, { epoch, received, last, backoffMs, idleSince: Infinity });
-}
-
-/** The fill to `peer` has left the send queue, or the links cannot report when it does. Starts its backoff. */
-export function onDrained({ fills, now }: GroupState, peer: Address): void {
-  const fill = fills.get(peer);
-  if (fill !== undefined) fill.idleSince = now;
 }

@@ -1,27 +1,23 @@
-// How a node finds its group or creates ("founds") one, and when a group accepts messages. The file has four parts:
+// How a node finds its group, or decides to create ("found") one.
 //
-// 1. The search. A joining node sends `join` to the addresses that it knows, in turn, until a view adds it. Repeated
-//    requests do no harm. Such a node is a "candidate": if it finds no group, it may create one. Candidates learn of
-//    each other from their requests, and the same rule tells each of them which one creates the group. A "join-only"
-//    candidate counts towards `expect`, but leaves the creation to others.
-// 2. The addresses that a member remembers, so that meeting.ts can look for other groups of the same name.
-// 3. Limits on the messages that pile up for peers that never respond.
-// 4. Opening. With `expect`, a group accepts messages ("is open") only while it has enough members.
+// A joining node sends `join` to the addresses that it knows, in turn, until a view adds it. Repeated requests do no
+// harm. Such a node is a "candidate": if it finds no group, it may create one. Candidates learn of each other from
+// their requests, and the same rule tells each of them which one creates the group. A "join-only" candidate counts
+// towards `expect`, but leaves the creation to others. opening.ts decides when the new group accepts messages.
 //
-// `table` is the current view (a numbered list of members), and an "epoch" is a view's number. `lastEpoch` is 0 unless
-// this node has lost a view, for example by exclusion. A "lineage" is a hash that tells apart groups of the same name.
-// The "coordinator" is the member that handles join requests, normally the leader. `own` is the queue of this node's
-// outgoing messages.
+// An "epoch" is the number of a view, which is a list of members. `lastEpoch` is 0 unless this node has lost a view,
+// for example by exclusion. A "lineage" is a hash that tells apart groups of the same name. The "coordinator" is the
+// member that handles join requests, normally the leader. `own` is the queue of this node's outgoing messages.
 //
 // machine.ts and lifecycle.ts call these functions. See "Joining" and "Creating a group" in PROTOCOL.md.
-import { invariant, type Address, type Millis, type NodeId } from '@grp/core';
+import type { Address, Millis } from '@grp/core';
 import { decideFounding, defined } from '@grp/core/internal';
 import { chooseFounder } from './history.ts';
 import type { ControlBody, JoinRefusal, StatePosition } from '../protocol/messages.ts';
 import type { Stamp } from '../protocol/frames.ts';
-import type { ViewTable } from './view-table.ts';
 import { hashText } from '../multicast/order-hash.ts';
-import { drop, emit, tryRepeat, send, type Founding, type GroupState } from '../protocol/state.ts';
+import { drop, emit, tryRepeat, type Founding, type GroupState } from '../protocol/state.ts';
+import { noteHeard, noteSending } from './outsiders.ts';
 
 type JoinMessage = Extract<ControlBody, { kind: 'join' }>;
 
@@ -44,27 +40,6 @@ const silentRetriesMax = 5;
 const groupSilenceMs = 3_000;
 /** An excluded member waits this much longer before it creates a group, because its group probably still exists. */
 const returnTimeoutMs = 10_000;
-/** How long the multicasts of a new group wait for the other candidates to join it. See `awaitFounders`. */
-const foundersMs = 10_000;
-
-/** The most addresses that `learnContacts` keeps. */
-const contactsMax = 1_024;
-/**
- * How many addresses of former members, which may have crashed or be cut off, a member keeps contacting. A single one
- * that is still running is enough to find the other side of a partition.
- */
-const lostMax = 32;
-/**
- * How many members that have left or were declared dead are remembered. A member that returns after an exclusion
- * receives this list with the application's state.
- */
-const departedMax = 64;
-/** The link to a node outside the view is dropped when nothing has been sent on it for this long. */
-const unusedMs = 15_000;
-/** After this many messages without a response, the queue to a peer is dropped. */
-const sendsMax = 32;
-/** The most peers for which unanswered messages are counted. */
-const peersMax = 1_024;
 
 /** The rules for a join without the option `expect`: only a node that knows no other address creates the group. */
 export function plainFounding(self: Address, seeds: readonly Address[]): Founding {
@@ -253,7 +228,7 @@ function startSearch(group: GroupState, since: Millis): void {
   search.decision = undefined;
   search.confirmedUntil = -Infinity;
   search.isNameTaken = false;
-  search.outdated = undefined;
+  search.outdatedRequest = undefined;
   search.candidates.clear();
   search.responded.clear();
   search.foreign.clear();
@@ -297,211 +272,4 @@ function mayFound(group: GroupState, expect: number): boolean {
   const name = chooseFounder({ name: self.name, position: keptPosition(group) }, willing);
   search.decision = name === self.name ? { action: 'found' } : { action: 'follow', name };
   return name === self.name;
-}
-
-/** Sets the addresses at which meeting.ts looks for other groups of the same name. */
-export function learnContacts(group: GroupState, contacts: readonly Address[]): void {
-  group.meeting.contacts = contacts.slice(0, contactsMax);
-}
-
-/**
- * Stops contacting a former member, because an unrelated deployment may reuse its address, and the two groups could
- * then merge. The member moves from `met`, whose addresses are contacted, to `departed`. An address that is also a seed
- * is still contacted. Does nothing if the member is in the view.
- */
-export function forgetMember(
-  { table, meeting: { met, departed } }: GroupState,
-  id: NodeId,
-  why: 'left' | 'dead',
-): void {
-  if (table?.rankOf(id) !== undefined) return;
-  for (const [address, member] of met) if (member.id === id) met.delete(address);
-  if (departed.get(id) !== 'dead') departed.set(id, why);
-  if (departed.size > departedMax) departed.delete(departed.keys().next().value as NodeId);
-}
-
-/** Makes all members forget a member that was declared dead, unless it is still in the view. */
-export function announceDead(group: GroupState, id: NodeId): void {
-  if (group.table?.rankOf(id) !== undefined) return;
-  forgetMember(group, id, 'dead');
-  for (const to of group.table?.others ?? []) send(group, to, { kind: 'dead', id });
-}
-
-/**
- * Called for each new view. Forgets the members that have left, records the addresses of the current ones, and resets
- * any negotiation with another group.
- */
-export function rememberMembers(group: GroupState, table: ViewTable, before: ViewTable | undefined): void {
-  const { deadlines, now, meeting } = group;
-  for (const [rank, { id }] of before?.view.members.entries() ?? []) {
-    if (table.proposal.leavers?.ranks.includes(rank)) forgetMember(group, id, 'left');
-  }
-  for (const member of table.view.members) {
-    if (member.id === group.self.id) continue;
-    meeting.departed.delete(member.id);
-    // Insert the member anew, so that the former members collect at the front of the map and are evicted first.
-    meeting.met.delete(member.address);
-    meeting.met.set(member.address, member);
-    noteHeard(group, member.address);
-  }
-  while (meeting.met.size > table.others.length + lostMax) {
-    meeting.met.delete(meeting.met.keys().next().value as Address);
-  }
-
-  meeting.offer = undefined;
-  meeting.tiedSince = undefined;
-  meeting.committedUntil = -Infinity;
-  // The `meet` deadline makes meeting.ts look for other groups of the same name.
-  if (deadlines.get('meet') === undefined) deadlines.set('meet', now);
-}
-
-// Peers that never respond. Links retransmit a message until it arrives, so their queues have to be dropped explicitly.
-
-/**
- * Call this before sending a periodic message to a peer that may be gone. Such messages only repeat each other, so the
- * peer's queue is dropped after `sendsMax` of them without a response.
- */
-export function noteSending(group: GroupState, to: Address): void {
-  const count = (group.sentSinceHeard.get(to) ?? 0) + 1;
-  group.sentSinceHeard.delete(to);
-  group.sentSinceHeard.set(to, count > sendsMax ? 1 : count);
-  if (count > sendsMax) emit(group, { type: 'forget', peer: to });
-  if (group.sentSinceHeard.size > peersMax) {
-    group.sentSinceHeard.delete(group.sentSinceHeard.keys().next().value as Address);
-  }
-}
-
-/** The peer has responded, so the count of `noteSending` starts again. */
-export function noteHeard(group: GroupState, from: Address): void {
-  group.sentSinceHeard.delete(from);
-}
-
-/**
- * Called at the end of each step. For each node outside the view that was sent a message, restarts the deadline at
- * which its link is dropped. The links would otherwise keep messages to dead nodes for ever, and they have room for
- * only a few such nodes.
- */
-export function watchOutsiders({ effects, table, deadlines, now }: GroupState): void {
-  for (const effect of effects) {
-    if (effect.type === 'send' && table?.rankAt(effect.to) === undefined) {
-      deadlines.set(`unused ${effect.to}`, now + unusedMs);
-    }
-  }
-}
-
-// Opening. With `expect`, a group accepts no messages until it has that many members. It closes again when so few
-// members are left that the nodes outside it could create a second group.
-
-/** Returns how many more members the group needs before it can accept messages. */
-export function missingMembers(group: GroupState): number {
-  const { table } = group;
-  return table === undefined ? 0 : Math.max(0, neededMembers(group) - table.size);
-}
-
-/** Called when this member creates or joins a group, which it treats as closed at first. */
-export function resetOpening(group: GroupState): void {
-  const { opening } = group;
-  opening.isOpen = false;
-  opening.hasOpened = false;
-  opening.largest = 0;
-  group.deadlines.delete('open');
-}
-
-/**
- * Called before the first view of a group that has just been created. Its candidates have seen each other, so the
- * missing members are about to join. For `foundersMs`, messages are therefore queued instead of refused.
- *
- * This applies only to a node that has never been in a view. While the deadline is set, none of its queued messages has
- * been sent, so `onFoundersDeadline` can safely discard them.
- */
-export function awaitFounders(group: GroupState): void {
-  if (group.lastEpoch === 0) group.deadlines.set('founders', group.now + foundersMs);
-}
-
-export function isAwaitingFounders({ deadlines }: GroupState): boolean {
-  return deadlines.get('founders') !== undefined;
-}
-
-/**
- * The other candidates have not joined in time, so the waiting calls of `multicast()` fail. Messages from `post()` stay
- * in the queue until the group opens, because `post` has already told its caller that they were accepted.
- */
-export function onFoundersDeadline(group: GroupState): void {
-  const { own, table, opening } = group;
-  if (opening.waitingMulticasts.size === 0) return;
-  own.discard(opening.waitingMulticasts);
-  opening.waitingMulticasts.clear();
-  // `discard` has renumbered the posted messages. Report the number of the last one, or 0 if there is none.
-  const lastPosted = own.isDrained ? 0 : own.nextNumber - 1;
-  emit(group, { type: 'discarded', members: table?.size ?? 1, needed: neededMembers(group), lastPosted });
-  // The queue may have room again, but `unblocked` must wait until the group opens.
-  if (!own.isFull) group.multicast.isFlowBlocked = false;
-}
-
-/** Called when a new member has received the state, whose sender also says whether the group is open. */
-export function learnOpening(group: GroupState, isOpen: boolean): void {
-  if (isOpen && group.table !== undefined) {
-    group.opening.hasOpened = true;
-    if (missingMembers(group) === 0) openGroup(group);
-  }
-  reportOpening(group);
-}
-
-/** Called when the view or the join options change. Closes the group if it is too small, or arranges its opening. */
-export function updateOpening(group: GroupState, table: ViewTable, joinedCount: number): void {
-  const { deadlines, now, config, founding, opening } = group;
-  opening.largest = Math.max(opening.largest, table.size);
-  if (missingMembers(group) === 0) deadlines.delete('founders');
-  if (founding.expect === 1) return openGroup(group);
-  if (missingMembers(group) > 0) {
-    deadlines.delete('open');
-    opening.isOpen = false;
-  } else if (!opening.isOpen && (joinedCount > 0 || deadlines.get('open') === undefined)) {
-    // A new member may have crashed in another group and restarted here. That group still counts it until the crash is
-    // detected, so wait before opening. Otherwise, both groups could be open at the same time.
-    deadlines.set('open', now + config.openDelayMs);
-  }
-  reportOpening(group);
-}
-
-/** The delay that `updateOpening` has set is over. It would have been cancelled if the group had become too small. */
-export function onOpenDeadline(group: GroupState): void {
-  invariant(missingMembers(group) === 0, 'the wait ends when members go');
-  openGroup(group);
-}
-
-function openGroup(group: GroupState): void {
-  const { opening } = group;
-  opening.isOpen = true;
-  opening.hasOpened = true;
-  group.deadlines.delete('open');
-  group.deadlines.delete('founders');
-  opening.waitingMulticasts.clear();
-  reportOpening(group);
-}
-
-/** Emits `blocked` or `unblocked` if the group has closed or opened since the application was last told. */
-function reportOpening(group: GroupState): void {
-  const { opening } = group;
-  // The application is told nothing until it has the state (`isSettled`). It is already up to date if the group is
-  // open and not reported as blocked, or closed and reported as blocked.
-  if (!group.isSettled || opening.isOpen !== opening.hasReportedBlocked) return;
-  opening.hasReportedBlocked = !opening.isOpen;
-  emit(group, opening.isOpen ? { type: 'unblocked' } : { type: 'blocked', reason: 'too-few' });
-}
-
-/** Returns how many members the group needs to be open: `expect` at first, and possibly fewer once it has opened. */
-export function neededMembers(group: GroupState): number {
-  const { founding, opening } = group;
-  const { expect, nodes } = founding;
-  return opening.hasOpened ? membersNeeded(expect, Math.max(nodes, opening.largest)) : expect;
-}
-
-/**
- * Returns how many members a group needs to stay open, if there are `nodes` nodes in total. With fewer members,
- * `expect` nodes could be outside the group and create a second one. For example, with `expect` 3 and 4 nodes, the
- * group needs 2 members. The result is capped at `expect`, because `nodes` may count a node twice.
- */
-export function membersNeeded(expect: number, nodes: number): number {
-  return Math.min(expect, Math.max(1, nodes - expect + 1));
 }

@@ -32,7 +32,7 @@
 //    "cut", which is the agreed last message of the old view.
 // 3. Only a settled member delivers, starting with the first message that its state does not contain. So deliveries
 //    have a gap only after an exclusion, and the application gets the event `excluded` first.
-// 4. A view that has ended for this member is never installed again, however late its message arrives (`over`).
+// 4. A view that has ended for this member is never installed again, however late its message arrives (`endedViews`).
 // 5. A member keeps its own messages in `own` until all members have them, even across an exclusion. The state transfer
 //    says which of them the group has delivered, and the member retransmits only the rest.
 //
@@ -47,20 +47,9 @@
 // 4. The state as of message 13 arrives. `settle` shows view 6 to the application, and delivers 14. The state contains
 //    x, so eve retransmits only y, which becomes message 15. Her listeners never get 12 and 13, which are in the state.
 import { invariant, type Address, type Millis, type NodeId } from '@grp/core';
-import {
-  awaitFounders,
-  announceDead,
-  beginSearch,
-  forgetMember,
-  keptPosition,
-  learnContacts,
-  learnOpening,
-  learnSeeds,
-  rememberMembers,
-  resetOpening,
-  searchAgain,
-  updateOpening,
-} from './founding.ts';
+import { beginSearch, keptPosition, learnSeeds, searchAgain } from './founding.ts';
+import { announceDead, forgetMember, learnContacts, rememberMembers } from './outsiders.ts';
+import { awaitFounders, learnOpening, resetOpening, updateOpening } from './opening.ts';
 import {
   askToLeave,
   isLeaving,
@@ -71,7 +60,8 @@ import {
   updateMembership,
 } from './membership.ts';
 import type { ControlBody, GroupMessage, PresenceBody, Proposal } from '../protocol/messages.ts';
-import { beginDeliveries, clearEarly, confirmView, deliver, queueView, stopMulticast } from '../multicast/multicast.ts';
+import { beginDeliveries, confirmView, deliver, queueView, stopMulticast } from '../multicast/multicast.ts';
+import { clearEarly } from '../multicast/early.ts';
 import { learnSecured, reportSecured } from '../multicast/majority.ts';
 import { RequestCounts, Log } from '../multicast/log.ts';
 import { changeBetween, firstChange, ViewTable } from './view-table.ts';
@@ -97,7 +87,7 @@ import {
   type GroupState,
 } from '../protocol/state.ts';
 
-/** How many former groups a member remembers in `over`, which maps a lineage to its last view that has ended here. */
+/** How many former groups a member remembers in `endedViews`. */
 const lineagesMax = 64;
 /** How long an overdue leave waits for the view without this member. It usually takes three round trips. */
 export const lastVoteMs = 1_000;
@@ -113,7 +103,7 @@ type StateHead = Extract<ControlBody, { kind: 'state-head' }>;
 export function becomeMember(group: GroupState, lineage: number, proposal: Proposal): void {
   const member = proposal.members.find(({ id }) => id === group.self.id);
   if (group.phase !== 'joining' || member?.isJoiner !== true) return;
-  if (proposal.epoch <= (group.over.get(lineage) ?? 0)) return drop(group, 'view that is over');
+  if (proposal.epoch <= (group.endedViews.get(lineage) ?? 0)) return drop(group, 'view that is over');
   noteOutdatedRequest(group, proposal.epoch, member.nextRequest);
   if (mustDecline(group, proposal.epoch, member.nextRequest)) return drop(group, 'view of an outdated request');
 
@@ -140,7 +130,7 @@ export function becomeMember(group: GroupState, lineage: number, proposal: Propo
  */
 function noteOutdatedRequest({ own, search }: GroupState, epoch: number, nextRequest: number): void {
   if (nextRequest >= own.firstKept) return;
-  if (search.outdated?.nextRequest !== nextRequest) search.outdated = { epoch, nextRequest };
+  if (search.outdatedRequest?.nextRequest !== nextRequest) search.outdatedRequest = { epoch, nextRequest };
 }
 
 /**
@@ -149,8 +139,8 @@ function noteOutdatedRequest({ own, search }: GroupState, epoch: number, nextReq
  * endless view changes.
  */
 function mustDecline({ own, search }: GroupState, epoch: number, nextRequest: number): boolean {
-  if (nextRequest >= own.firstKept || search.outdated === undefined) return false;
-  return epoch <= search.outdated.epoch;
+  if (nextRequest >= own.firstKept || search.outdatedRequest === undefined) return false;
+  return epoch <= search.outdatedRequest.epoch;
 }
 
 /**
@@ -302,7 +292,8 @@ export function install(group: GroupState, proposal: Proposal, broughtBy: Addres
 function enterView(group: GroupState, table: ViewTable, broughtBy: Address | undefined): void {
   invariant(table.selfRank >= 0, 'a member is in its own view');
   const before = group.table;
-  const change = before === undefined ? firstChange(group.shown, table.view) : changeBetween(before.view, table.view);
+  const change =
+    before === undefined ? firstChange(group.applicationView, table.view) : changeBetween(before.view, table.view);
   const wasFlushing = group.blockedAt !== undefined;
   if (before !== undefined) noteUnheard(group, before, table);
 
@@ -318,10 +309,10 @@ function enterView(group: GroupState, table: ViewTable, broughtBy: Address | und
   updateOpening(group, table, change.joined.length);
   rememberMembers(group, table, before);
 
-  // Deliver the rest of the old view, followed by the new view. `shown` is the last view that the application has seen.
+  // Deliver the rest of the old view, followed by the new view.
   deliver(group);
   if (group.isSettled) {
-    group.shown = table.view;
+    group.applicationView = table.view;
     // Retransmit this member's messages that were not delivered before the cut.
     group.own.rewind(group.log.counts.next(group.self.id) ?? 1);
     if (wasFlushing && group.opening.isOpen) emit(group, { type: 'unblocked' });
@@ -355,8 +346,8 @@ export function continueTransfer(group: GroupState): void {
   const { table, log, isSettled, config, blockedAt } = group;
   if (table === undefined || isSettled) return;
   if (log.bytes > config.joinerBytesMax) return startOver(group, 'too many messages while the state was coming');
-  const { isRestored, head } = group.incoming;
-  if (isRestored && head !== undefined) {
+  const { restore, head } = group.incoming;
+  if (restore === 'done' && head !== undefined) {
     // Messages that arrived after the start of a flush do not count, because the cut may still drop them.
     if ((blockedAt ?? log.received) >= head.sequence) settle(group, table, head);
   } else if (!replaceLostDonor(group, table)) startOver(group, nobodyLeft);
@@ -382,7 +373,7 @@ export function replaceOutdatedState(group: GroupState): void {
   emit(group, { type: 'excluded', view: table.view.id });
   // Drop the pending comparisons of states (`marks`), and queue the view so that the application sees it again.
   multicast.marks = [];
-  multicast.installs = [{ table, change: firstChange(group.shown, table.view) }];
+  multicast.installs = [{ table, change: firstChange(group.applicationView, table.view) }];
   beginTransfer(group);
 }
 
@@ -410,7 +401,7 @@ function settle(group: GroupState, table: ViewTable, head: StateHead): void {
   emit(group, { type: 'state', sequence, view: table.view.id, hash });
   beginDeliveries(group, sequence);
   deliver(group);
-  group.shown = table.view;
+  group.applicationView = table.view;
   forgetCovered(group, log.counts.next(self.id) ?? 1);
   emit(group, { type: 'joined' });
   if (group.blockedAt !== undefined) emit(group, { type: 'blocked', reason: 'flush' });
@@ -476,8 +467,8 @@ function markOver(group: GroupState, epoch: number): void {
   const { table } = group;
   if (table === undefined) return;
   group.lastEpoch = Math.max(table.view.id, epoch);
-  group.over.set(table.stamp.lineage, epoch);
-  if (group.over.size > lineagesMax) group.over.delete(group.over.keys().next().value as number);
+  group.endedViews.set(table.stamp.lineage, epoch);
+  if (group.endedViews.size > lineagesMax) group.endedViews.delete(group.endedViews.keys().next().value as number);
 }
 
 /** Remembers the position of the application's state, in case no other copy of the state survives. */

@@ -18,7 +18,8 @@
 // earlier view. In `presence`, the field `leader` is the address of the sender's coordinator.
 import type { Address, Millis } from '@grp/core';
 import { defined } from '@grp/core/internal';
-import { keptPosition, noteHeard, noteSending, onGroupFound } from './founding.ts';
+import { keptPosition, onGroupFound } from './founding.ts';
+import { noteHeard, noteSending } from './outsiders.ts';
 import { compareGroups, hasPriorMessages, losesTie, type GroupStrength } from './history.ts';
 import { hasState } from '../transfer/kept-state.ts';
 import { foundGroup, dissolveGroup, continueAlone } from './lifecycle.ts';

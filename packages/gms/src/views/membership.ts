@@ -20,7 +20,7 @@
 // message that starts a flush.
 import type { Address, NodeId } from '@grp/core';
 import type { GroupMember, QuorumRule } from '../api.ts';
-import { noteHeard, noteSending } from './founding.ts';
+import { noteHeard, noteSending } from './outsiders.ts';
 import type { ControlBody, ControlMessage, ProposedMember } from '../protocol/messages.ts';
 import { ping } from '../multicast/multicast.ts';
 import type { ViewTable } from './view-table.ts';
@@ -257,11 +257,12 @@ export function noteUnreached(group: GroupState, id: NodeId): void {
 
 /**
  * Marks as unreached the members that joined in `before`, were never heard from, and are missing from `next`. Call it
- * before `next` is installed, which resets `multicast.heard`, the record of who has sent a message in this view.
+ * before `next` is installed, which resets `multicast.isHeardFrom`, the record of who has sent a message in this view.
  */
 export function noteUnheard(group: GroupState, before: ViewTable, next: ViewTable): void {
   for (const [rank, { id, isJoiner }] of before.proposal.members.entries()) {
-    if (isJoiner && group.multicast.heard[rank] !== true && next.rankOf(id) === undefined) noteUnreached(group, id);
+    const isUnheard = group.multicast.isHeardFrom[rank] !== true;
+    if (isJoiner && isUnheard && next.rankOf(id) === undefined) noteUnreached(group, id);
   }
 }
 
@@ -307,7 +308,7 @@ function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage)
   if (rank !== undefined) {
     // The node is already in the view. Either it has missed the `install`, or it has dropped out and is joining again.
     const isJoiner = table.proposal.members[rank]?.isJoiner === true;
-    if (isJoiner && group.multicast.heard[rank] !== true) {
+    if (isJoiner && group.multicast.isHeardFrom[rank] !== true) {
       return send(group, member.address, { kind: 'install', proposal: table.proposal });
     }
     // The request may also be a delayed duplicate, so ask the member before concluding that it has dropped out.

@@ -35,7 +35,7 @@
 // probe.
 import type { Address, Millis, NodeId } from '@grp/core';
 import { propose } from './flush.ts';
-import { neededMembers } from './founding.ts';
+import { neededMembers } from './opening.ts';
 import { hasState } from '../transfer/kept-state.ts';
 import { advanceBytes } from '../driver/link-monitor.ts';
 import { isOut, markFailed } from './membership.ts';
