@@ -2,6 +2,8 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { nodeApi, swimApi } from '@grp/node/api';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { fakeNode, type FakeNode } from './support/fake-node.ts';
@@ -279,4 +281,41 @@ test('node stop waits until the life that it stopped is gone', async () => {
   expect(lines[0]).toMatchObject({ schema: 'grp.node.stop/1', name: 'n1', leave: false });
   expect(node.seen.find(({ url }) => url === '/v1/node/stop')?.body).toEqual({ leave: false });
   expect(asked).toBe(3);
+});
+
+describe('the options of a call to a route', () => {
+  test('a signal ends a request that changes something', async () => {
+    const stop = new AbortController();
+    node.respond('POST /v1/node/stop', (response) => {
+      stop.abort();
+      response.end('{}');
+    });
+    const ask = (signal: AbortSignal) => NodeClient.local(node.url, 60_000).ask(nodeApi.stop, {}, { signal });
+    await expect(ask(stop.signal)).rejects.toMatchObject({ cause: { name: 'AbortError' } });
+    expect(await ask(new AbortController().signal)).toEqual({});
+  });
+
+  test("a timeout replaces the client's own for a request that only reads", async () => {
+    node.respond('GET /v1/swim/health', (response) => {
+      response.end(JSON.stringify({ limit: response.req.headers['grp-timeout-ms'] }));
+    });
+    const client = NodeClient.local(node.url, 60_000);
+    expect(await client.ask(swimApi.health, {}, { timeoutMs: 45_000 })).toEqual({ limit: '45000' });
+    expect(await client.ask(swimApi.health, {})).toEqual({ limit: '60000' });
+  });
+});
+
+describe('a failed upload', () => {
+  const upload = (source: Readable) => NodeClient.local(node.url, 60_000).upload('/file', source, { headers: {} });
+
+  test("rejects with the source's error if the source has failed", async () => {
+    const failure = Object.assign(new Error('i/o error'), { code: 'EIO' });
+    const source = new Readable({ read: () => source.destroy(failure) });
+    await expect(upload(source)).rejects.toBe(failure);
+  });
+
+  test('names the node if that has broken the connection', async () => {
+    node.respond('PUT /file', (response) => response.destroy());
+    await expect(upload(Readable.from(['{}']))).rejects.toMatchObject({ code: 'CLI_NODE_UNREACHABLE' });
+  });
 });

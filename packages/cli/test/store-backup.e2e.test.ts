@@ -15,6 +15,7 @@ import { NodeClient } from '../src/client/http-client.ts';
 import { backUpStore, computeSha256 } from '../src/commands/dfs/backup.ts';
 import { filePath, getBytes, objectHeaders, putBytes, fetchRepair } from '../src/commands/dfs/files.ts';
 import { keyPrefix, restoreStore } from '../src/commands/dfs/restore.ts';
+import { cliError } from '../src/frame/errors.ts';
 import { grp } from './support/run.ts';
 
 const { signal } = new AbortController();
@@ -226,9 +227,9 @@ test('a restore with new numbers stores whole histories, and does not overwrite 
   await Promise.all(['busy', 'history', 'docs/object'].map((name) => store.erase(name)));
 
   const client = NodeClient.local((store.nodes[0] as Node).http, 60_000);
-  const post = client.post.bind(client);
-  vi.spyOn(client, 'post').mockImplementation(async (to, ...rest) =>
-    to === restoreApi.position.path ? { position: 0, problem: 'it cannot advance' } : post(to, ...rest),
+  const ask = client.ask.bind(client);
+  vi.spyOn(client, 'ask').mockImplementation(async (route, ...rest) =>
+    route.path === restoreApi.position.path ? { position: 0, problem: 'it cannot advance' } : ask(route, ...rest),
   );
   const upload = client.upload.bind(client);
   vi.spyOn(client, 'upload').mockImplementation(async (to, ...rest) => {
@@ -240,6 +241,26 @@ test('a restore with new numbers stores whole histories, and does not overwrite 
   expect([String(await store.get('busy')), String(await store.get('history'))]).toEqual(['new', 'last']);
   expect((await s3.send('GET', '/docs', { query: { versions: '' } })).all('VersionId')).toHaveLength(5);
   expect(await store.inventory()).toHaveLength(before.length);
+});
+
+test.each([false, true])('a restore that changes its node counts each version once (dry run: %s)', async (dryRun) => {
+  const store = await openStore(1);
+  // The large version is stored before the file behind it is looked up.
+  const contents = { kept: 'x', large: ballast.subarray(0, 5 * mebibyte), later: 'x' };
+  for (const [name, content] of Object.entries(contents)) await store.put(name, content);
+  const path = await saved(store.client);
+  for (const name of ['large', 'later']) await store.erase(name);
+
+  const failing = NodeClient.local(`${store.client.url}/`, 60_000); // to the restore, another URL is another node
+  const ask = failing.ask.bind(failing);
+  vi.spyOn(failing, 'ask').mockImplementation(async (route, input, options) => {
+    if (!JSON.stringify(input).includes('later')) return ask(route, input, options);
+    throw cliError('CLI_NODE_UNREACHABLE', { context: { url: failing.url, reason: 'it has stopped' } });
+  });
+  const onHead = vi.fn<() => void>();
+  const result = await restoreStore({ path, clients: [failing, store.client], dryRun, signal, onHead, onBytes() {} });
+  expect(onHead).toHaveBeenCalledTimes(2);
+  expect(result).toMatchObject({ put: 2, present: 1, files: 3, chosenFiles: 3, conflicts: [], lacksKeys: false });
 });
 
 test.runIf(isLong)('a restore continues at the next node, and a backup that loses its only node fails', async () => {

@@ -55,7 +55,7 @@ export const commandSubjects: readonly Subject[] = [
       download: ['/', {}],
       events: [{ signal: never() }],
       ready: [],
-      ask: 'It takes a route of an entry that only grp may use, and calls get or post.',
+      ask: 'It takes a route of an entry that only grp may use, and sends it as get and post do.',
     },
   }),
 ];

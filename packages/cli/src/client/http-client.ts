@@ -243,7 +243,7 @@ export class NodeClient {
 
   /**
    * Sends the bytes of `source` in a PUT request, and returns the JSON object in the response. If `source` fails, the
-   * call rejects and the node stores nothing.
+   * call rejects with its error, and the node stores nothing.
    */
   async upload<Document extends object>(
     path: string,
@@ -273,8 +273,8 @@ export class NodeClient {
   /**
    * Calls a route of the HTTP API, such as `raftApi.status`, and returns its typed response.
    *
-   * `input` has the route's arguments and its `flags`, which are its optional parameters. `signal` applies only to GET
-   * routes, and `timeoutMs` (default: the route's `waitMs`) only to the others. If the route accepts a timeout, the
+   * `input` has the route's arguments and its `flags`, which are its optional parameters. `timeoutMs` overrides the
+   * client's timeout, and for a POST route it defaults to the route's `waitMs`. If such a route accepts a timeout, the
    * node is given `timeoutMs` and the client waits a little longer, so that the node can report why it timed out.
    * @throws GrpError as `get`
    */
@@ -284,12 +284,16 @@ export class NodeClient {
     options: { readonly timeoutMs?: number | undefined; readonly signal?: AbortSignal } = {},
   ): Promise<Result> {
     const checks = { timeoutMs: timeoutCheck, signal: is.signal };
-    const { timeoutMs = waitMs, signal } = checkOptions('NodeClient.ask', options, checks);
-    if (method === 'GET') return this.get<Result>(withQuery(path, input), signal);
+    const given = checkOptions('NodeClient.ask', options, checks);
+    if (method === 'GET') return (await this.#call({ method, path: withQuery(path, input), ...given })) as Result;
+
+    const { timeoutMs = waitMs, signal } = given;
+    const post = (body: object, limitMs: number | undefined) =>
+      this.#call({ method: 'POST', path, body, signal, timeoutMs: limitMs }) as Promise<Result>;
     const timeoutField = flags?.['timeoutMs'];
-    if (timeoutField === undefined || timeoutMs === undefined) return this.post<Result>(path, input, timeoutMs);
+    if (timeoutField === undefined || timeoutMs === undefined) return post(input, timeoutMs);
     const nodeMs = Math.min(timeoutMs, timeoutField.schema.maximum ?? timeoutMs);
-    return this.post<Result>(path, { ...input, timeoutMs: nodeMs }, timeoutMs + responseGraceMs);
+    return post({ ...input, timeoutMs: nodeMs }, timeoutMs + responseGraceMs);
   }
 
   /** Whether the node is ready. Returns false if the request fails for any reason. */
@@ -430,7 +434,7 @@ export class NodeClient {
 
       outgoing.on('error', (cause: NodeJS.ErrnoException) => {
         if (agent !== false) agent.destroy();
-        if (cause === timeoutError || cause instanceof GrpError) reject(cause);
+        if (cause instanceof GrpError || cause === source?.errored) reject(cause);
         else void this.#explainError(cause, way, isConnected, timeoutMs).then(reject);
       });
       if (source === undefined) outgoing.end(payload);
