@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -91,18 +91,24 @@ describe('the state of a cluster', () => {
     expect(readdirSync(dir)).toEqual(['state.json']);
   });
 
-  test('a lock whose owner died is broken', async () => {
+  test.each([
+    ['has died', nobody],
+    ['had the id of this process', process.pid],
+  ])('a lock whose owner %s is removed', async (_, pid) => {
     const dir = folder();
-    writeFileSync(join(dir, 'state.lock'), String(nobody));
+    writeFileSync(join(dir, `state.lock.${pid}`), '');
     await updateState(dir, () => [node('n1')]);
-    expect((await requireState(dir)).nodes).toHaveLength(1);
+    expect(readdirSync(dir)).toEqual(['state.json']);
   });
 
-  test('a lock is taken over from a killed command that had the id of this one', async () => {
+  test('a lock whose owner runs is left alone, and the change waits for it', async () => {
     const dir = folder();
-    writeFileSync(join(dir, 'state.lock'), String(process.pid));
-    await updateState(dir, () => [node('n1')]);
-    expect((await requireState(dir)).nodes).toHaveLength(1);
+    const [held, stale] = [process.ppid, nobody].map((pid) => join(dir, `state.lock.${pid}`)) as [string, string];
+    for (const file of [held, stale]) writeFileSync(file, '');
+    const changed = updateState(dir, () => [node(existsSync(held) ? 'too-early' : 'n1')]);
+    await expect.poll(() => existsSync(stale), { timeout: 4_000 }).toBe(false);
+    rmSync(held);
+    expect((await changed).nodes).toMatchObject([{ id: 'n1' }]);
   });
 
   test.each([
@@ -128,6 +134,29 @@ describe('the state of a cluster', () => {
 
     await updateState(dir, () => [{ ...node('n1'), intended: 'stopped' }]);
     expect(await resolveNode(undefined, dir)).toEqual({ url: 'http://127.0.0.1:7953', isInstead: false });
+  });
+
+  test.runIf(process.platform === 'linux')(
+    'leads commands to its first running node, or to the node that is named',
+    async () => {
+      const dir = folder();
+      await expect(resolveNode('n1', dir)).rejects.toMatchObject({ code: 'CLUSTER_NONE' });
+      const running = { pid: process.pid, startTicks: lookUp(process.pid)?.startTicks ?? null };
+      const at = (port: number) => ({ ...running, http: `http://127.0.0.1:${port}` });
+      await updateState(dir, () => [node('n1'), node('n2', at(2)), node('n3', at(3))]);
+      expect(await resolveNode(undefined, dir)).toEqual({ url: 'http://127.0.0.1:2', isInstead: false });
+      expect(await resolveNode('n3', dir)).toEqual({ url: 'http://127.0.0.1:3', isInstead: false });
+      await expect(resolveNode('n4', dir)).rejects.toMatchObject({ code: 'CLUSTER_NODE_UNKNOWN' });
+    },
+  );
+
+  test('keeps commands away from the default port while all its nodes are killed', async () => {
+    const dir = folder();
+    await updateState(dir, () => ['n1', 'n2'].map((id) => node(id, { intended: 'killed' })));
+    await expect(resolveNode(undefined, dir)).rejects.toMatchObject({
+      code: 'CLI_NODE_UNREACHABLE',
+      hint: expect.stringContaining('cluster restart n1'),
+    });
   });
 
   test('an unknown id is answered with the known ones', async () => {
@@ -197,4 +226,10 @@ test('the last lines of a log, and where what is new begins', async () => {
   expect((await lastLines(file, 0)).lines).toEqual([]);
   expect(readFileSync(file).subarray(14).toString()).toBe('half');
   await expect(lastLines(join(folder(), 'none'), 1)).rejects.toMatchObject({ code: 'CLI_FILE_UNREADABLE' });
+});
+
+test('a log that ends within a character is followed from the start of that line', async () => {
+  const file = join(folder(), 'n1.log');
+  writeFileSync(file, Buffer.from('one\ncafé').subarray(0, -1));
+  expect(await lastLines(file, 5)).toEqual({ lines: ['one'], end: 4 });
 });

@@ -4,7 +4,7 @@
 // cluster's directory (`--dir`):
 //
 //   state.json            each node's process id, addresses and roles
-//   state.lock            held by a command while it changes state.json
+//   state.lock.PID        held by a command while it changes state.json
 //   cluster_config.json   the first voters of the Raft groups
 //   nodes/n1/             the options and data of node n1, and the files in which it reports its start and exit
 //   logs/n1.log           its output
@@ -13,7 +13,7 @@
 // state.json may be stale, because a node can crash and the system can reuse its process id. Check a node with
 // `isAlive` before relying on its entry.
 import { readFileSync } from 'node:fs';
-import { open, readFile, rm, readdir } from 'node:fs/promises';
+import { readFile, rm, readdir, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -273,39 +273,49 @@ let unlocked: Promise<void> = Promise.resolve();
 
 /** Locks the state against other processes and other callers in this one. Returns a function that unlocks it. */
 async function lock(dir: string): Promise<() => Promise<void>> {
-  const file = join(dir, 'state.lock');
   const before = unlocked;
   const { promise, resolve } = withResolvers<void>();
   unlocked = promise;
   await before;
   try {
-    await createLockFile(file);
+    const file = await createLockFile(dir);
+    return () => rm(file, { force: true }).finally(resolve);
   } catch (cause) {
     resolve();
     throw cause;
   }
-  return () => rm(file, { force: true }).finally(resolve);
 }
 
-/** Creates the lock file with this process's id in it. Waits up to 5 s if another running command holds it. */
-async function createLockFile(file: string): Promise<void> {
+const lockFileOf = (dir: string, pid: number): string => join(dir, `state.lock.${pid}`);
+
+/**
+ * Creates this process's lock file, and returns its path once no other running process has one. Each process creates
+ * its file before it looks for others, so of two that try concurrently, at least one sees the other and tries again.
+ * @throws GrpError CLUSTER_BUSY after 5 s
+ */
+async function createLockFile(dir: string): Promise<string> {
+  const file = lockFileOf(dir, process.pid);
   const deadline = performance.now() + 5_000;
   for (;;) {
-    try {
-      const handle = await open(file, 'wx');
-      await handle.writeFile(String(process.pid));
-      return await handle.close();
-    } catch (cause) {
-      if ((cause as NodeJS.ErrnoException).code !== 'EEXIST') throw cause;
-    }
-    const holder = Number(await readFile(file, 'utf8').catch(() => ''));
-    // Remove a stale lock file that a killed command has left behind. A file with our own process id is stale too:
-    // callers in this process take turns, and a container may give each command the same id. An empty file (`holder` is
-    // 0) is assumed to belong to a command that is about to write its id.
-    if (holder === process.pid || (holder > 0 && lookUp(holder) === undefined)) await rm(file, { force: true });
-    else if (performance.now() > deadline) throw cliError('CLUSTER_BUSY', { context: { file } });
-    else await sleep(20);
+    // The file may exist already, because a container can give this process the id of a command that was killed.
+    await writeFile(file, '');
+    const [rival] = await sweepLockFiles(dir);
+    if (rival === undefined) return file;
+    await rm(file, { force: true });
+    if (performance.now() > deadline) throw cliError('CLUSTER_BUSY', { context: { file: rival } });
+    await sleep(10 + Math.random() * 20); // random, so that two processes don't keep colliding
   }
+}
+
+/** Removes the lock files that killed commands have left behind, and returns those of other running processes. */
+async function sweepLockFiles(dir: string): Promise<readonly string[]> {
+  const pids = (await readdir(dir)).flatMap((name) => /^state\.lock\.(\d+)$/.exec(name)?.[1] ?? []).map(Number);
+  const held: string[] = [];
+  for (const pid of pids.filter((one) => one !== process.pid)) {
+    if (lookUp(pid) === undefined) await rm(lockFileOf(dir, pid), { force: true });
+    else held.push(lockFileOf(dir, pid));
+  }
+  return held;
 }
 
 function isState(value: unknown): value is ClusterState {
