@@ -92,9 +92,9 @@ export async function lastLines(
     const from = Math.max(0, size - tailBytesMax);
     const bytes = Buffer.alloc(size - from);
     const { bytesRead } = await handle.read(bytes, 0, bytes.length, from);
-    const lines = bytes.toString('utf8', 0, bytesRead).split('\n');
-    const end = from + bytesRead - Buffer.byteLength(lines.pop() ?? '');
-    return { lines: count === 0 ? [] : lines.slice(-count), end };
+    const completeBytes = bytes.subarray(0, bytesRead).lastIndexOf(newline) + 1;
+    const lines = bytes.toString('utf8', 0, completeBytes).split('\n').slice(0, -1);
+    return { lines: count === 0 ? [] : lines.slice(-count), end: from + completeBytes };
   } finally {
     await handle.close();
   }
