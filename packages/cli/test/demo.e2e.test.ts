@@ -40,6 +40,7 @@ test.runIf(isLong)(
       stderr: expect.stringContaining(`nodes with another order: ${victim} (silent), guaranteed none`),
     });
     expect(demo.stdout()).toMatch(/nodes with another order .* VIOLATED/);
+    expect(demo.stdout()).not.toContain('All five nodes have delivered the same');
     expect(folders()).toEqual([]);
   },
   600_000,

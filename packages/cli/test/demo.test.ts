@@ -1,5 +1,7 @@
-import { expect, test } from 'vitest';
-import { holds, none, spreadOf, within } from '../src/commands/demo/stage.ts';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { holds, narratorOf, none, spreadOf, within } from '../src/commands/demo/stage.ts';
+import { GroupRecord } from '../src/commands/demo/story.ts';
+import { coloursFor, openProgress, terminalOf } from '../src/frame/output.ts';
 
 test('a spread begins with the first list and ends with the last, if all have it', () => {
   expect(spreadOf([150, 120.4, 180], 100, 3)).toEqual({ firstMs: 20, lastMs: 80 });
@@ -22,4 +24,27 @@ test('a promise that there is nothing of a kind names what there is', () => {
 test('a fact that should hold', () => {
   expect(holds('equal', true).kept).toBe(true);
   expect(holds('equal', false)).toMatchObject({ kept: false, measured: 'no' });
+});
+
+test('the longest pause of a group includes the time after its last delivery', () => {
+  const now = vi.spyOn(performance, 'now');
+  onTestFinished(() => now.mockRestore());
+  const record = new GroupRecord();
+  for (const [sequence, at] of [1_010, 1_300].entries()) {
+    now.mockReturnValue(at);
+    record.delivered('n1', sequence, `message ${sequence}`);
+  }
+  expect(record.longestGapMs(1_000)).toBe(290);
+  now.mockReturnValue(6_300);
+  expect(record.longestGapMs(1_000)).toBe(5_000);
+});
+
+test('the narrator claims success only if the checks have passed', async () => {
+  const printed: unknown[] = [];
+  const colours = coloursFor({}, true);
+  const grp = { colours, terminal: terminalOf({ colours, width: undefined }), print: printed.push.bind(printed) };
+  const { outcome } = narratorOf(grp, await openProgress(false));
+  outcome([none('lost', []), holds('equal', true)], ['All is well.']);
+  outcome([none('lost', ['a']), holds('equal', true)], ['All is well again.']);
+  expect(printed).toEqual(['   All is well.', '   A check has failed (lost: a).']);
 });

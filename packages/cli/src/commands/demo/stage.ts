@@ -92,10 +92,17 @@ export function narratorOf(grp: Pick<GrpCommand, 'colours' | 'terminal' | 'print
     progress.close();
     grp.print(text);
   };
+  const line = (text: string): void => print(fitted(text, grp.terminal.width, indent));
   return {
     chapter: (text: string) =>
       print(`${chapters === 0 ? '' : '\n'}${bold(fitted(text, grp.terminal.width, `${++chapters}. `, indent))}`),
-    line: (text: string) => print(fitted(text, grp.terminal.width, indent)),
+    line,
+    /** Prints the lines of `success` if all guarantees that they claim have held, and otherwise those that have not. */
+    outcome: (judgements: readonly Judgement[], success: readonly string[]) => {
+      const broken = judgements.filter(({ kept }) => !kept);
+      if (broken.length === 0) for (const text of success) line(text);
+      for (const { what, measured } of broken) line(`A check has failed (${what}: ${measured}).`);
+    },
     members: (list: MembersDocument) => {
       const { colours, width } = grp.terminal;
       const narrower = terminalOf({ colours, width: width && width - indent.length });

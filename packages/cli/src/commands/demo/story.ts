@@ -193,21 +193,24 @@ async function groupAct(stage: Stage): Promise<Act> {
     listening.abort();
     await Promise.all(followers);
 
-    narrator.line(`All five nodes have delivered the same ${record.bySequence.size} messages in the same order.`);
-    narrator.line(
+    const agreement = [
+      none('group messages that were lost or repeated', record.problems()),
+      none(
+        'nodes with another order',
+        marks.filter(({ mark }) => mark !== expected).map(({ id, status }) => `${id} (${status})`),
+      ),
+    ];
+    narrator.outcome(agreement, [
+      `All five nodes have delivered the same ${record.bySequence.size} messages in the same order.`,
       `${acknowledged} messages were acknowledged, and none of them was lost. ${leader} is back with the same state.`,
-    );
+    ]);
     return {
       facts: [
         { what: 'multicasts delivered by every node', measured: String(record.bySequence.size) },
         { what: 'longest pause after the leader crashed', measured: secondsText(gapMs) },
       ],
       promises: [
-        none('group messages that were lost or repeated', record.problems()),
-        none(
-          'nodes with another order',
-          marks.filter(({ mark }) => mark !== expected).map(({ id, status }) => `${id} (${status})`),
-        ),
+        ...agreement,
         within('time until the group continues after the leader crashed', gapMs, 3_000),
         within('crash noticed by the first list', crash.firstMs, 5_000),
         within('crash noticed by the last list', crash.lastMs, 6_000),
@@ -310,11 +313,11 @@ export class GroupRecord {
 
   /**
    * Returns the longest period after `since` in which no node delivered a new message. `since` is a value of
-   * `performance.now()`. The time after the last delivery is not included.
+   * `performance.now()`. The period from the last delivery until now is included.
    */
   longestGapMs(since: number): number {
     const delivered = Array.from(this.bySequence.values(), ({ at }) => at);
-    const times = [since, ...delivered.filter((at) => at >= since)];
+    const times = [since, ...delivered.filter((at) => at >= since), performance.now()];
     return times.reduce((longest, at, index) => Math.max(longest, at - (times[index - 1] ?? since)), 0);
   }
 
@@ -587,7 +590,11 @@ async function chatAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
     const acknowledged = writers.reduce((sum, one) => sum + one.acknowledged.length, 0);
     const waitMs = Math.max(...writers.map(({ gapMs }) => gapMs));
     narrator.line(`${acknowledged} messages were acknowledged. The longest wait was ${secondsText(waitMs)}.`);
-    narrator.line(`Both servers are running again. All five servers have the same ${history.length} messages.`);
+    const sameHistory = none('servers with another history', differing);
+    narrator.outcome(
+      [sameHistory],
+      [`Both servers are running again. All five servers have the same ${history.length} messages.`],
+    );
     return {
       facts: [{ what: 'chat messages acknowledged', measured: String(acknowledged) }],
       promises: [
@@ -597,7 +604,7 @@ async function chatAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
           writers.flatMap(({ failed }) => failed),
         ),
         within('longest wait of a writer', waitMs, 5_000),
-        none('servers with another history', differing),
+        sameHistory,
       ],
     };
   } finally {
@@ -653,8 +660,14 @@ async function filesAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
   const repairMs = performance.now() - killedAt;
   const after = await fetchStat(others, fileName);
   const live = after.replicas.filter(({ state }) => state === 'live').map(({ node }) => node);
-  narrator.line(`The file can still be read. ${secondsText(repairMs)} after the crash, it has three replicas again:`);
-  narrator.line(`${live.join(', ')}. Then ${dead} starts again.`);
+  const replicated = holds('three replicas again', live.length === 3 && !live.includes(dead));
+  narrator.outcome(
+    [holds('the file is unchanged', read.content.equals(content)), replicated],
+    [
+      `The file can still be read. ${secondsText(repairMs)} after the crash, it has three replicas again:`,
+      `${live.join(', ')}. Then ${dead} starts again.`,
+    ],
+  );
 
   // The file must also be unchanged after the node has returned with its old replica.
   await restartNode(dir, dead, { empty: false, timeoutMs: repairTimeoutMs });
@@ -667,7 +680,7 @@ async function filesAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
     ],
     promises: [
       holds('the file is unchanged', read.content.equals(content) && again.content.equals(content)),
-      holds('three replicas again', live.length === 3 && !live.includes(dead)),
+      replicated,
       within('time until all replicas exist again', repairMs, 20_000),
     ],
   };
@@ -723,19 +736,25 @@ async function talkAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
     const afterMs = performance.now() - killedAt;
     for (const { say } of survivors) say(['!q']); // the messenger's command to quit
     const exits = await Promise.all(survivors.map(({ ended }) => ended));
-    narrator.line(`ann and bob have received the same ${ann.transcript.length} messages in the same order:`);
-    narrator.line(`all of their own, and the first ${countOfCid()} of cid, which was killed.`);
     const length = Math.max(ann.transcript.length, bob.transcript.length);
     const pairs = Array.from({ length }, (_, index) => [ann.transcript[index], bob.transcript[index]] as const);
+    const sameTranscript = none(
+      'differences between two transcripts',
+      pairs.flatMap(([one = 'nothing', other = 'nothing'], index) =>
+        one === other ? [] : [`line ${index + 1}: ${one} / ${other}`],
+      ),
+    );
+    narrator.outcome(
+      [sameTranscript],
+      [
+        `ann and bob have received the same ${ann.transcript.length} messages in the same order:`,
+        `all of their own, and the first ${countOfCid()} of cid, which was killed.`,
+      ],
+    );
     return {
       facts: [{ what: 'messages in the same order', measured: String(ann.transcript.length) }],
       promises: [
-        none(
-          'differences between two transcripts',
-          pairs.flatMap(([one = 'nothing', other = 'nothing'], index) =>
-            one === other ? [] : [`line ${index + 1}: ${one} / ${other}`],
-          ),
-        ),
+        sameTranscript,
         within('all messages sent, and the crashed member removed', afterMs, 10_000),
         none(
           'messengers that ended with an error',
