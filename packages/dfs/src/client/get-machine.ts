@@ -433,7 +433,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     else if (wasSlow && bytesLeft >= framesLeftMin * frameBytes) this.#switchBetweenFrames(read, tookMs);
   }
 
-  /** After a slow frame, switches to a holder that is expected to be much faster. Between frames, that wastes little. */
+  /** After a slow frame, switches to a holder that is expected to be much faster. No partial frame is lost. */
   #switchBetweenFrames({ number, from }: Read, tookMs: Millis): void {
     const faster = this.#isPaused ? undefined : this.#speeds.fasterThan(tookMs, this.#holders);
     if (faster === undefined) return;

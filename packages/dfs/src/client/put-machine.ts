@@ -47,7 +47,7 @@ import type { ClientConfig } from '../config.ts';
 /** See the overview. A put is `idle` until it gets the input `start`. */
 type Phase = 'idle' | 'inline' | 'placing' | 'streaming' | 'committing' | 'settling' | 'trailing' | 'closed';
 
-/** An inline commit that the leader has declined. It may have reached another leader earlier, or may still reach one. */
+/** An inline commit that the leader has declined. It may have reached another leader, or may still reach one. */
 interface DeclinedCommit {
   readonly blob: BlobId;
   /** A log position at which the commit had not been applied yet. */
@@ -494,8 +494,9 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#graceUntil = 2 * this.#now - this.#startedAt;
     this.#trailUntil = this.#now + this.#options.config.lateMs;
     for (const ack of this.#streams.acks()) {
-      if (!this.#serversInCommit.includes(ack.node))
+      if (!this.#serversInCommit.includes(ack.node)) {
         this.#effects.push({ type: 'late', blob: this.#chosenBlob(), ack });
+      }
     }
   }
 

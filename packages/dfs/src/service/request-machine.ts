@@ -124,8 +124,8 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   #lastNumber = 0;
   /**
    * Set while the log may contain unapplied entries that this machine does not track: those of an earlier leader, or
-   * its own that failed or timed out. The value is `#lastNumber` at the time the doubt arose. Once an entry with a higher
-   * number is applied, those entries have been applied too, or never will be. A new machine starts in doubt.
+   * its own that failed or timed out. The value is `#lastNumber` at the time the doubt arose. Once an entry with a
+   * higher number is applied, those entries have been applied too, or never will be. A new machine starts in doubt.
    */
   #inDoubtTo: number | undefined = 0;
   /** How many requests are waiting for a log entry or a read barrier. The master's commands are not counted. */
