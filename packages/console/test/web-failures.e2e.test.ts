@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { noBrowser, openBrowser } from '@grp/testkit/browser';
 import { freePorts } from '@grp/testkit/free-ports';
 import { isLong } from '@grp/testkit/long';
+import { hashOf } from '../src/web/place.ts';
 import { cutParts, findings } from './support/findings.ts';
 import { password, register, startWebNode, type WebNode } from './support/web-nodes.ts';
 import { logIn, loginForm, openAs, stored, textFile, write } from './support/web-pages.ts';
@@ -54,7 +55,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
 
   /** Makes the matching requests fail, and returns the function that ends this. */
   async function fail(page: Page, urls: string | RegExp, how: 'away' | 'no majority'): Promise<() => Promise<void>> {
-    const json = { error: { code: 'CHAT_NO_QUORUM', message: 'The servers could not reach a majority.' } };
+    const json = { error: { code: 'CHAT_NO_QUORUM', message: 'The last error: 127.0.0.1:7951.' } };
     const handle = (route: Route): Promise<void> =>
       how === 'away' ? route.abort() : route.fulfill({ status: 503, json });
     await page.context().route(urls, handle);
@@ -205,7 +206,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
       .getByRole('button', { name: /^Delete your message/ })
       .first()
       .dispatchEvent('click');
-    const failure = page.getByText(`Your message in ${room} may not be deleted`);
+    const failure = page.getByText(`Your message in ${room} may not be deleted: Too few servers respond.`);
     await failure.waitFor();
     await page.getByRole('link', { name: 'Room files' }).click();
     await page.getByText('The files could not be loaded.').waitFor();
@@ -223,8 +224,51 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     await page.getByRole('link', { name: `${room}, ` }).click();
     await page.getByRole('link', { name: 'a.txt' }).click();
     await page.getByText('a.txt cannot be downloaded. It was deleted.').waitFor();
-    await page.getByRole('button', { name: 'Dismiss' }).first().click();
+    expect(await page.locator('.failure').first().innerText()).toContain('a.txt');
+    await page.getByRole('button', { name: 'Dismiss' }).last().click();
     await failure.waitFor({ state: 'detached' });
+    await page.context().close();
+  });
+
+  test.concurrent('a deletion that has no response yet is reported after a reload, and after a move', async () => {
+    const { page, room } = await openRoom();
+    page.on('dialog', (dialog) => void dialog.accept());
+    const remove = page.getByRole('button', { name: /^Delete your message/ }).first();
+    const report = page.getByText(`Your message in ${room} may not be deleted: the page was left`);
+    const beginRemoval = () => Promise.all([page.waitForRequest(/messages\/delete/), remove.dispatchEvent('click')]);
+    await page.route(`${home}/api/messages/delete`, () => {});
+    await beginRemoval();
+    // The skip link must not make the reload forget the room.
+    await page.getByRole('link', { name: 'To the content' }).press('Enter');
+    await page.reload();
+    await report.waitFor();
+    expect(page.url()).toBe(`${home}/#/chat/${room}`);
+    await page.getByRole('button', { name: 'Dismiss' }).click();
+
+    await beginRemoval();
+    await fail(page, `${home}/**`, 'away');
+    await moved(page);
+    await report.waitFor();
+    await page.getByRole('button', { name: 'Dismiss' }).click();
+
+    // A deletion that has succeeded leaves no report.
+    await remove.dispatchEvent('click');
+    await page.getByText('This message was deleted.').waitFor();
+    await page.reload();
+    await page.getByText('This message was deleted.').waitFor();
+    expect(await page.getByRole('alert').count()).toBe(0);
+    await page.context().close();
+  });
+
+  test.concurrent('an invitation that could not load says so, and recovers', async () => {
+    const { page, room } = await openRoom();
+    const made = await page.request.post('/api/invitations', { data: { room, days: 1 } });
+    const endOutage = await fail(page, /invitations\/find/, 'no majority');
+    await page.goto(`/${hashOf({ part: 'invitation', token: (await made.json()).invitation })}`);
+    const error = page.getByText('The invitation could not be loaded.');
+    expect(await error.innerText()).toContain('This page keeps trying.');
+    await endOutage();
+    await page.getByRole('button', { name: 'Join as ann' }).waitFor();
     await page.context().close();
   });
 
@@ -235,7 +279,7 @@ describe.skipIf(noBrowser !== undefined)(`the web page when something fails${why
     await page.getByRole('button', { name: 'Your account' }).click();
     expect(await cutParts(page)).toEqual([]);
     await page.getByRole('button', { name: 'Delete account' }).click();
-    await page.getByLabel('Password').fill('a wrong one');
+    await page.keyboard.type('a wrong one');
     await page.keyboard.press('Enter');
     await page.getByText('The password is wrong.').waitFor();
     expect(await findings(page)).toEqual([]);
