@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, expect, test } from 'vitest';
 import { serfVersion } from '../bench/swim-measure.ts';
-import { isAlive } from '../src/client/cluster-state.ts';
+import { isAlive } from '../src/client/processes.ts';
 import { startProcess, type GrpProcess } from './support/process.ts';
 
 const run = {

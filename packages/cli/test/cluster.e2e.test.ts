@@ -4,7 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
-import { isAlive, nodeFiles, readStateNow } from '../src/client/cluster-state.ts';
+import { nodeFiles, readStateNow } from '../src/client/cluster-state.ts';
+import { isAlive } from '../src/client/processes.ts';
 import { bringUp } from '../src/commands/cluster/up.ts';
 import { runGrp, startGrp } from './support/process.ts';
 

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { startGuarded } from '../src/frame/guarded-command.ts';
-import { lookUp } from '../src/client/cluster-state.ts';
+import { lookUp } from '../src/client/processes.ts';
 
 const env = {
   'db.password': 'top secret "$HOME" ${HOME} \\n\n#',

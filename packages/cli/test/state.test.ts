@@ -5,10 +5,6 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { bringDown, clusterDocument, restartNode } from '../src/commands/cluster/control.ts';
 import {
-  isAlive,
-  lookUp,
-  parseStat,
-  sendSignal,
   nodeFiles,
   readState,
   requireNode,
@@ -18,6 +14,7 @@ import {
   updateState,
   type ClusterNode,
 } from '../src/client/cluster-state.ts';
+import { isAlive, lookUp, parseStat, sendSignal } from '../src/client/processes.ts';
 import { lastLines } from '../src/commands/cluster/index.ts';
 
 const folder = (): string => mkdtempSync(join(tmpdir(), 'grp-cli-'));

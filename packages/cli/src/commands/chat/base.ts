@@ -20,7 +20,8 @@ import { findLogin, keepLearntInAll, loggedInNames, type Learnt, type Login } fr
 import { namedNodes, serviceAddress } from '../../client/locate.ts';
 import { readTls } from '../../client/tls.ts';
 import { withWaitingNote } from '../../client/waiting.ts';
-import { isAlive, readRunningState, type ClusterNode } from '../../client/cluster-state.ts';
+import { readRunningState, type ClusterNode } from '../../client/cluster-state.ts';
+import { isAlive } from '../../client/processes.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
 import { accessWords, connectionFlags, flagWords, list, text, verbatim } from '../../frame/flags.ts';

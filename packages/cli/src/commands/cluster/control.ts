@@ -26,23 +26,20 @@ import { document } from '../../frame/output.ts';
 import { waitFor } from '../../frame/wait.ts';
 import { downChecks, restartChecks } from './checks.ts';
 import {
-  isAlive,
-  lookUp,
   makeFolder,
-  nextRecording,
   nodeFiles,
   readJsonFile,
   readStateNow,
   requireNode,
   requireState,
-  sendSignal,
   updateNode,
   updateState,
   writeJsonFile,
   type ClusterNode,
   type ClusterState,
-  type ProcessMark,
 } from '../../client/cluster-state.ts';
+import { isAlive, lookUp, sendSignal, type ProcessMark } from '../../client/processes.ts';
+import { nextRecording } from '../../client/recordings.ts';
 import { isBusy, nodeEntry } from '../../entry.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
 import type { NodeSpec, ReadyDocument } from '../node/run.ts';

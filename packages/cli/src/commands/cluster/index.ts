@@ -42,7 +42,8 @@ import {
 } from '../../frame/output.ts';
 import { cliError, invocation, unreadable } from '../../frame/errors.ts';
 import { command, dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
-import { isAlive, nodeFiles, requireState, lookUp, requireNode } from '../../client/cluster-state.ts';
+import { nodeFiles, requireState, requireNode } from '../../client/cluster-state.ts';
+import { isAlive, lookUp } from '../../client/processes.ts';
 import { absentVoters, bringUp, type UpProgress, untilAllReady, untilComplete, untilLed } from './up.ts';
 import { consoleFolder, buildPage } from '../console/page.ts';
 import { choice, toggle, whole, argument, duration } from '../../frame/flags.ts';

@@ -45,12 +45,9 @@ import { cliError } from '../../frame/errors.ts';
 import { waitFor } from '../../frame/wait.ts';
 import { upChecks } from './checks.ts';
 import {
-  clearRecordings,
   clusterConfigFile,
   firstVotersMax,
   hasRaft,
-  isAlive,
-  nextRecording,
   nodeFiles,
   readState,
   requireState,
@@ -59,6 +56,8 @@ import {
   writeClusterConfig,
   type ClusterNode,
 } from '../../client/cluster-state.ts';
+import { isAlive } from '../../client/processes.ts';
+import { clearRecordings, nextRecording } from '../../client/recordings.ts';
 import type { NodeSpec, NodeTemplate, OwnRoleSpec } from '../node/run.ts';
 import { bringDown, launch, untilReady, clusterDocument, type ClusterDocument } from './control.ts';
 

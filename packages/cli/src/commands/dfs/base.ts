@@ -14,7 +14,7 @@ import { accessFlags, flagWords } from '../../frame/flags.ts';
 import { reworded } from '../../client/failure.ts';
 import { GroupClient } from '../../client/group-client.ts';
 import type { NodeClient } from '../../client/http-client.ts';
-import { lookUp } from '../../client/cluster-state.ts';
+import { lookUp } from '../../client/processes.ts';
 import { checkName, unicodeVariants } from './files.ts';
 import { allPages } from './pages.ts';
 

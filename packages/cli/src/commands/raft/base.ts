@@ -9,7 +9,8 @@ import { nodeStatus } from '../../client/node-status.ts';
 import { NodeClient } from '../../client/http-client.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { text } from '../../frame/flags.ts';
-import { hasRaft, isAlive, readState } from '../../client/cluster-state.ts';
+import { hasRaft, readState } from '../../client/cluster-state.ts';
+import { isAlive } from '../../client/processes.ts';
 
 /** The default of `--timeout` for a request to the leader, if its route has no default of its own. */
 const changeTimeoutMs = 10_000;

@@ -10,7 +10,8 @@ import { gmsApi } from '@grp/node/api';
 import { clusterNodes, type NodesDocument } from '../../../client/cluster-nodes.ts';
 import type { NodeClient, ResponseOf } from '../../../client/http-client.ts';
 import { killNode, pauseNode, restartNode, resumeNode } from '../../cluster/control.ts';
-import { lookUp, requireNode, requireState } from '../../../client/cluster-state.ts';
+import { requireNode, requireState } from '../../../client/cluster-state.ts';
+import { lookUp } from '../../../client/processes.ts';
 import { repeat } from '../../../frame/wait.ts';
 import type { Wall, WorkerAction, WorkerSource } from './wall.ts';
 
