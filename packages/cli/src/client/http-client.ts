@@ -265,8 +265,7 @@ export class NodeClient {
   ): Promise<IncomingMessage> {
     const { headers, signal } = checkOptions('NodeClient.download', options, transferChecks);
     const response = await this.#send({ method: 'GET', path, headers, signal });
-    const status = response.statusCode ?? 0;
-    if (status < 200 || status > 299) throw await this.#readError(response);
+    if (!isSuccess(response)) throw await this.#readError(response);
     return response;
   }
 
@@ -324,8 +323,7 @@ export class NodeClient {
   /** Sends a request, and returns the JSON object in the response. Throws unless the status is 2xx. */
   async #call(options: CallOptions): Promise<object> {
     const response = await this.#send(options);
-    const status = response.statusCode ?? 0;
-    if (status < 200 || status > 299) throw await this.#readError(response);
+    if (!isSuccess(response)) throw await this.#readError(response);
     const body = await this.#readJson(response);
     if (!isRecord(body)) throw this.#badResponse('no JSON object');
     return body;
@@ -336,36 +334,45 @@ export class NodeClient {
     return errorFromResponse(response.statusCode ?? 0, body, this.url);
   }
 
-  /** Sends a request in a way that the node accepts. */
-  async #send(given: CallOptions): Promise<IncomingMessage> {
+  /** Sends a request in a way that the node accepts. A `Way` is a choice of TLS and credentials (access.ts). */
+  #send(given: CallOptions): Promise<IncomingMessage> {
     const call = checkOptions('NodeClient', given, callChecks);
-    const { url, access } = this.#connection;
-    const { body, source, signal, timeoutMs = this.#connection.timeoutMs } = call;
-    const findWay = async (): Promise<void> =>
-      void (await this.#send({ method: 'GET', path: '/v1', signal })).destroy();
-    if (source === undefined) {
-      // Don't show a key or password to a node that is going to ask for TLS. Beyond loopback, that goes for any body.
-      const hasSecret = isRecord(body) && ('key' in body || 'password' in body);
-      const isPrivate = hasSecret || (body !== undefined && !isLoopback(parsePlace(url).host));
-      const isFirst = access.startsWithoutCredentials(url);
-      if (isPrivate && isFirst) await findWay();
-      const response = await access.send(url, (way) => this.#sendWithToken(call, way), timeoutMs);
-      // A probe needs no credentials, so its success doesn't show that other requests need none.
-      if (isFirst && probePaths.includes(call.path)) access.forgetWayTo(url);
-      return response;
-    }
+    return call.source === undefined ? this.#sendRepeatable(call) : this.#sendUpload(call, call.source);
+  }
 
-    // The stream of an upload cannot be read twice, so find the right way with another request. An error of the stream
-    // in the meantime must not crash the process, and `sendFrom` reports it.
+  /** Sends a request that can be repeated until the node accepts its way. */
+  async #sendRepeatable(call: CallOptions): Promise<IncomingMessage> {
+    const { url, access } = this.#connection;
+    const { body, signal, timeoutMs = this.#connection.timeoutMs } = call;
+    // Don't show a key or password to a node that is going to ask for TLS. Beyond loopback, that goes for any body.
+    const hasSecret = isRecord(body) && ('key' in body || 'password' in body);
+    const isPrivate = hasSecret || (body !== undefined && !isLoopback(parsePlace(url).host));
+    const isFirst = access.startsWithoutCredentials(url);
+    if (isPrivate && isFirst) await this.#findWay(signal);
+    const response = await access.send(url, (way) => this.#sendWithToken(call, way), timeoutMs);
+    // A probe needs no credentials, so its success doesn't show that other requests need none.
+    if (isFirst && probePaths.includes(call.path)) access.forgetWayTo(url);
+    return response;
+  }
+
+  /** Sends an upload. Its stream cannot be read twice, so the right way has to be found with another request. */
+  async #sendUpload(call: CallOptions, source: Readable): Promise<IncomingMessage> {
+    const { url, access } = this.#connection;
+    // An error of the stream before it is sent must not crash the process. `sendFrom` reports it.
     source.on('error', () => {});
     try {
-      if (access.mayNeedSeveralAttempts(url)) await findWay();
+      if (access.mayNeedSeveralAttempts(url)) await this.#findWay(call.signal);
       let upload: Promise<IncomingMessage> | undefined;
       return await access.send(url, (way) => (upload ??= this.#sendWithToken(call, way)));
     } catch (cause) {
       source.destroy();
       throw cause;
     }
+  }
+
+  /** Sends a harmless request, from which `access` learns the way that the node accepts. */
+  async #findWay(signal: AbortSignal | undefined): Promise<void> {
+    (await this.#send({ method: 'GET', path: '/v1', signal })).destroy();
   }
 
   /**
@@ -391,7 +398,6 @@ export class NodeClient {
   /** Sends a request on a new connection, and resolves when the headers of the response have arrived. */
   #sendOnce(call: CallOptions, way: Way, authorization: string | undefined): Promise<IncomingMessage> {
     const { method, path, body, source, signal, timeoutMs = this.#connection.timeoutMs } = call;
-    const { url, connectMs } = this.#connection;
     const payload = body === undefined ? undefined : JSON.stringify(body);
     const headers: Record<string, string> = {
       accept: 'application/json, text/event-stream',
@@ -414,28 +420,11 @@ export class NodeClient {
         resolve(response);
       });
 
-      // A timeout after connecting is CLI_NODE_TIMEOUT: the node may have got the request. Before that, the request is
-      // destroyed with a plain error, which `#explainError` turns into CLI_NODE_UNREACHABLE.
-      let isConnected = false;
-      const timeoutError = cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs } });
-      outgoing.setTimeout(timeoutMs, () => outgoing.destroy(isConnected ? timeoutError : new Error('no response')));
-      if (connectMs !== undefined && connectMs < timeoutMs) {
-        const timer = setTimeout(() => isConnected || outgoing.destroy(new Error('no connection')), connectMs);
-        outgoing.once('close', () => clearTimeout(timer));
-      }
-      outgoing.once('socket', (socket) => {
-        socket.once('connect', () => (isConnected = true));
-        // `outgoing.setTimeout` takes effect only once the socket has connected, and connecting can take minutes if
-        // packets are dropped. So start the timeout on the socket now. For a host name, start it after the DNS lookup,
-        // which takes seconds whenever the first name server is down.
-        if (isIP(outgoing.host) === 0) socket.once('lookup', () => socket.setTimeout(timeoutMs));
-        else socket.setTimeout(timeoutMs);
-      });
-
+      const isConnected = limitWaiting(outgoing, { ...this.#connection, timeoutMs });
       outgoing.on('error', (cause: NodeJS.ErrnoException) => {
         if (agent !== false) agent.destroy();
         if (cause instanceof GrpError || cause === source?.errored) reject(cause);
-        else void this.#explainError(cause, way, isConnected, timeoutMs).then(reject);
+        else void this.#explainError(cause, way, isConnected(), timeoutMs).then(reject);
       });
       if (source === undefined) outgoing.end(payload);
       else sendFrom(source, outgoing);
@@ -482,6 +471,36 @@ export function withQuery(path: string, values: Readonly<Record<string, unknown>
   const entries = Object.entries(values).filter(([, value]) => value !== undefined);
   if (entries.length === 0) return path;
   return `${path}?${entries.map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`).join('&')}`;
+}
+
+/**
+ * Destroys a request whose connection takes too long to open, or is idle for too long. Returns a function that tells
+ * whether the request has connected.
+ *
+ * A timeout after connecting is CLI_NODE_TIMEOUT, because the node may have got the request. Before that, the request
+ * is destroyed with a plain error, which `#explainError` turns into CLI_NODE_UNREACHABLE.
+ */
+function limitWaiting(outgoing: ClientRequest, { url, timeoutMs, connectMs }: Connection): () => boolean {
+  let isConnected = false;
+  const timeoutError = cliError('CLI_NODE_TIMEOUT', { context: { url, timeoutMs } });
+  outgoing.setTimeout(timeoutMs, () => outgoing.destroy(isConnected ? timeoutError : new Error('no response')));
+  if (connectMs !== undefined && connectMs < timeoutMs) {
+    const timer = setTimeout(() => isConnected || outgoing.destroy(new Error('no connection')), connectMs);
+    outgoing.once('close', () => clearTimeout(timer));
+  }
+  outgoing.once('socket', (socket) => {
+    socket.once('connect', () => (isConnected = true));
+    // `outgoing.setTimeout` takes effect only once the socket has connected, and connecting can take minutes if packets
+    // are dropped. So start the timeout on the socket now. For a host name, start it after the DNS lookup, which takes
+    // seconds whenever the first name server is down.
+    if (isIP(outgoing.host) === 0) socket.once('lookup', () => socket.setTimeout(timeoutMs));
+    else socket.setTimeout(timeoutMs);
+  });
+  return () => isConnected;
+}
+
+function isSuccess({ statusCode = 0 }: IncomingMessage): boolean {
+  return statusCode >= 200 && statusCode <= 299;
 }
 
 /** Pipes `source` into a request. If either fails, the other is destroyed. Stops sending once the node responds. */
