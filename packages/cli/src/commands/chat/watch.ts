@@ -265,6 +265,72 @@ function pinRoom(client: ChatClient, room: string): () => Promise<string | undef
   };
 }
 
+/** Ends the command on an interrupt, or from within: by `stop`, as after /quit, or by `fail`. */
+class Ending {
+  readonly signal: AbortSignal;
+  readonly #stopped = new AbortController();
+  #failure: unknown;
+
+  constructor(interrupted: AbortSignal) {
+    this.signal = anySignal([interrupted, this.#stopped.signal]);
+  }
+
+  readonly stop = (): void => this.#stopped.abort();
+
+  readonly fail = (cause: unknown): void => {
+    this.#failure = cause;
+    this.stop();
+  };
+
+  throwIfFailed(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+}
+
+/** The source of the messages that the command sends. It has none without `--talk`. */
+type Input =
+  | { readonly mode: 'none' }
+  | { readonly mode: 'typed'; readonly editor: LineEditor }
+  | { readonly mode: 'piped'; hasUnsentLines: boolean };
+
+function inputModeOf(talks: boolean): Input['mode'] {
+  if (!talks) return 'none';
+  return process.stdin.isTTY ? 'typed' : 'piped';
+}
+
+/** Whether a person reads stdout: it is a terminal, and does not carry JSON. */
+function isStdoutScreen(grp: ChatCommand): boolean {
+  return process.stdout.isTTY && !grp.jsonEnabled();
+}
+
+/** Starts to send the lines of stdin, unless `mode` is `none`. */
+function startInput(grp: ChatCommand, mode: Input['mode'], talk: Omit<Talk, 'onRefused'>, ending: Ending): Input {
+  if (mode === 'none') return { mode };
+  if (mode === 'typed') {
+    const editor = talkTyped(talk, isStdoutScreen(grp) ? process.stdout : process.stderr, ending.stop);
+    void announceDirect(talk, editor);
+    return { mode, editor };
+  }
+
+  // If the command has already been interrupted, none of the input will be sent.
+  const input = { mode, hasUnsentLines: talk.signal.aborted };
+  // After the last line has been sent, keep watching until stdout is closed.
+  talkPiped({ ...talk, onRefused: warn }, (hasBacklog) => {
+    input.hasUnsentLines = hasBacklog;
+  })
+    .then(() => outputClosed)
+    .then(ending.stop, ending.fail);
+  return input;
+}
+
+/** Prints a message. On a terminal it keeps its line breaks, and goes through the line editor if there is one. */
+function printMessage(grp: ChatCommand, input: Input, message: ChatMessage): void {
+  if (grp.jsonEnabled()) return grp.emit({ schema: 'grp.chat.message/1', ...messageFields(message) });
+  const isScreen = isStdoutScreen(grp);
+  const printer = isScreen && input.mode === 'typed' ? input.editor : grp;
+  printer.print(messageText(message, grp.colours, { lines: isScreen }));
+}
+
 export const ChatWatch = command(ChatCommand, {
   summary: 'Show new messages of a room until Ctrl-C',
   description: `Shows each message once and in order, even if servers fail. By default, it shows only new messages; use --after to start earlier. With --json, it prints one document per line.
@@ -287,72 +353,42 @@ Exit code 3: the room was deleted. Without --talk and with redirected output, th
   onlyPrints: ({ flags }) => !flags.talk || process.stdin.isTTY,
   // These flags can also come from `GRP_*` variables or a config file. For `after`, that causes a warning.
   shared: { sets: ['count', 'talk'], selects: ['after'] },
-  async run({ args, flags }) {
+  async run({ args: { room }, flags }) {
     const { signal, markUnfinished } = this.armSignals();
     const suggest = (words: string): string => suggestedCommand(words, flags);
+    const mode = inputModeOf(flags.talk);
     await this.withChat(flags, async (client, name) => {
-      // Pin the room, and decide where to start.
-      const pin = pinRoom(client, args.room);
+      const pin = pinRoom(client, room);
       // A script that only reads does not pin the room, so it continues with the next public room of the same name.
       const incarnation = flags.talk || process.stdout.isTTY ? await pin() : undefined;
-      const isTyped = flags.talk && process.stdin.isTTY;
-      const { after, leftOutFrom } = await readingStart(client, args.room, flags.after, isTyped);
-      if (flags.talk) await greet(this, client, { name, room: args.room, incarnation });
+      const { after, leftOutFrom } = await readingStart(client, room, flags.after, mode === 'typed');
+      if (flags.talk) await greet(this, client, { name, room, incarnation });
       if (leftOutFrom !== undefined) {
-        this.say(`For earlier unread messages: ${suggest(`history ${args.room} --from ${leftOutFrom}`)}`);
+        this.say(`For earlier unread messages: ${suggest(`history ${room} --from ${leftOutFrom}`)}`);
       }
 
-      const mark = createReadMarker(client, args.room);
-      // `stop` ends the command from within, for example after /quit or an error. `ending` also covers Ctrl-C.
-      const stop = new AbortController();
-      const ending = anySignal([signal, stop.signal]);
-      let problem: unknown;
-      const fail = (cause: unknown): void => {
-        problem = cause;
-        stop.abort();
-      };
-
-      // With --talk, start sending. The line editor uses stdout only if that is a terminal and does not carry JSON.
-      const talk = { client, room: args.room, pin, signal: ending, onGone: fail, suggest };
-      const screen = process.stdout.isTTY && !this.jsonEnabled() ? process.stdout : process.stderr;
-      const editor = isTyped ? talkTyped(talk, screen, () => stop.abort()) : undefined;
-      // Whether piped input is still unsent, in which case an interrupted command must not exit with 0. If the signal
-      // has already arrived, none of the input will be sent.
-      let hasBacklog = editor === undefined && flags.talk && signal.aborted;
-      if (editor !== undefined) void announceDirect(talk, editor);
-      else if (flags.talk) {
-        // After the last line has been sent, keep watching until stdout is closed.
-        talkPiped({ ...talk, onRefused: warn }, (value) => {
-          hasBacklog = value;
-        })
-          .then(() => outputClosed)
-          .then(() => stop.abort(), fail);
-      }
-
-      // Print the messages. On a terminal they keep their line breaks, and go through the line editor if there is one.
-      const layout = { lines: screen === process.stdout };
-      const show = (message: ChatMessage): void => {
-        if (this.jsonEnabled()) this.emit({ schema: 'grp.chat.message/1', ...messageFields(message) });
-        else (screen === process.stdout ? (editor ?? this) : this).print(messageText(message, this.colours, layout));
-        mark.saw(message.sequence, message.from.toLowerCase() === name.toLowerCase());
-        // The first message proves that the room exists, so pin it now. If this fails, `sendLine` tries again.
-        if (flags.talk && shownCount === 0) void pin().catch(() => {});
-      };
+      const mark = createReadMarker(client, room);
+      const ending = new Ending(signal);
+      const talk = { client, room, pin, signal: ending.signal, onGone: ending.fail, suggest };
+      const input = startInput(this, mode, talk, ending);
       let shownCount = 0;
       try {
-        for await (const message of client.watch(args.room, { after, incarnation, signal: ending })) {
-          show(message);
+        for await (const message of client.watch(room, { after, incarnation, signal: ending.signal })) {
+          printMessage(this, input, message);
+          mark.saw(message.sequence, message.from.toLowerCase() === name.toLowerCase());
+          // The first message proves that the room exists, so pin it now. If this fails, `sendLine` tries again.
+          if (flags.talk && shownCount === 0) void pin().catch(() => {});
           if (++shownCount === flags.count) break;
         }
       } finally {
-        stop.abort();
-        editor?.close();
+        ending.stop();
+        if (input.mode === 'typed') input.editor.close();
       }
 
       // If a signal has cut the work short, exit with that signal's code.
-      if (hasBacklog || shownCount < (flags.count ?? 0)) markUnfinished();
+      if ((input.mode === 'piped' && input.hasUnsentLines) || shownCount < (flags.count ?? 0)) markUnfinished();
       await mark.flush();
-      if (problem !== undefined) throw problem;
+      ending.throwIfFailed();
     });
   },
 });
