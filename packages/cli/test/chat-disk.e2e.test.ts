@@ -9,7 +9,7 @@ import { killClusterNow, restartNode } from '../src/commands/cluster/control.ts'
 import { untilLed } from '../src/commands/cluster/up.ts';
 import { readState } from '../src/client/cluster-state.ts';
 import { bringUp } from '../src/index.ts';
-import { chatClient, judge, write } from '../src/commands/demo/story.ts';
+import { chatClient, judge, write } from '../src/commands/demo/chat-act.ts';
 import { unequal } from './support/rot.ts';
 import { feltBy, makeSick, makeWell, preloadSickDisk, Pulse, untilBeats } from './support/sick-disk.ts';
 

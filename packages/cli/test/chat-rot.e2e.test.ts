@@ -9,7 +9,7 @@ import { killNode, pauseNode, restartNode, resumeNode, killClusterNow } from '..
 import { nodeFiles, readState } from '../src/client/cluster-state.ts';
 import type { RaftStatusDocument } from '@grp/node/api';
 import { bringUp } from '../src/index.ts';
-import { chatClient, judge, write } from '../src/commands/demo/story.ts';
+import { chatClient, judge, write } from '../src/commands/demo/chat-act.ts';
 import { drawFrom, flipText, rotRound, unequal } from './support/rot.ts';
 
 /** `npm run soak -- long-tests` damages files in many rounds. */

@@ -9,7 +9,7 @@ import { NodeClient } from '../src/client/http-client.ts';
 import { bringDown, killClusterNow } from '../src/commands/cluster/control.ts';
 import { readState } from '../src/client/cluster-state.ts';
 import { bringUp } from '../src/index.ts';
-import { chatClient } from '../src/commands/demo/story.ts';
+import { chatClient } from '../src/commands/demo/chat-act.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-secrets-'));
 const words = { first: 'Zwetschgenkuchen-1', second: 'Zwetschgenkuchen-2', wrong: 'Zwetschgenkuchen-3' };

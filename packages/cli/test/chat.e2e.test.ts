@@ -11,7 +11,7 @@ import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/c
 import { untilLed } from '../src/commands/cluster/up.ts';
 import { readState } from '../src/client/cluster-state.ts';
 import type { RaftStatusDocument } from '@grp/node/api';
-import { chatClient, judge, write } from '../src/commands/demo/story.ts';
+import { chatClient, judge, write } from '../src/commands/demo/chat-act.ts';
 import { grpWith } from './support/grp-with.ts';
 import { runGrp, startGrp } from './support/process.ts';
 

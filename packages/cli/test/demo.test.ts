@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { holds, narratorOf, none, spreadOf, within } from '../src/commands/demo/stage.ts';
-import { GroupRecord } from '../src/commands/demo/story.ts';
+import { GroupRecord } from '../src/commands/demo/group-act.ts';
 import { coloursFor, openProgress, terminalOf } from '../src/frame/output.ts';
 
 test('a spread begins with the first list and ends with the last, if all have it', () => {

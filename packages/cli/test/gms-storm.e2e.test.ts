@@ -8,7 +8,7 @@ import { NodeClient } from '../src/client/http-client.ts';
 import { killNode, pauseNode, restartNode, resumeNode, killClusterNow } from '../src/commands/cluster/control.ts';
 import { untilLed, bringUp } from '../src/commands/cluster/up.ts';
 import type { ViewDocument } from '@grp/node/api';
-import { follow, GroupRecord, multicastAlways, settledMarks } from '../src/commands/demo/story.ts';
+import { follow, GroupRecord, multicastAlways, settledMarks } from '../src/commands/demo/group-act.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-gms-storm-'));
 let nodes: readonly { readonly id: string; readonly http: string; readonly roles: readonly string[] }[] = [];

@@ -7,7 +7,7 @@ import { ChatClient } from '@grp/chat';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
 import { nodeFiles, readState } from '../src/client/cluster-state.ts';
-import { chatClient, judge, write } from '../src/commands/demo/story.ts';
+import { chatClient, judge, write } from '../src/commands/demo/chat-act.ts';
 import { runGrp, startGrp, type GrpProcess } from './support/process.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-recovery-'));

@@ -17,7 +17,7 @@ import { openMessenger } from '@grp/messenger';
 import { openKv } from '@grp/node';
 import { readState, type ClusterNode } from '../../src/client/cluster-state.ts';
 import { freeBasePorts, portStep } from '../../src/commands/cluster/up.ts';
-import { chatClient } from '../../src/commands/demo/story.ts';
+import { chatClient } from '../../src/commands/demo/chat-act.ts';
 
 const { values } = parseArgs({
   options: {

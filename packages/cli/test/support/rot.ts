@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ChatClient } from '@grp/chat';
 import { killNode, restartNode } from '../../src/commands/cluster/control.ts';
 import { nodeFiles } from '../../src/client/cluster-state.ts';
-import { chatClient } from '../../src/commands/demo/story.ts';
+import { chatClient } from '../../src/commands/demo/chat-act.ts';
 
 /** Draws from 0 … bound-1. */
 export interface Draw {

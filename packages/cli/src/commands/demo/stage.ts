@@ -1,4 +1,4 @@
-// Helpers for the scenarios ("acts") of `grp demo`, which are in story.ts. The first half of this file turns
+// Helpers for the scenarios ("acts") of `grp demo`, which story.ts runs. The first half of this file turns
 // measurements into rows of the final report. The second half is the narrator, which tells the user what is happening
 // while the acts run.
 import { membersText, timeText, type MembersDocument, type Terminal } from '@grp/node/api';
