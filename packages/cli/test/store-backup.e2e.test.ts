@@ -14,7 +14,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { backUpStore, computeSha256 } from '../src/commands/dfs/backup.ts';
 import { filePath, getBytes, objectHeaders, putBytes, fetchRepair } from '../src/commands/dfs/files.ts';
-import { keyPrefix, restoreStore } from '../src/commands/dfs/restore.ts';
+import { restoreStore } from '../src/commands/dfs/restore.ts';
+import { keyPrefix } from '../src/commands/dfs/restore-choice.ts';
 import { cliError } from '../src/frame/errors.ts';
 import { grp } from './support/run.ts';
 

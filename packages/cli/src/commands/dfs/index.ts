@@ -23,8 +23,9 @@ import { fromUtf8, plural, problemOf, shellWord, systemErrorCode } from '@grp/co
 import { sanitizeText } from '@grp/core';
 import { dfsApi, fileQuery, ordinal, s3Api, type PutDocument } from '@grp/dfs-server/api';
 import { bytesText } from '@grp/host/api';
+import type { Interfaces } from '@oclif/core';
 import { cliError, invocation, usageError } from '../../frame/errors.ts';
-import { command, dirOf } from '../../frame/base.ts';
+import { command, dirOf, type GlobalFlags } from '../../frame/base.ts';
 import { makeFolder } from '../../client/cluster-state.ts';
 import { fetchFile, sendFile, openSource, nameOfPut, type FetchOptions } from './files.ts';
 import { transfer, writeToStdout, openTarget } from '../../frame/transfer.ts';
@@ -263,6 +264,15 @@ If the store has fewer than N versions, the command saves all of them. The store
   },
 });
 
+const putFlags = {
+  recursive: Flags.boolean({ char: 'r', description: 'store a directory with all files below it' }),
+  'skip-unchanged': toggle('with -r: leave out files whose newest version has the same content'),
+  ...flagsOf(fileQuery.put),
+};
+
+type PutFlags = GlobalFlags & Interfaces.InferredFlags<typeof putFlags>;
+type PutArgs = { readonly src: string; readonly name: string | undefined };
+
 const DfsPut = command(DfsCommand, {
   summary: 'Store a file or a directory on several nodes',
   description: `Creates a new version of the file, and returns when a majority of its replicas are on disk. A file is stored either completely or not at all.
@@ -283,80 +293,78 @@ Exit code 1: some files could not be stored. The command lists them.`,
       'name in the store (up to 1,024 bytes), or a directory such as logs/ (default: the last part of SRC)',
     ),
   },
-  flags: {
-    recursive: Flags.boolean({ char: 'r', description: 'store a directory with all files below it' }),
-    'skip-unchanged': toggle('with -r: leave out files whose newest version has the same content'),
-    ...flagsOf(fileQuery.put),
-  },
+  flags: putFlags,
   oneNode: false,
   shared: { sets: ['if-version', 'if-absent', 'replicas'], selects: ['recursive'], deletes: ['keep'] },
   async run({ args, flags }) {
-    const conditions = { ifAbsent: flags['if-absent'], replicas: flags.replicas, keep: flags.keep };
-
-    // With -r, store a whole directory. If SRC is not a directory, -r is ignored.
-    if (flags.recursive && args.src !== '-' && (await stat(args.src).catch(() => undefined))?.isDirectory()) {
-      if (flags['if-version'] !== undefined) {
-        throw usageError(
-          '--if-version is for a single file.',
-          'To keep the files that the store has, use --if-absent.',
-        );
-      }
-      const { leftoverOfPut, mayBeLost, prefixOfPut, putDirectory, putReportText } = await import('./put-directory.ts');
-      const place = { dir: args.src, prefix: await prefixOfPut(args.src, args.name) };
-      const storedName = (name: string) => this.storedName(flags, name);
-      // `--skip-unchanged` must not skip a file whose replicas are lost, so fetch what the store knows about losses.
-      const repair = flags['skip-unchanged'] && (await this.ask(flags, (client) => client.ask(dfsApi.repair, {})));
-      const options = {
-        ...place,
-        clients: await this.clients(flags),
-        clusterDir: dirOf(flags),
-        conditions,
-        storedName,
-        ...(repair && {
-          stat: (name: string) =>
-            this.ask(flags, (client) => client.ask(dfsApi.stat, { name, verify: mayBeLost(repair, name) })),
-        }),
-      };
-      const { result } = await transfer(this, { label: args.src, leftover: leftoverOfPut }, ({ signal, progress }) =>
-        putDirectory({ ...options, signal, progress }),
-      );
-      if (result.missing.length > 0) process.exitCode = 1;
-      const report = document('grp.dfs.put-directory/1', { ...place, ...result });
-      return this.show(report, () => putReportText(place.prefix, result));
-    }
-
-    // Otherwise, store a single file or the content of a pipe.
-    if (flags['skip-unchanged']) throw usageError('--skip-unchanged is for a directory, with -r.');
-    const name = await this.storedName(flags, await nameOfPut(args.src, args.name));
-    const clients = await this.clients(flags);
-    const source = await openSource(args.src);
-    let isSent = false;
-    const leftover = () =>
-      isSent
-        ? ([
-            'all bytes were sent, and the store had not responded',
-            `See whether it is there: ${invocation()} dfs stat ${shellWord(name)}`,
-          ] as const)
-        : (['nothing was put', 'Nothing of it is visible. Put it again.'] as const);
-    const { result: put } = await transfer(
-      this,
-      { label: name, total: source.bytes, leftover },
-      ({ signal, progress }) =>
-        sendFile({
-          clients,
-          name,
-          source,
-          signal,
-          ifVersion: flags['if-version'],
-          ...conditions,
-          onBytes: (bytes) => progress.add(bytes),
-          onRestart: () => progress.restart(),
-          onSent: () => (isSent = true),
-        }),
-    ).finally(() => source.close());
-    return this.show(put, () => putText(put));
+    // If SRC is not a directory, -r is ignored.
+    const isTree = flags.recursive && args.src !== '-' && (await stat(args.src).catch(() => undefined))?.isDirectory();
+    return isTree ? putTree(this, args, flags) : putFile(this, args, flags);
   },
 });
+
+function conditionsOf(flags: PutFlags) {
+  return { ifAbsent: flags['if-absent'], replicas: flags.replicas, keep: flags.keep };
+}
+
+/** Stores a directory with all files below it. */
+async function putTree(grp: DfsCommand, args: PutArgs, flags: PutFlags): Promise<object> {
+  if (flags['if-version'] !== undefined) {
+    throw usageError('--if-version is for a single file.', 'To keep the files that the store has, use --if-absent.');
+  }
+  const { leftoverOfPut, mayBeLost, prefixOfPut, putDirectory, putReportText } = await import('./put-directory.ts');
+  const place = { dir: args.src, prefix: await prefixOfPut(args.src, args.name) };
+  const storedName = (name: string) => grp.storedName(flags, name);
+  // `--skip-unchanged` must not skip a file whose replicas are lost, so fetch what the store knows about losses.
+  const repair = flags['skip-unchanged'] && (await grp.ask(flags, (client) => client.ask(dfsApi.repair, {})));
+  const options = {
+    ...place,
+    clients: await grp.clients(flags),
+    clusterDir: dirOf(flags),
+    conditions: conditionsOf(flags),
+    storedName,
+    ...(repair && {
+      stat: (name: string) =>
+        grp.ask(flags, (client) => client.ask(dfsApi.stat, { name, verify: mayBeLost(repair, name) })),
+    }),
+  };
+  const { result } = await transfer(grp, { label: args.src, leftover: leftoverOfPut }, ({ signal, progress }) =>
+    putDirectory({ ...options, signal, progress }),
+  );
+  if (result.missing.length > 0) process.exitCode = 1;
+  const report = document('grp.dfs.put-directory/1', { ...place, ...result });
+  return grp.show(report, () => putReportText(place.prefix, result));
+}
+
+/** Stores a single file, or the content of a pipe. */
+async function putFile(grp: DfsCommand, args: PutArgs, flags: PutFlags): Promise<PutDocument> {
+  if (flags['skip-unchanged']) throw usageError('--skip-unchanged is for a directory, with -r.');
+  const name = await grp.storedName(flags, await nameOfPut(args.src, args.name));
+  const clients = await grp.clients(flags);
+  const source = await openSource(args.src);
+  let isSent = false;
+  const leftover = () =>
+    isSent
+      ? ([
+          'all bytes were sent, and the store had not responded',
+          `See whether it is there: ${invocation()} dfs stat ${shellWord(name)}`,
+        ] as const)
+      : (['nothing was put', 'Nothing of it is visible. Put it again.'] as const);
+  const { result: put } = await transfer(grp, { label: name, total: source.bytes, leftover }, ({ signal, progress }) =>
+    sendFile({
+      clients,
+      name,
+      source,
+      signal,
+      ifVersion: flags['if-version'],
+      ...conditionsOf(flags),
+      onBytes: (bytes) => progress.add(bytes),
+      onRestart: () => progress.restart(),
+      onSent: () => (isSent = true),
+    }),
+  ).finally(() => source.close());
+  return grp.show(put, () => putText(put));
+}
 
 function putText({ name, version, bytes, sha256, replicas }: PutDocument): string {
   const where = replicas.length === 0 ? '' : `, on ${replicas.join(', ')}`;

@@ -12,7 +12,8 @@ import { document } from '../../frame/output.ts';
 import { transfer } from '../../frame/transfer.ts';
 import { whileRestoring, type RestoreState } from '../backup/restore-mark.ts';
 import { checkStoreBackup } from './backup.ts';
-import { bucketPrefix, isWhole, keyPrefix, mayHideBuckets, restoreStore, type StoreRestoreOptions } from './restore.ts';
+import { restoreStore, type StoreRestoreOptions } from './restore.ts';
+import { bucketPrefix, isWhole, keyPrefix, mayHideBuckets } from './restore-choice.ts';
 
 // What the user is told after Ctrl-C.
 const unchanged = () => ['nothing was changed', 'Run the command again.'] as const;

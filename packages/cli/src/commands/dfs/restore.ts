@@ -1,5 +1,6 @@
 // The core of `grp dfs restore`: compares a backup with a running store, and decides which versions to store.
-// restore-target.ts sends the requests, and restore-report.ts presents the result.
+// restore-choice.ts knows which files the user wants, restore-target.ts sends the requests, and restore-report.ts
+// presents the result.
 //
 // The main rule is that a restore only appends to a file whose newest version in the store is also in the backup, or
 // creates a file that the store lacks. Any other file is a "conflict": it is reported, and gets no new versions. This
@@ -46,7 +47,7 @@ import {
 } from '@grp/dfs/internal';
 import type { NodeClient } from '../../client/http-client.ts';
 import { counted, openStoreBackup, computeSha256, unlessDiscarded } from './backup.ts';
-import { fetchFile, unicodeVariants } from './files.ts';
+import { fetchFile } from './files.ts';
 import {
   claim,
   repairUnreadable,
@@ -66,62 +67,22 @@ import {
   type Target,
 } from './restore-target.ts';
 import { firstResponse, isNodeLost } from '../../client/group-client.ts';
-
-// The names of all internal files start with `ownPrefix`. These two kinds hold the S3 keys and the buckets.
-export const keyPrefix = `${ownPrefix}key/`;
-export const bucketPrefix = `${ownPrefix}bucket/`;
+import {
+  type Choice,
+  bucketPrefix,
+  everything,
+  isChosen,
+  isNeededBucket,
+  isWhole,
+  keyPrefix,
+  relevantCorruption,
+  selectorsOf,
+} from './restore-choice.ts';
 
 /** Versions up to this size are buffered in memory, so that one request can store many. Larger ones are streamed. */
 const smallBytesMax = 4_194_304;
 const batchBytesMax = 8_388_608;
 const batchVersionsMax = 1_000;
-
-/**
- * The part of a backup that the user wants to restore. The names, prefixes and buckets are its "selectors". If there
- * are none, the whole backup is chosen.
- */
-interface Choice {
-  readonly names: readonly string[];
-  readonly prefixes: readonly string[];
-  readonly buckets: readonly string[];
-  /** Restore S3 keys even though the store may have revoked them. */
-  readonly withKeys: boolean;
-  /** Restore no S3 keys, not even into a new store. This overrides `withKeys`. */
-  readonly withoutKeys?: boolean;
-}
-
-const everything: Choice = { names: [], prefixes: [], buckets: [], withKeys: false };
-
-/** Whether all files are chosen. */
-export function isWhole({ names, prefixes, buckets }: Choice = everything): boolean {
-  return names.length + prefixes.length + buckets.length === 0;
-}
-
-/** Returns the selectors that match this file, as the user typed them. */
-function selectorsOf({ names, prefixes, buckets }: Choice, name: string): readonly string[] {
-  const formsOf = (typed: string) => [typed, ...unicodeVariants(typed)];
-  return [
-    ...names.filter((one) => formsOf(one).includes(name)),
-    ...prefixes.filter((one) => !name.startsWith(ownPrefix) && formsOf(one).some((form) => name.startsWith(form))),
-    ...buckets.filter((one) => name === bucketPrefix + one || name.startsWith(`${one}/`)),
-  ];
-}
-
-function isChosen(choice: Choice, name: string): boolean {
-  return isWhole(choice) || selectorsOf(choice, name).length > 0 || (choice.withKeys && name.startsWith(keyPrefix));
-}
-
-/**
- * Whether `name` is the file of a bucket that may contain chosen files. Such a bucket is restored if the store lacks
- * it, even if it was not chosen itself.
- */
-function isNeededBucket({ names, prefixes }: Choice, name: string): boolean {
-  if (!name.startsWith(bucketPrefix)) return false;
-  const folder = `${name.slice(bucketPrefix.length)}/`;
-  return (
-    [...names, ...prefixes].some((one) => one.startsWith(folder)) || prefixes.some((one) => folder.startsWith(one))
-  );
-}
 
 /** What to restore, and where. */
 export interface StoreRestoreOptions {
@@ -136,12 +97,17 @@ export interface StoreRestoreOptions {
   readonly onBytes: (bytes: number) => void;
 }
 
-/** What a restore has done so far, across all passes. `Repairs` adds the `repaired` and the `unreadable` versions. */
+/**
+ * What a restore has done so far. `Repairs` adds the `repaired` and the `unreadable` versions. `tallyForNextPass` says
+ * which fields a new pass counts again.
+ */
 interface Tally extends Repairs {
   /** How many versions were stored. */
   put: number;
-  /** How many versions the store already had. */
-  present: number;
+  /** How many intact versions of the backup this pass has found in the store. */
+  found: number;
+  /** How many versions earlier passes have stored or repaired. This pass finds them too, as part of `found`. */
+  readonly changedEarlier: number;
   /** How many files the backup has, not counting buckets and keys. `chosenFiles` is how many of them are chosen. */
   files: number;
   chosenFiles: number;
@@ -211,7 +177,8 @@ interface Pass extends StoreRestoreOptions {
  * with the next node, unless it comes from a pipe.
  *
  * The result reports:
- * - What was done: the counts and lists of `Tally`, such as `put`, `present` and `conflicts`.
+ * - What was done: the counts and lists of `Tally`, such as `put` and `conflicts`.
+ * - `present`: how many versions the store already had.
  * - `missing`: the versions that the store could not read when the backup was taken.
  * - `corrupt` and `gaps`: what the backup has lost to corruption since then. `corrupt` lists the versions whose names
  *   are known.
@@ -219,49 +186,23 @@ interface Pass extends StoreRestoreOptions {
  */
 export async function restoreStore(options: StoreRestoreOptions) {
   const { path, clients, choice = everything, signal } = options;
-  const unmatched = new Set([...choice.names, ...choice.prefixes, ...choice.buckets]);
-  const tally: Tally = {
-    put: 0,
-    present: 0,
-    files: 0,
-    chosenFiles: 0,
-    hadFile: false,
-    repaired: [],
-    unreadable: [],
-    restored: new Set(),
-    conflicts: new Set(),
-    skippedKeys: new Set(),
-    skippedBuckets: new Set(),
-    unmatched,
-  };
+  let tally = emptyTally(choice);
   let backup = await openStoreBackup(path);
-  // Whether the store had ever had S3 keys before the restore. The first node's answer applies to all passes, because
-  // the first pass may itself restore keys.
-  let hadKeys: boolean | undefined;
-  let hasBegun = false;
   const canRepeat = await isFile(path);
+  /** The node of the first pass, and what it reported before the restore changed anything. */
+  let firstTarget: Target | undefined;
 
   // Runs one pass with this node.
   const restoreAt = async (client: NodeClient): Promise<void> => {
     const target = await targetAt(client, signal);
-    if (hasBegun) {
-      // An earlier pass has failed. Start the backup again, and reset the counts that this pass will repeat.
+    if (firstTarget === undefined) firstTarget = target;
+    else {
       backup.close();
       backup = await openStoreBackup(path);
-      // A dry run has changed nothing, so the new pass counts everything again.
-      if (options.dryRun === true) {
-        tally.put = 0;
-        tally.repaired.length = 0;
-      }
-      tally.unreadable = [];
-      tally.files = 0;
-      tally.chosenFiles = 0;
-      // `present` should count only what the store had before the restore, but this pass will also find what earlier
-      // passes have stored or repaired. If they have stored 30 versions, starting at -30 cancels those out.
-      tally.present = 0 - tally.put - tally.repaired.length;
+      tally = tallyForNextPass(tally, options);
     }
-    hasBegun = true;
-    hadKeys ??= target.hadKeys;
+    // The first node's answer applies to all passes, because the first pass may itself restore keys.
+    const { hadKeys } = firstTarget;
 
     const { head, corruption, versions } = backup;
     options.onHead(head);
@@ -277,35 +218,68 @@ export async function restoreStore(options: StoreRestoreOptions) {
   };
 
   // Try the nodes in turn, until one of them completes a pass.
-  const triesNextNode = (cause: unknown): boolean => !signal.aborted && isNodeLost(cause) && (canRepeat || !hasBegun);
+  const triesNextNode = (cause: unknown): boolean =>
+    !signal.aborted && isNodeLost(cause) && (canRepeat || firstTarget === undefined);
   await firstResponse(clients, restoreAt, triesNextNode).finally(() => backup.close());
+  return reportOf(tally, backup, choice);
+}
 
-  // Build the report. A selector that names a corrupt version has matched, although that version could not be read.
-  const { hadFile, ...counts } = tally;
+function emptyTally({ names, prefixes, buckets }: Choice): Tally {
+  return {
+    put: 0,
+    found: 0,
+    changedEarlier: 0,
+    files: 0,
+    chosenFiles: 0,
+    hadFile: false,
+    repaired: [],
+    unreadable: [],
+    restored: new Set(),
+    conflicts: new Set(),
+    skippedKeys: new Set(),
+    skippedBuckets: new Set(),
+    unmatched: new Set([...names, ...prefixes, ...buckets]),
+  };
+}
+
+/** Returns the tally with which to start the backup again, after a pass has failed. */
+function tallyForNextPass(tally: Tally, { dryRun }: StoreRestoreOptions): Tally {
+  // A dry run has changed nothing, so the new pass counts its changes again too.
+  const { put, repaired }: Pick<Tally, 'put' | 'repaired'> = dryRun === true ? { put: 0, repaired: [] } : tally;
+  const changedEarlier = put + repaired.length;
+  return { ...tally, put, repaired, changedEarlier, found: 0, files: 0, chosenFiles: 0, unreadable: [] };
+}
+
+function reportOf(tally: Tally, backup: Awaited<ReturnType<typeof openStoreBackup>>, choice: Choice) {
+  const { put, found, changedEarlier, hadFile, ...counts } = tally;
   const { versions: corrupt, gaps } = relevantCorruption(backup.corruption, choice);
   const corruptNames = new Set(corrupt.map(({ name }) => name));
-  for (const name of corruptNames) for (const typed of selectorsOf(choice, name)) unmatched.delete(typed);
+  // A selector that names a corrupt version has matched, although that version could not be read.
+  const corruptSelectors = new Set([...corruptNames].flatMap((name) => selectorsOf(choice, name)));
+  const unmatched = [...tally.unmatched].filter((typed) => !corruptSelectors.has(typed));
   const wantsKeys = isWhole(choice) && choice.withoutKeys !== true;
-  // `hadFile` alone is not enough, because a later pass also sets it for the files that an earlier pass has stored. The
-  // sum leaves those out, and counts only versions that the store had before the restore.
-  const mayBeOriginalStore = hadFile && tally.present + tally.repaired.length > 0;
+  // The intact versions that the store had before the restore. The difference is negative if the last pass has not
+  // found everything that earlier passes had stored.
+  const present = found - changedEarlier;
+  // `hadFile` alone is not enough, because a later pass also sets it for the files that an earlier pass has stored.
+  const mayBeOriginalStore = hadFile && present + tally.repaired.length > 0;
   return {
+    put,
+    present: Math.max(0, present),
     ...counts,
     // The original store may have revoked the skipped keys on purpose. A different store has not, and S3 clients are
     // locked out of it without them.
     lacksKeys: wantsKeys && tally.skippedKeys.size > 0 && !mayBeOriginalStore,
-    // The count can still be negative if the last pass has not found everything that earlier passes had stored.
-    present: Math.max(0, tally.present),
     restored: [...tally.restored].filter((name) => !tally.conflicts.has(name)),
     // If a version is corrupt in the backup, the store's copy of it matches nothing, which looks like a conflict. Leave
     // such files out, because the report would advise the user to erase them.
     conflicts: [...tally.conflicts].filter((name) => !corruptNames.has(name)),
     corrupt,
     // If a selector has matched nothing, its files may have been in any of the gaps.
-    gaps: unmatched.size > 0 ? backup.corruption.gaps : gaps,
+    gaps: unmatched.length > 0 ? backup.corruption.gaps : gaps,
     skippedKeys: [...tally.skippedKeys],
     skippedBuckets: [...tally.skippedBuckets],
-    unmatched: [...unmatched],
+    unmatched,
     missing: backup.missing.filter(({ name }) => isChosen(choice, name)),
   };
 }
@@ -313,27 +287,6 @@ export async function restoreStore(options: StoreRestoreOptions) {
 /** Whether the backup is a regular file. A pipe can be read only once. */
 async function isFile(path: string): Promise<boolean> {
   return (await stat(path).catch(() => undefined))?.isFile() === true;
-}
-
-/**
- * Returns the corruption that may affect the chosen files. Any gap can hide a file that belongs to a prefix or a
- * bucket, or a key. For a file that was chosen by name and found, only an adjacent gap can hide more of its versions.
- * A gap lies after the file `gap.after` and before the file `gap.before`. Either is undefined if there is no such file.
- */
-function relevantCorruption({ versions, gaps }: Corruption, choice: Choice): Corruption {
-  const isOpenEnded = choice.prefixes.length + choice.buckets.length > 0 || choice.withKeys;
-  return {
-    versions: versions.filter(({ name }) => isChosen(choice, name) || isNeededBucket(choice, name)),
-    gaps: gaps.filter(
-      (gap) =>
-        isOpenEnded || mayHideBuckets(gap) || [gap.after, gap.before].some((name = '') => isChosen(choice, name)),
-    ),
-  };
-}
-
-/** Whether a gap may have contained buckets or S3 keys, which are normally at the start of a backup. */
-export function mayHideBuckets({ after: precedingName }: Corruption['gaps'][number]): boolean {
-  return precedingName === undefined || precedingName.startsWith(ownPrefix);
 }
 
 /**
@@ -554,7 +507,7 @@ async function admitVersion(
     const isDropped = saved.facts.deleted === true && saved.file.keep < keepsAll && file.passed === 0;
     if (index !== undefined) {
       file.passed = index + 1;
-      if (unreadable === undefined) tally.present++;
+      if (unreadable === undefined) tally.found++;
       tally.hadFile ||= !name.startsWith(bucketPrefix);
     } else if (!isDropped) tally.conflicts.add(name);
     return false;
