@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '@grp/testkit/until';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { lookUp } from '../src/client/cluster-state.ts';
+import { lookUp } from '../src/client/processes.ts';
 
 const holderProgram = `
-  const { runHeld } = await import('${new URL('../src/commands/kv/index.ts', import.meta.url).href}');
+  const { runHeld } = await import('${new URL('../src/commands/kv/holding.ts', import.meta.url).href}');
   process.on('SIGTERM', () => {}); // like grp, which already listens when the command starts
   const lost = new AbortController();
   process.on('SIGALRM', () => lost.abort());

@@ -8,9 +8,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { KvLock } from '@grp/kv';
 import { kvError } from '@grp/kv/internal';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { lookUp } from '../src/client/cluster-state.ts';
+import { lookUp } from '../src/client/processes.ts';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
-import { runHeld, parseTransaction } from '../src/commands/kv/index.ts';
+import { parseTransaction } from '../src/commands/kv/transaction.ts';
+import { runHeld } from '../src/commands/kv/holding.ts';
 import { grpCommand, runGrp, startGrp } from './support/process.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-kv-'));

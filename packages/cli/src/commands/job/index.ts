@@ -20,7 +20,7 @@ import { OwnStreams } from './command-streams.ts';
 import { Hook, hookProblem } from './hook.ts';
 import { argument, duration, toggle } from '../../frame/flags.ts';
 import { scanLimitText } from '../../frame/guarded-command.ts';
-import { KvCommand } from '../kv/index.ts';
+import { KvCommand } from '../kv/base.ts';
 import { entryText, document, localTime, table } from '../../frame/output.ts';
 
 const timeOf = (at: number | undefined): string => (at === undefined ? '' : localTime(at));

@@ -1,42 +1,31 @@
 // The `grp kv` commands, which use the replicated key-value store (@grp/kv) through the nodes' HTTP API.
 //
-// Most commands are thin wrappers around one call of the store's client. Their base class `KvCommand` finds the
-// servers, opens the client and, if the store is unavailable, tries to tell the user why. `grp job` uses it, too.
-//
-// `kv lock` and `kv elect` do more: they take a lock, run a child process while they hold it, and stop that process if
-// the lock is lost. See `HoldingCommand` and `runHeld`.
+// Most commands are thin wrappers around one call of the store's client. Their base class `KvCommand` opens it
+// (base.ts). `kv lock` and `kv elect` do more: they run a child process while they hold a lock (holding.ts).
 //
 // As in etcd, the "revision" is a store-wide counter that grows with each change, and a "lease" deletes its keys unless
-// it is renewed within its TTL. A lock's "fencing token" is higher for each new holder, so that other systems can
-// reject the writes of a former holder.
+// it is renewed within its TTL.
 //
 // Each command declares "traits" for the common code (frame/traits.ts):
 // - `oneNode`: whether it concerns one particular node, and so must not fail over to another.
 // - `shared`: the flags that may also come from `GRP_*` variables or the file in `GRP_CONFIG`. The user is warned of
 //   such a value if it `selects` or `deletes` data, but not if it only `sets` an option.
 // - `onlyPrints`: whether it may exit when stdout is closed.
-import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
 import { hostname } from 'node:os';
-import { GrpError, sanitizeText } from '@grp/core';
-import { causeText, isRecord, anySignal } from '@grp/core/internal';
-import type { KvTransaction, Kv, KvEntry, KvLock } from '@grp/kv';
+import { anySignal } from '@grp/core/internal';
+import type { KvEntry } from '@grp/kv';
 import { cliError, valueError } from '../../frame/errors.ts';
-import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
-import { missingApiHint, reworded } from '../../client/failure.ts';
-import { nodeStatus } from '../../client/node-status.ts';
-import type { kvApi } from '@grp/node/api';
-import { NodeClient, type ResponseOf } from '../../client/http-client.ts';
-import { storeTransport } from '../../client/store-transport.ts';
-import { waitingText, watchTransport } from '../../client/waiting.ts';
-import { duration, argument, optionalArgument, text, toggle, verbatim, whole } from '../../frame/flags.ts';
+import { command } from '../../frame/base.ts';
+import { argument, optionalArgument, text, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { readStdin } from '../../frame/input.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { waitFor } from '../../frame/wait.ts';
-import { scanLimitText, startGuarded } from '../../frame/guarded-command.ts';
+import { scanLimitText } from '../../frame/guarded-command.ts';
 import { entryText, document } from '../../frame/output.ts';
-import { outputClosed } from '../../frame/pipes.ts';
-import { firstResponse } from '../../client/group-client.ts';
+import { KvCommand } from './base.ts';
+import { HoldingCommand, holdingFlags } from './holding.ts';
+import { parseTransaction } from './transaction.ts';
 
 /** Parses a lease id in the hexadecimal form in which the commands print it. @throws GrpError CLI_VALUE */
 function parseLeaseId(text: string): bigint {
@@ -49,167 +38,6 @@ function parseSeconds(text: string): number {
   const seconds = /^\d{1,10}s?$/.test(text) ? Number.parseInt(text, 10) : 0;
   if (seconds >= 1) return seconds;
   throw valueError(`"${text}" is not a number of seconds (at least 1).`);
-}
-
-const conditionKeys = ['key', 'exists', 'value', 'revision', 'createdRevision', 'version'];
-
-/** Parses and validates the JSON argument of `kv txn`. @throws GrpError CLI_VALUE */
-export function parseTransaction(text: string): KvTransaction {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch (cause) {
-    throw invalidTransaction(`it is not JSON (${sanitizeText(causeText(cause))})`);
-  }
-  if (!isRecord(value)) throw invalidTransaction('it is not an object');
-  const unknown = Object.keys(value).find((key) => !['if', 'do', 'else'].includes(key));
-  if (unknown !== undefined) throw invalidTransaction(`"${unknown}" is unknown; use if, do and else`);
-  for (const [key, list] of Object.entries(value)) {
-    if (!Array.isArray(list)) throw invalidTransaction(`"${key}" is not a list`);
-    const bad = list.find((one) => !(key === 'if' ? isCondition(one) : isStep(one)));
-    if (bad !== undefined) {
-      throw invalidTransaction(`${JSON.stringify(bad)} is no ${key === 'if' ? 'condition' : 'step'}`);
-    }
-  }
-  return value;
-}
-
-/** A condition has a `key`. `exists` must be a boolean, `value` a text, and the other `conditionKeys` integers. */
-function isCondition(value: unknown): boolean {
-  if (!isRecord(value) || typeof value['key'] !== 'string') return false;
-  const { exists, value: text, ...numbers } = value;
-  if (exists !== undefined && typeof exists !== 'boolean') return false;
-  if (text !== undefined && typeof text !== 'string') return false;
-  return Object.entries(numbers).every(
-    ([key, one]) => key === 'key' || (conditionKeys.includes(key) && Number.isSafeInteger(one)),
-  );
-}
-
-/** A step is `{ put: KEY, value: TEXT }`, `{ get: KEYS }` or `{ delete: KEYS }`. */
-function isStep(value: unknown): boolean {
-  if (!isRecord(value)) return false;
-  const { put, value: text, get, delete: removed, ...others } = value;
-  if (Object.keys(others).length > 0) return false;
-  if (put !== undefined) return typeof put === 'string' && typeof text === 'string' && !get && !removed;
-  return text === undefined && (get === undefined) !== (removed === undefined) && isKeys(get ?? removed);
-}
-
-/** Returns whether `value` selects keys: it is either a single key or `{ prefix: TEXT }`. */
-function isKeys(value: unknown): boolean {
-  if (typeof value === 'string') return true;
-  return isRecord(value) && Object.keys(value).length === 1 && typeof value['prefix'] === 'string';
-}
-
-function invalidTransaction(problem: string): Error {
-  return valueError(`The transaction is invalid: ${problem}.`);
-}
-
-const timeoutMsDefault = 10_000;
-/** The timeout for probing a server with a status request. A running server needs only a few milliseconds. */
-const responseTimeoutMs = 2_000;
-
-type Status = ResponseOf<typeof kvApi.status>;
-/** Every field of this type becomes part of the documented output of `kv members --json`. */
-type Server = Omit<Status['servers'][number], 'name' | 'address'>;
-/** A node's report on the store. `notReady` says why it cannot serve. */
-type StatusDocument = Omit<Status, 'servers'> & { readonly servers: readonly Server[] };
-
-/**
- * Asks one node for the status of the store. The path is spelled out instead of taken from `kvApi`, because importing
- * `@grp/node/api` would load the route tables of all roles just to explain why a command has failed.
- */
-function storeStatus(client: NodeClient): Promise<StatusDocument> {
-  return client.get('/v1/kv/status');
-}
-
-/** The base class of the commands that use the store. */
-export abstract class KvCommand extends GrpCommand {
-  /**
-   * Opens a client of the store, runs `work` with it, and closes it. If `work` fails with KV_UNAVAILABLE, probes the
-   * servers in order to give the error a more specific message and hint.
-   */
-  async withKv<Value>(flags: GlobalFlags, work: (kv: Kv) => Promise<Value>): Promise<Value> {
-    const { connectKv } = await import('@grp/kv/api');
-    const urls = (await this.#clients(flags)).map(({ url }) => url);
-    const servers = urls.map((url) => new URL(url).host);
-    const timeoutMs = flags.timeout ?? timeoutMsDefault;
-
-    // `watchTransport` tells the user what a slow command is waiting for, and tracks whether it ever had a connection.
-    const http = await storeTransport(this.access(flags), urls, flags['token-file']);
-    const transport = watchTransport(http, servers, (what) => this.say(waitingText(what, timeoutMs)));
-    const kv = connectKv({ servers, transport, timeoutMs });
-    try {
-      return await work(kv);
-    } catch (cause) {
-      if (!(cause instanceof GrpError) || cause.code !== 'KV_UNAVAILABLE') throw cause;
-      const probes = urls.map((url) => NodeClient.using(this.access(flags), url, responseTimeoutMs));
-      const explanation = await explainFailure(probes, flags, transport.mayHaveSent());
-      throw explanation === undefined ? cause : reworded(cause, explanation);
-    } finally {
-      await kv.close();
-    }
-  }
-
-  /** Asks the servers for the status of the store, one after another until one responds. */
-  async askStatus(flags: GlobalFlags): Promise<StatusDocument> {
-    return firstResponse(await this.#clients(flags), storeStatus);
-  }
-
-  /**
-   * Returns an HTTP client for each node that `--node` names. Without that flag, it uses the running
-   * nodes of the local cluster that have the role kv or, if there are none, the default address.
-   */
-  async #clients(flags: GlobalFlags): ReturnType<GrpCommand['namedClients']> {
-    return this.servingClients(flags, ({ roles }) => roles.includes('kv'));
-  }
-
-  /** Returns whether the server at the address `http` responds right now, or undefined if its address is unknown. */
-  async answers(flags: GlobalFlags, http: string | null): Promise<boolean | undefined> {
-    if (http === null) return undefined;
-    const client = await this.client({ ...flags, node: http, timeout: responseTimeoutMs });
-    return nodeStatus(client).then(
-      () => true,
-      () => false,
-    );
-  }
-}
-
-/**
- * Finds out why the store is unavailable, by asking every server for its status. The store's client reports
- * KV_UNAVAILABLE whatever the cause, be it a missing majority, a stopped node or a TLS problem.
- *
- * Returns an error that describes the cause, or undefined if some server responds and none reports being unready.
- * @param mayHaveSent whether the failed command ever had a connection, so that its request may have reached a server
- */
-async function explainFailure(
-  clients: readonly NodeClient[],
-  flags: GlobalFlags,
-  mayHaveSent: boolean,
-): Promise<GrpError | undefined> {
-  const { timeout: timeoutMs = timeoutMsDefault } = flags;
-  const probes = await Promise.allSettled(clients.map(storeStatus));
-  const failures = probes.flatMap((one) => (one.status === 'rejected' ? [one.reason as GrpError] : []));
-  const [problem] = probes.flatMap((one) => (one.status === 'fulfilled' && one.value.notReady) || []);
-  if (problem !== undefined) {
-    return (await import('@grp/kv/api')).kvError('KV_UNAVAILABLE', { context: { problem: entryText(problem) } });
-  }
-  if (failures.length < clients.length) return undefined;
-
-  // Every probe has failed. Prefer an error that tells the user more than a failed connection does: a TLS problem, or
-  // an error without a `reason`, such as a rejected token or a timeout.
-  const failure =
-    failures.find(({ context }) => context['isTls'] === true || context['reason'] === undefined) ?? failures[0];
-  if (failure?.kind !== 'unreachable' || failure.context['isTls'] === true) return failure;
-
-  // No server could be reached. If the connection was refused, a node may be running there without the HTTP API.
-  const isRefused = failure.context['reason'] === 'connection refused';
-  const apiHint = isRefused ? await missingApiHint(String(failure.context['url'])) : undefined;
-  const advice = apiHint === undefined ? failure.hint : `${apiHint} ${failure.hint}`;
-  // A node that is down now may have received the request before it went down.
-  const hint = mayHaveSent ? `${advice} A write without a response may still take effect.` : advice;
-  if (failure.code !== 'CLI_NODE_TIMEOUT') return reworded(failure, { hint });
-  // Report the timeout of the command, not that of the probe.
-  return cliError('CLI_NODE_TIMEOUT', { context: { ...failure.context, timeoutMs }, hint });
 }
 
 /**
@@ -226,149 +54,6 @@ function entryFields({ key, value, bytes, revision, createdRevision, version, le
     version,
     lease: lease === 0n ? null : lease.toString(16),
   };
-}
-
-/**
- * The time between SIGTERM and SIGKILL after a lock is lost, as a fraction of the lock's TTL. The holder considers its
- * lock lost a tenth of the TTL before the servers can give it to another process. The child gets half of that margin to
- * exit by itself: 500 ms with a TTL of 10 s.
- */
-const graceShare = 0.05;
-const stopSignals: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT'];
-const forwardedSignals: readonly NodeJS.Signals[] = [...stopSignals, 'SIGHUP', 'SIGUSR1', 'SIGUSR2'];
-
-interface HeldOptions {
-  /**
-   * If true, forwarded signals do not reach the command's daemons: the descendants that have moved to another session
-   * and lost their parent. If the lock is lost, the daemons are stopped regardless.
-   */
-  readonly sparesDaemons?: boolean;
-}
-
-/**
- * Runs a command as a child process under a lock that the caller holds. Forwards signals to the command, and stops it
- * if the lock is lost. The command finds the lock's name in `GRP_LOCK_NAME` and its fencing token in `GRP_LOCK_TOKEN`.
- *
- * Returns the command's exit code, or 128 plus the signal's number if a signal ended it.
- * @param ttl the lock's TTL in seconds
- * @throws GrpError KV_LOCK_LOST, after the command has been stopped
- */
-export async function runHeld(
-  lock: KvLock,
-  command: readonly string[],
-  ttl: number,
-  { sparesDaemons = false }: HeldOptions = {},
-): Promise<number> {
-  const env = { GRP_LOCK_NAME: lock.name, GRP_LOCK_TOKEN: String(lock.token) };
-  let isWaitingForDescendants = false;
-  const { kill, stop, exitCode } = startGuarded(command, {
-    env,
-    keepsTerminal: process.stdin.isTTY,
-    stdio: ['inherit', 'inherit', 'inherit'],
-    sparesDaemons: () => sparesDaemons && !lock.signal.aborted,
-    // Called if the command has exited after a stop, but some of its descendants are still running.
-    onLeftBehind(pids) {
-      isWaitingForDescendants = true;
-      process.stderr.write(
-        `grp: Waiting for the processes of the command: ${pids.join(' ')}. Ctrl-C or SIGTERM kills them.\n`,
-      );
-    },
-  });
-
-  const forward = (name: NodeJS.Signals): void => {
-    if (!stopSignals.includes(name)) return kill(name);
-    // Once the user has been told that we are waiting for leftover processes, SIGINT or SIGTERM kills them.
-    stop(isWaitingForDescendants && name !== 'SIGQUIT' ? 'SIGKILL' : name);
-  };
-  for (const name of forwardedSignals) process.on(name, forward);
-  const onLost = (): void => stop('SIGTERM', ttl * 1_000 * graceShare);
-  lock.signal.addEventListener('abort', onLost, { once: true });
-  if (lock.signal.aborted) onLost();
-
-  try {
-    const code = await exitCode;
-    lock.check();
-    return code;
-  } finally {
-    lock.signal.removeEventListener('abort', onLost);
-    for (const name of forwardedSignals) process.off(name, forward);
-  }
-}
-
-/** The flags that `kv lock` and `kv elect` have in common. */
-const holdingFlags = {
-  ttl: duration('if this host fails, the lock is released after this long (default: 10s)'),
-  wait: duration('give up after waiting this long; 0s tries only once'),
-};
-
-type HoldingFlags = GlobalFlags & { readonly [name in 'ttl' | 'wait']?: number | undefined };
-
-const ttlMsDefault = 10_000;
-
-/** The base class of `kv lock` and `kv elect`. An election is simply a lock whose holder is the leader. */
-abstract class HoldingCommand extends KvCommand {
-  /**
-   * Takes the lock `name`, runs `command`, and releases the lock. The command's exit code becomes that of this process.
-   * If `command` is empty, prints the lock's key and fencing token, and holds the lock until interrupted.
-   * @param value the text that others see for the lock's holder
-   */
-  async hold(
-    flags: HoldingFlags,
-    name: string,
-    value: string,
-    command: readonly string[],
-    { sparesDaemons = false } = {},
-  ): Promise<void> {
-    const interruption = this.armSignals();
-    const { signal } = interruption;
-    const ttl = Math.max(1, Math.ceil((flags.ttl ?? ttlMsDefault) / 1_000));
-    const options = { ttlMs: ttl * 1_000, waitMs: flags.wait, value, signal };
-    try {
-      await this.withKv(flags, async (kv) => {
-        if (flags.wait === undefined) await refuseOwnLock(kv, name);
-
-        const lock = await kv.lock(name, options);
-        try {
-          if (command.length > 0) {
-            signal.throwIfAborted();
-            const running = runHeld(lock, command, ttl, { sparesDaemons });
-            interruption.disarm(); // From now on, `runHeld` forwards signals to the command.
-            process.exitCode = await running;
-            return;
-          }
-          this.print(`${lock.key} ${lock.token}`);
-          // Also give the lock up if stdout is closed. The program that should have read the line above would not know
-          // that the lock is held, so it would never end this process.
-          const lost = lock.signal.aborted ? undefined : once(lock.signal, 'abort');
-          await Promise.race([interruption.wait(), lost, outputClosed]);
-          if (!signal.aborted) lock.check();
-        } finally {
-          await lock.close();
-        }
-      });
-    } catch (cause) {
-      if (!signal.aborted) throw cause;
-      throw interruption.cutShort('the command did not run', 'The lock was not taken.');
-    }
-  }
-}
-
-/**
- * Prevents the deadlock of `grp kv lock a -- grp kv lock a -- …`, in which the inner process waits for a lock that the
- * outer process releases only after the inner one has exited. The inner process recognizes this case by the variables
- * that `runHeld` sets. A fencing token is the revision at which the holder's key was created.
- * @throws GrpError KV_NAME_HELD
- */
-async function refuseOwnLock(kv: Kv, name: string): Promise<void> {
-  const { GRP_LOCK_NAME: heldName, GRP_LOCK_TOKEN: token } = process.env;
-  if (heldName !== name) return;
-  const holders = await kv.list({ prefix: `${name}/` }, { keysOnly: true });
-  if (!holders.some(({ createdRevision }) => String(createdRevision) === token)) return;
-  const { kvError } = await import('@grp/kv/api');
-  throw kvError('KV_NAME_HELD', {
-    context: { name },
-    hint: 'Use another name here, or add --wait to give up in time.',
-  });
 }
 
 const readFlags = {
