@@ -4,14 +4,8 @@ import { join } from 'node:path';
 import { labScenarios, labStudies, runLevel, type LabScenario } from '@grp/lab/internal';
 import { beforeAll, describe, expect, test } from 'vitest';
 import { labCommands } from '../src/commands/lab/index.ts';
-import {
-  lessonDocument,
-  lessonError,
-  requireLesson,
-  runLesson,
-  type LessonRun,
-  lessonText,
-} from '../src/commands/lab/lessons.ts';
+import { requireLesson, runLesson, type LessonRun } from '../src/commands/lab/lessons.ts';
+import { lessonDocument, lessonError, lessonText } from '../src/commands/lab/output.ts';
 import { coloursFor } from '../src/frame/output.ts';
 import { grp } from './support/run.ts';
 

@@ -5,8 +5,8 @@
 // such as FIFO and causal order, and `--level` then selects the rule. Runs are deterministic, so the same lesson, level
 // and seed give the same events.
 //
-// This file defines the commands and their flags. Most of the work happens in lessons.ts, which is imported on demand
-// so that other commands don't have to load the simulator.
+// This file defines the commands and their flags. lessons.ts runs a lesson, trace-files.ts saves and replays runs,
+// and output.ts formats them. These files are imported on demand, so that other commands don't load the simulator.
 //
 // In the code, the type `Lesson` covers both: its `kind` is `study` for a study, and `group` for any other lesson. The
 // commands call a lesson a `scenario`, and `@grp/lab` calls its levels or rules `variants`.
@@ -20,7 +20,9 @@ import { Args, Flags } from '../../frame/oclif.ts';
 import { GrpCommand, command } from '../../frame/base.ts';
 import { choice, toggle, verbatim, whole, argument, optionalArgument, text } from '../../frame/flags.ts';
 import { tableWidth, document, table, wrap } from '../../frame/output.ts';
-import type { LessonRun, Replay, LessonTextOptions } from './lessons.ts';
+import type { LessonRun } from './lessons.ts';
+import type { Replay } from './trace-files.ts';
+import type { LessonTextOptions } from './output.ts';
 import { cliError } from '../../frame/errors.ts';
 import { parsePath } from '../../frame/paths.ts';
 
@@ -63,7 +65,7 @@ interface DisplayFlags {
 abstract class LessonCommand extends GrpCommand {
   /** Shows the run of a lesson, and fails the command if the run violated a check that its level should pass. */
   async conclude(run: LessonRun, schema: 'grp.lab.run/1' | 'grp.lab.replay/1', display: DisplayFlags) {
-    const { lessonDocument, lessonError, lessonText } = await import('./lessons.ts');
+    const { lessonDocument, lessonError, lessonText } = await import('./output.ts');
     const result = this.show(lessonDocument(schema, run, { events: display.events }), () =>
       lessonText(run, this.textOptions(display)),
     );
@@ -115,7 +117,8 @@ Exit code 8 means that the run failed a check that this level should pass.`,
     oneNode: false,
     shared: { sets: ['level', 'seed', 'out', 'rows', 'ascii', 'events'] },
     async run({ args, flags }) {
-      const { requireLesson, runLesson, writeRecording } = await import('./lessons.ts');
+      const { requireLesson, runLesson } = await import('./lessons.ts');
+      const { writeRecording } = await import('./trace-files.ts');
       const run = await runLesson(requireLesson(args.scenario), flags.level, flags.seed);
       if (flags.out !== undefined) await writeRecording(flags.out, run, this.config.version);
       return this.conclude(run, 'grp.lab.run/1', flags);
@@ -226,8 +229,8 @@ Exit code 8 means that the hash differs, or that a check failed.`,
     oneNode: false,
     shared: { sets: ['rows', 'ascii', 'events'] },
     async run({ args, flags }) {
-      const { openSource, recordingDocument, seedDocument, seedError, seedText, traceText } =
-        await import('./lessons.ts');
+      const { openSource } = await import('./trace-files.ts');
+      const { recordingDocument, seedDocument, seedError, seedText, traceText } = await import('./output.ts');
       // The source is a lesson that was run again, the `recording` of real nodes, or a replayed seed of `sim run`.
       const source = await openSource([args.file].flat(), replayOf(this));
       if (source.type === 'lesson') return this.conclude(source.run, 'grp.lab.replay/1', flags);
@@ -263,7 +266,7 @@ The format html is a web page that works offline, shiviz is a log with vector cl
     oneNode: false,
     shared: { sets: ['format', 'out', 'level', 'seed'] },
     async run({ args, flags }) {
-      const { traceToExport, exportText, writeText } = await import('./lessons.ts');
+      const { traceToExport, exportText, writeText } = await import('./trace-files.ts');
       const format = flags.format ?? 'html';
       const trace = await traceToExport([args.trace].flat(), flags, replayOf(this));
       const content = await exportText(trace, format, (words) => this.say(words));
@@ -306,7 +309,7 @@ The node reads Maelstrom's messages from stdin and writes its own to stdout. Log
     onlyPrints: true,
     shared: { sets: ['workload', 'preset'] },
     async run({ flags }) {
-      const { runMaelstromNode } = await import('./lessons.ts');
+      const { runMaelstromNode } = await import('./maelstrom.ts');
       const { workload, preset } = flags;
       const counts = await runMaelstromNode({ workload, preset }, this.armSignals().signal);
       return { schema: 'grp.lab.maelstrom/1', workload, ...counts };
