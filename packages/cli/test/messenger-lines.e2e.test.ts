@@ -3,7 +3,8 @@ import { openMessenger } from '@grp/messenger';
 import { until } from '@grp/testkit/until';
 import { openTracker } from '@grp/tracker';
 import { expect, onTestFinished, test } from 'vitest';
-import { Conversation, type Output } from '../src/commands/messenger/conversation.ts';
+import { Conversation } from '../src/commands/messenger/conversation.ts';
+import type { Output } from '../src/commands/messenger/output.ts';
 import { membersOf, startTalker } from './support/talker.ts';
 
 /** Ann is in board and lobby, and writes to board, which Bob owns. */

@@ -2,9 +2,10 @@ import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { PassThrough } from 'node:stream';
 import { describe, expect, test } from 'vitest';
-import { outputOf, commandTable, parseLine, parsePipedLine } from '../src/commands/messenger/conversation.ts';
+import { commandTable, parseLine, parsePipedLine } from '../src/commands/messenger/lines.ts';
+import { outputOf } from '../src/commands/messenger/output.ts';
 import { linesWaitingMax } from '../src/frame/line-editor.ts';
-import { jsonScreen, plainScreen, terminalScreen, outputText } from '../src/commands/messenger/run.ts';
+import { jsonScreen, plainScreen, terminalScreen, outputText } from '../src/commands/messenger/screens.ts';
 import { coloursFor, terminalOf } from '../src/frame/output.ts';
 import { ScreenModel } from './support/screen.ts';
 

@@ -2,28 +2,28 @@
 // server. They find each other through a "tracker", which keeps the member list of each group, and relays messages when
 // two members have no direct path. The user interface calls a group a "channel".
 //
-// This file defines the flags, finds the tracker and connects to it. It then hands over to run.ts, which reads lines
-// from a terminal or a pipe and prints the output. conversation.ts executes each line.
+// This file defines the flags and finds the tracker. connect.ts connects to it, and run.ts then reads lines from a
+// terminal or a pipe and prints the output. conversation.ts executes each line.
 //
-// Three different secrets are called a "key" in the flags and the code:
+// Three different secrets are called a "key" in the flags:
 // - The identity key of a nick (`--data-dir`) proves to the tracker who the user is. The user's roles in a group, such
 //   as moderator, are tied to it. The code calls it `seed`.
-// - The group key (`--group-key-file`) is the password for joining a group. The help calls it the channel password.
+// - The group key (`--group-key-file`) is the password for joining a group. The code calls it `password`.
 // - The encryption key (`--key-file`) protects the messages between members. For other commands, this flag names the
 //   cluster key, so the messenger never takes its value from a variable or a config file.
 import { fstatSync } from 'node:fs';
-import { formatAddress, GrpError } from '@grp/core';
+import { formatAddress } from '@grp/core';
 import { parseAddress } from '@grp/core/internal';
-import type { JoinOptions, MessengerEvent, OpenedMessenger } from '@grp/messenger';
+import type { JoinOptions } from '@grp/messenger';
 import { isClosed } from '../../client/failure.ts';
 import { serviceAddress } from '../../client/locate.ts';
-import { withWaitingNote } from '../../client/waiting.ts';
 import { Flags } from '../../frame/oclif.ts';
 import { command, dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { choice, list, text, toggle, verbatim } from '../../frame/flags.ts';
-import { cliError, usageError } from '../../frame/errors.ts';
-import { isAlive, readState } from '../../client/cluster-state.ts';
-import { withTrustReason } from '../chat/fingerprints.ts';
+import { usageError } from '../../frame/errors.ts';
+import { readState } from '../../client/cluster-state.ts';
+import { isAlive } from '../../client/processes.ts';
+import type { Connection } from './connect.ts';
 
 abstract class MessengerCommand extends GrpCommand {
   /** `--key-file` is the channel's key here. To ask a node for its tracker, use only the cluster's usual sources. */
@@ -132,78 +132,40 @@ If a line is too long, the messenger fails. It checks the input before it sends 
       throw usageError('Your name is missing.', 'Set it, for example: --nick ann');
     }
 
-    // Find the tracker, and read the files that the flags name.
-    const [{ openMessenger }, io] = await Promise.all([import('@grp/messenger'), import('./run.ts')]);
-    const { signal, cutShort: interruptedError } = this.armSignals();
+    const [{ connect, readSettings }, { runInScript, runOnTerminal }] = await Promise.all([
+      import('./connect.ts'),
+      import('./run.ts'),
+    ]);
+    const { signal, cutShort } = this.armSignals();
     const tracker = await findTracker(this, flags);
-    const keyFile = channelKeyFile(this, flags);
-    const { key: groupKey, ...settings } = await io.messengerInput({ ...flags, tracker, 'key-file': keyFile });
-    const timeoutMs = flags.timeout ?? 10_000;
+    const { settings, password } = await readSettings({ ...flags, tracker, 'key-file': channelKeyFile(this, flags) });
 
-    /** Events that arrive while connecting, such as the message of the day. They are shown once there is a screen. */
-    const early: MessengerEvent[] = [];
-    /** Opens a messenger with the identity of `nick`, and connects it to the tracker. */
-    const connect = async (nick: string): Promise<OpenedMessenger> => {
-      const identity = await io.loadIdentity(nick, flags['data-dir'], (warning) =>
-        process.stderr.write(`${warning}\n`),
-      );
-      if (flags.reserve && identity.seed === undefined) {
-        throw usageError('--reserve needs a key that outlasts this run.', 'Give --data-dir.');
-      }
-      const attempt = await openMessenger({ ...settings, ...identity, nick, reserve: flags.reserve });
-      const unsubscribe = attempt.on(
-        (event) => (event.type === 'motd' || event.type === 'trouble') && early.push(event),
-      );
-      const wait = { what: 'a tracker', servers: [settings.tracker], timeoutMs };
-      try {
-        await withWaitingNote(attempt.messenger.start({ timeoutMs, signal }), wait, (note) => this.say(note));
-      } catch (cause) {
-        await attempt.close();
-        // If the tracker is unreachable, probe its address so that the error can say why.
-        throw await withTrustReason(cause, [settings.tracker], { protocol: 'tracker', tls: settings.tls, timeoutMs });
-      }
-      unsubscribe();
-      return attempt;
-    };
-
-    let opened: OpenedMessenger | undefined;
+    let connection: Connection | undefined;
     try {
-      // Connect. Without `--nick`, ask for one first.
-      opened =
-        flags.nick === undefined
-          ? await connectAsking(this, () => io.askName(signal), connect)
-          : await connect(flags.nick);
-      if (opened === undefined) return;
+      const { nick, reserve, 'data-dir': dataDir, timeout: timeoutMs = 10_000 } = flags;
+      connection = await connect(this, { settings, nick, reserve, dataDir, timeoutMs, signal });
+      if (connection === undefined) return;
 
-      // Chat until the user quits or the input ends.
-      const { messenger } = opened;
-      const order = flags.order as JoinOptions['order'];
-      const common = { messenger, early, order, key: groupKey, groups: flags.group ?? [], signal };
-      const printer = this.terminal;
-      const screen = await lineScreen(this, printer);
-      // `signs` says which prefixes mark a piped line as a command. `bang` means only `!`.
-      const { commands: signs = 'bang', stay } = flags;
-      // A line is "unsaid" if it was not sent or may not have been delivered. That fails a non-interactive command.
-      let unsaidCount = 0;
-      if (isTerminal) await io.converseOnTerminal({ ...common, text: printer });
-      else unsaidCount = await io.converse({ ...common, screen, input: process.stdin, stay, signs });
-
-      // Report the outcome.
-      const metrics = messenger.metrics();
-      if (flags['metrics-out'] !== undefined) await io.writeMetrics(flags['metrics-out'], metrics);
-      // In plain mode the final metrics go to stderr, so that stdout has only messages and responses to commands.
-      if (isTerminal || this.jsonEnabled()) screen.show({ type: 'metrics', ...metrics });
-      else process.stderr.write(`${io.outputText({ type: 'metrics', ...metrics }, printer)}\n`);
-      if (unsaidCount > 0) throw cliError('MESSENGER_UNSAID', { context: { count: unsaidCount } });
+      const session = {
+        messenger: connection.opened.messenger,
+        early: connection.early,
+        groups: flags.group ?? [],
+        order: flags.order as JoinOptions['order'],
+        password,
+        metricsFile: flags['metrics-out'],
+        signal,
+      };
+      if (isTerminal) await runOnTerminal(this, session);
+      else await runInScript(this, { ...session, stay: flags.stay, prefixes: flags.commands ?? 'bang' });
     } catch (cause) {
       if (!signal.aborted) throw cause;
       // An interrupt is a failure if stdin is a pipe or a file, whose lines may not all have been delivered. With a
       // character device (a terminal or /dev/null), it is a normal way to quit.
       if (!fstatSync(0).isCharacterDevice()) {
-        throw interruptedError('some lines may not be delivered', 'Send them again.');
+        throw cutShort('some lines may not be delivered', 'Send them again.');
       }
     } finally {
-      await opened?.close();
+      await connection?.opened.close();
       process.stdin.destroy(); // An open pipe would keep this process alive.
     }
   },
@@ -248,30 +210,6 @@ async function findTracker(
   // A node on this host may have bound its tracker to another address, which the node's HTTP API can tell us.
   const mayListenElsewhere = flags.node === undefined && (await isClosed(parseAddress(trackerDefault)));
   return mayListenElsewhere ? askNode().catch(() => trackerDefault) : trackerDefault;
-}
-
-/** Prompts for a nick until the tracker accepts one. Returns undefined if the user gives up. */
-async function connectAsking(
-  grp: GrpCommand,
-  ask: () => Promise<string | undefined>,
-  connect: (nick: string) => Promise<OpenedMessenger>,
-): Promise<OpenedMessenger | undefined> {
-  for (let nick = await ask(); nick !== undefined; nick = await ask()) {
-    try {
-      return await connect(nick);
-    } catch (cause) {
-      if (!(cause instanceof GrpError) || !cause.code.startsWith('TRACKER_NICK_')) throw cause;
-      grp.print(grp.colours.red(`${cause.message} ${cause.hint ?? ''}`));
-    }
-  }
-  return undefined;
-}
-
-/** Returns a screen without a line editor, which prints JSON with `--json` and plain text otherwise. */
-async function lineScreen(grp: GrpCommand, printer: GrpCommand['terminal']) {
-  const { jsonScreen, plainScreen } = await import('./run.ts');
-  const out = (line: string): void => void process.stdout.write(line);
-  return grp.jsonEnabled() ? jsonScreen(out) : plainScreen(out, (line) => void process.stderr.write(line), printer);
 }
 
 export const messengerCommands = { messenger: Messenger };
