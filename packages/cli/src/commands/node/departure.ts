@@ -184,6 +184,58 @@ function remainingText({ votesLeft, filesLeft, waitsFor }: RetireDocument): stri
   return safe(parts.filter((part) => part !== false).join('; '));
 }
 
+/** Opens the display of a retirement's progress, which starts with the node's `first` response. */
+async function openRetireProgress(grp: GrpCommand, first: RetireDocument) {
+  const name = safe(first.name);
+  const display = await openProgress(!grp.jsonEnabled());
+  // The bar must not draw itself, because `show` draws its text together with a second line.
+  const bar = new TransferProgress({ name, progress: { ...display, show: () => {} }, total: first.bytesLeft });
+  let movedBytes = 0;
+  let lastWaitsFor = '';
+  return {
+    show(response: RetireDocument): void {
+      display.show([bar.total === 0 ? name : bar.text(), remainingText(response)].join('\n'));
+      const waitsFor = safe(response.waitsFor.join('; '));
+      // Notes appear only if stderr is not a terminal, where they take the place of the progress display.
+      if (waitsFor !== lastWaitsFor && waitsFor !== '') display.note(`Waiting: ${waitsFor}`);
+      lastWaitsFor = waitsFor;
+    },
+    /** The node reports only the bytes that are left. That number can also grow, so the total is recomputed. */
+    countMoved(before: RetireDocument, after: RetireDocument): void {
+      const bytes = Math.max(0, before.bytesLeft - after.bytesLeft);
+      movedBytes += bytes;
+      bar.total = movedBytes + after.bytesLeft;
+      bar.add(bytes);
+    },
+    close: (): void => display.close(),
+  };
+}
+
+/** Repeats the request until the node is no longer retiring or the time is up, and returns the last response. */
+async function retire(grp: GrpCommand, flags: GlobalFlags, input: RetireInput): Promise<RetireDocument> {
+  const deadline = performance.now() + (flags.timeout || Infinity);
+  let lastKnownAt = performance.now();
+  const { client, response: first } = await askRetiring(grp, flags, input);
+  const progress = await openRetireProgress(grp, first);
+  let response = first;
+  try {
+    while (response.state === 'retiring' && performance.now() < deadline) {
+      // Without `--timeout`, give up once the node has been unable to tell for `unknownMs` whether it can retire.
+      if (response.isUnknown !== true || flags.timeout !== undefined) lastKnownAt = performance.now();
+      else if (performance.now() - lastKnownAt >= unknownMs) break;
+      progress.show(response);
+
+      await sleep(pollMs);
+      const next = await askToRetire(client, input, Math.min(deadline - performance.now(), responseTimeoutMsOf(flags)));
+      progress.countMoved(response, next);
+      response = next;
+    }
+    return response;
+  } finally {
+    progress.close();
+  }
+}
+
 const NodeRetire = command(GrpCommand, {
   summary: nodeApi.retire.summary,
   description: `Run this on the host of the node, or give its HTTP address with --node. The command waits until the cluster no longer needs the node or its disk. You can then stop the node. Until it restarts, the node is not made a Raft voter again and receives no new files.
@@ -199,48 +251,8 @@ Exits with code 7 when --timeout has passed. Without --timeout, it does so if th
   oneNode: ({ args }) => args.name === undefined,
   shared: { sets: ['cancel'] },
   async run({ args, flags }) {
-    const deadline = performance.now() + (flags.timeout || Infinity);
-    let lastKnownAt = performance.now();
-    const input = { name: args.name, cancel: flags.cancel };
-    const first = await askRetiring(this, flags, input);
-    let { response } = first;
-
+    const response = await retire(this, flags, { name: args.name, cancel: flags.cancel });
     const name = safe(response.name);
-    const display = await openProgress(!this.jsonEnabled());
-    // The bar must not draw itself, because the loop below draws its text together with a second line.
-    const bar = new TransferProgress({ name, progress: { ...display, show: () => {} }, total: response.bytesLeft });
-    let movedBytes = 0;
-    let lastWaitsFor = '';
-
-    // Show the progress and repeat the request, until the node has retired or the time is up.
-    try {
-      while (response.state === 'retiring' && performance.now() < deadline) {
-        // Without `--timeout`, give up once the node has been unable to tell for `unknownMs` whether it can retire.
-        if (response.isUnknown !== true || flags.timeout !== undefined) lastKnownAt = performance.now();
-        else if (performance.now() - lastKnownAt >= unknownMs) break;
-        display.show([bar.total === 0 ? name : bar.text(), remainingText(response)].join('\n'));
-        const waitsFor = safe(response.waitsFor.join('; '));
-        // Notes appear only if stderr is not a terminal, where they take the place of the progress display.
-        if (waitsFor !== lastWaitsFor && waitsFor !== '') display.note(`Waiting: ${waitsFor}`);
-        lastWaitsFor = waitsFor;
-
-        await sleep(pollMs);
-        const before = response.bytesLeft;
-        response = await askToRetire(
-          first.client,
-          input,
-          Math.min(deadline - performance.now(), responseTimeoutMsOf(flags)),
-        );
-        // The node reports only the bytes that are left. That number can also grow, so the total is recomputed.
-        const bytes = Math.max(0, before - response.bytesLeft);
-        movedBytes += bytes;
-        bar.total = movedBytes + response.bytesLeft;
-        bar.add(bytes);
-      }
-    } finally {
-      display.close();
-    }
-
     if (response.state === 'retiring') process.exitCode = exitCodes['no-quorum'];
     const texts = {
       retired: [`${name} has retired. You can stop it, and give up its disk.`, ...setAsideLines(response)].join('\n'),
