@@ -6,8 +6,9 @@ import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { namedNodes } from '../src/client/locate.ts';
-import { lookUp, updateState } from '../src/client/cluster-state.ts';
-import { clusterSource } from '../src/commands/top/index.ts';
+import { updateState } from '../src/client/cluster-state.ts';
+import { lookUp } from '../src/client/processes.ts';
+import { clusterSource } from '../src/commands/top/sample.ts';
 import { fakeNode } from './support/fake-node.ts';
 import { grp } from './support/run.ts';
 

@@ -1,16 +1,8 @@
 import { LastResponses, summarize } from '@grp/node/api';
 import { describe, expect, test } from 'vitest';
 import { coloursFor } from '../src/frame/output.ts';
-import {
-  cutToScreen,
-  changesBetween,
-  type TopNode,
-  type TopSample,
-  ratesOf,
-  shortTime,
-  topText,
-  withLateReports,
-} from '../src/commands/top/index.ts';
+import { type TopNode, type TopSample, withLateReports } from '../src/commands/top/sample.ts';
+import { cutToScreen, changesBetween, ratesOf, shortTime, topText } from '../src/commands/top/screen.ts';
 
 const colours = coloursFor({ isTTY: false }, true);
 
