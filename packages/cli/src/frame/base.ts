@@ -7,15 +7,7 @@
 // 3. `run` returns a "document", an object that oclif prints if `--json` is given. Otherwise the command prints text.
 // 4. If anything throws, `catch` improves the error's explanation, and passes it on to `runCli` (main.ts) to print.
 //
-// The hard part of step 1 is that a value that was not typed may be meant for a different command. All commands see the
-// same variables and the same file in `GRP_CONFIG`, so values from there are called "shared". A file in `--config` may
-// also have been written for a node. Each command therefore declares "traits" (traits.ts), which say, among other
-// things, which of these values it accepts. shared-flags.ts and sources.ts have the rules. These traits matter here:
-// - `shared`: the command's own flags that accept shared values. Global flags and connection flags always accept them.
-// - `typedOnly`: destructive flags that not even the file in `--config` can set.
-// - `nodeFile`: which values the command takes from a file that was written for a node.
-// - `startsNodes`: the command starts nodes, so it uses the whole file and loads custom roles. A "role" is a service
-//   that a node runs, such as kv, and a custom role is one that a user has written.
+// Each command declares "traits" (traits.ts). Most of them concern step 1 (flag-resolver.ts), and two matter here:
 // - `oneNode`: the command concerns one particular node, so it must not fail over to another.
 // - `onlyPrints`: the command does nothing but print, so the process may exit as soon as stdout is closed.
 import { sanitizeText, type GrpError } from '@grp/core';
@@ -31,32 +23,22 @@ import {
   type NodeClients,
 } from '../client/group-client.ts';
 import { Access } from '../client/access.ts';
-import { hasRaft, isAlive, readState, type ClusterNode } from '../client/cluster-state.ts';
+import { hasRaft, readState, type ClusterNode } from '../client/cluster-state.ts';
+import { isAlive } from '../client/processes.ts';
 import { Command } from './oclif.ts';
 import { cliError, noNodeHint } from './errors.ts';
-import { droppedFlags, misspeltVariables, sourcesOf, valuesFor, withSources, type ValueSource } from './sources.ts';
-import {
-  type FileValues,
-  completeArgv,
-  envName,
-  givenFlags,
-  normalizeChoices,
-  wantsJson,
-  refuseTypographicFlags,
-} from './values.ts';
-import { type ConfigTable, readConfigFile, refuseClusterFile, type Section, parseSettings } from './config-file.ts';
-import { type GivenRoles, loadGivenRoles, noRoles } from '../roles/given.ts';
-import { otherRolesIn } from '../roles/names.ts';
+import { FlagResolver, type Reading } from './flag-resolver.ts';
+import { withSources } from './sources.ts';
+import { givenFlags, wantsJson } from './values.ts';
+import type { Section } from './config-file.ts';
+import type { GivenRoles } from '../roles/given.ts';
 import { probeMs, quorumFailure, reworded } from '../client/failure.ts';
 import { nodeStatus } from '../client/node-status.ts';
 import { NodeClient, type NodeEvent } from '../client/http-client.ts';
 import { locateNode, namedNodes } from '../client/locate.ts';
 import { globalFlags, withVariables } from './flags.ts';
-import { expandPath } from './paths.ts';
 import { setOnlyPrinting } from './pipes.ts';
-import { refuseRemovedFlags } from './removed-flags.ts';
-import { refuseDeletingValues, sharedEffect, sharedValueNotes } from './shared-flags.ts';
-import { lineTraits, startCommands, type LineTraits, type Traits } from './traits.ts';
+import { lineTraits, type LineTraits, type Traits } from './traits.ts';
 import {
   coloursFor,
   type Colours,
@@ -80,18 +62,6 @@ type ArgOutput = Interfaces.OutputArgs<Interfaces.ArgInput>;
 /** The global flags of a parsed command line. */
 export type GlobalFlags = Interfaces.InferredFlags<typeof globalFlags>;
 
-/** What `#readUntyped` needs to find values for the flags that are not on the command line. */
-interface UntypedInput {
-  /** The config file, if any: its path, its content (`table`), and whether `GRP_CONFIG` names it (`isShared`). */
-  readonly config: ConfigTable | undefined;
-  /** The environment without the variables of the `unshared` flags. */
-  readonly environment: NodeJS.ProcessEnv;
-  /** The flags that accept no value from a variable or from the file in `GRP_CONFIG`. */
-  readonly unshared: readonly string[];
-  /** False if the command line is being parsed again, by `flagsNow`. */
-  readonly isFirst: boolean;
-}
-
 /** The base class of all commands. */
 export abstract class GrpCommand extends Command {
   static override readonly baseFlags = globalFlags;
@@ -103,8 +73,6 @@ export abstract class GrpCommand extends Command {
     return { oneNode: false };
   }
 
-  /** The settings in the config file, by role. */
-  sections: Readonly<Record<string, Section>> = {};
   /** The signal handlers that `armSignals` has installed. They are removed when the command ends. */
   interruption: Interruption | undefined;
   /** Where results are printed. A command that writes the content of a file to stdout sets this to stderr. */
@@ -116,17 +84,19 @@ export abstract class GrpCommand extends Command {
   #lineTraits: LineTraits = { oneNode: false, onlyPrints: false };
   /** The warnings that have already been printed. */
   readonly #warnings = new Set<string>();
-  /** The custom roles in `--role`, and the flags that they add. Only a command that starts nodes loads them. */
-  #customRoles = noRoles;
-  /** The command line as the user typed it. Undefined until the first call of `parse`. */
-  #typedArgv: readonly string[] | undefined;
+  /** The command line as the user typed it. oclif replaces `argv` with the completed one. */
+  readonly #typedArgv: readonly string[] = [...this.argv];
+  readonly #resolver = new FlagResolver({
+    id: this.id ?? '',
+    flags: this.ctor.flags,
+    traits: this.#traits,
+    program: this.config,
+    say: (line) => this.say(line),
+    warnOnce: (line) => this.#warnOnce(line),
+  });
   /** The clients that `namedClients` opened last. `#findCause` uses them to diagnose a failure. */
   #clients: readonly NodeClient[] = [];
   #access: Access | undefined;
-  /** The config file, if there is one. */
-  #config: ConfigTable | undefined;
-  /** The flags that got their value from a variable or the config file, so that messages can name the source. */
-  #sources: readonly ValueSource[] = [];
   /**
    * Caches the results of `locateNode` by the address in `--node`, because finding a node's HTTP port can take several
    * requests.
@@ -142,54 +112,27 @@ export abstract class GrpCommand extends Command {
   }
 
   /** Parses the command line, after adding the flags that get their value from a variable or the config file. */
-  protected override async parse<F extends FlagOutput, B extends FlagOutput, A extends ArgOutput>(
+  protected override parse<F extends FlagOutput, B extends FlagOutput, A extends ArgOutput>(
     options?: Interfaces.Input<F, B, A>,
     argv: string[] = this.argv,
   ): Promise<Interfaces.ParserOutput<F, B, A>> {
-    const isFirst = this.#typedArgv === undefined;
-    this.#typedArgv ??= [...argv];
-    const config = await readConfigFile(argv, process.env);
-    if (config !== undefined) refuseClusterFile(config, Object.keys(this.ctor.flags));
-    this.#config = config;
-    if (isFirst) refuseRemovedFlags(this.id ?? '', argv, process.env, config);
+    return this.#parse(argv, { isFirst: true }, options);
+  }
 
-    // Custom roles add flags, so they must be loaded before parsing. A later call comes from `flagsNow`, and must not
-    // load roles, because the node is already running.
-    if (this.#startsNodes && isFirst) {
-      this.#customRoles = await loadGivenRoles(otherRolesIn(argv, process.env, config?.table['role']), this.config);
-    }
-
-    // Hide the variables of the flags that accept no shared values.
-    const { flags: own, args, strict, baseFlags, enableJsonFlag } = this.ctor;
-    const sharing = { flags: own, shared: this.#traits.shared };
-    const unshared = Object.keys(own).filter((name) => sharedEffect(sharing, name) === undefined);
-    const environment = without(process.env, unshared.map(envName));
-    // Also unlink these flags from their variables, or oclif would read the variables itself.
-    const withoutVariables = Object.fromEntries(unshared.map((name) => [name, { ...own[name], env: undefined }]));
-    const input = {
-      flags: { ...own, ...withoutVariables, ...this.#customRoles.flags } as typeof own,
-      args,
-      strict,
-      baseFlags,
-      enableJsonFlag,
-    };
-    const flagTable = { ...globalFlags, ...input.flags };
-    refuseTypographicFlags(argv, flagTable);
-
-    const file = await this.#readUntyped(argv, flagTable, { config, environment, unshared, isFirst });
-
-    // Add the values from variables and the file to the command line as flags, and let oclif parse the result.
-    const parsed = await super.parse(options ?? (input as Interfaces.Input<F, B, A>), [
-      ...normalizeChoices(completeArgv(argv, flagTable, environment, file), flagTable),
-    ]);
+  async #parse<F extends FlagOutput, B extends FlagOutput, A extends ArgOutput>(
+    argv: string[],
+    reading: Reading,
+    options?: Interfaces.Input<F, B, A>,
+  ): Promise<Interfaces.ParserOutput<F, B, A>> {
+    const completed = await this.#resolver.complete(argv, reading);
+    const { args, strict, baseFlags, enableJsonFlag } = this.ctor;
+    const input = { flags: completed.flags, args, strict, baseFlags, enableJsonFlag };
+    const parsed = await super.parse(options ?? (input as Interfaces.Input<F, B, A>), completed.argv);
     const flags = parsed.flags as unknown as GlobalFlags;
     this.#json = flags.json;
     this.#colourless = flags['no-color'];
 
-    // Warn if a shared value selects data. Values from `--config` need no warning, because the user chose that file
-    // for this command.
-    const shared = this.#sources.filter(({ source }) => source !== config?.file || config.isShared);
-    for (const line of sharedValueNotes(sharing, shared, parsed.flags)) this.#warnOnce(line);
+    this.#resolver.warnOfSharedValues(parsed.flags);
     this.#lineTraits = lineTraits(this.#traits, parsed);
     setOnlyPrinting(this.#lineTraits.onlyPrints);
 
@@ -198,62 +141,26 @@ export abstract class GrpCommand extends Command {
     return { ...parsed, argv: words };
   }
 
-  /**
-   * Handles the flags that are not on the command line. Records in `#sources` where their values come from, and warns
-   * about values that are ignored and variables that look misspelt. Returns the values from the config file that this
-   * command accepts.
-   */
-  async #readUntyped(
-    argv: readonly string[],
-    flagTable: Interfaces.FlagInput,
-    { config, environment, unshared, isFirst }: UntypedInput,
-  ): Promise<FileValues> {
-    const { typedOnly = [] } = this.#traits;
-    const typed = givenFlags(argv, flagTable);
-    const missing = Object.keys(flagTable).filter((name) => !typed.has(name));
-
-    // Drop the file's values that this command must not take. Warn only if the user chose the file with `--config`.
-    const inFile = config === undefined ? {} : await this.#readFileValues(config, argv, missing);
-    const file = without(inFile, config?.isShared === true ? unshared : typedOnly);
-    const ignored = config?.isShared === false ? typedOnly.filter((flag) => flag in inFile && !typed.has(flag)) : [];
-    for (const flag of ignored) {
-      this.#warnOnce(`grp: ${flag} in ${config?.file} is not used. This command takes only --${flag}.`);
-    }
-    const sources = sourcesOf(missing, environment, { name: config?.file, values: file });
-    refuseDeletingValues({ flags: flagTable, shared: this.#traits.shared }, sources);
-    this.#sources = sources;
-
-    if (isFirst) {
-      for (const line of misspeltVariables(process.env, Object.keys(flagTable), () => this.#allFlags())) this.say(line);
-    }
-    return file;
-  }
-
   /** Whether `--flag` is on the command line, as opposed to being set by a variable or the config file. */
   isTyped(flag: string): boolean {
-    return givenFlags(this.#typedArgv ?? [], {}).has(flag);
+    return givenFlags(this.#typedArgv, {}).has(flag);
   }
 
   /** Returns the config file if the flag has got its value from there. */
   fileThatSets(flag: string): string | undefined {
-    return this.#sources.find((one) => one.flag === flag && one.source === this.#config?.file)?.source;
+    return this.#resolver.fileThatSets(flag);
   }
 
   /** Returns the path that a flag's variable or else the config file names, even if the flag is also typed. */
   untypedValue(flag: string): string | undefined {
-    const variable = process.env[envName(flag)];
-    if (variable) return expandPath(variable, envName(flag));
-    const value = this.#config?.table[flag];
-    return typeof value === 'string'
-      ? expandPath(value, `${flag} in the config file`, { isFromFile: true })
-      : undefined;
+    return this.#resolver.untypedValue(flag);
   }
 
   /**
    * Parses the flags again, with the current content of the config file. A running node rereads its log level this way.
    */
   async flagsNow<Values>(): Promise<Values> {
-    return (await this.parse(undefined, [...(this.#typedArgv ?? [])])).flags as Values;
+    return (await this.#parse([...this.#typedArgv], { isFirst: false })).flags as Values;
   }
 
   /**
@@ -265,81 +172,14 @@ export abstract class GrpCommand extends Command {
     this.#warnings.add(line);
   }
 
-  /** Returns the names of the flags of all commands, and of the custom roles that are loaded. */
-  #allFlags(): ReadonlySet<string> {
-    return new Set([...this.config.commands, this.#customRoles].flatMap(({ flags }) => Object.keys(flags)));
-  }
-
-  /**
-   * Checks the config file, stores its sections in `this.sections`, and returns its values for flags. A command that
-   * starts nodes gets all values. Other commands do not get those that are meant only for a node.
-   * @param missing the flags that are not on the command line
-   */
-  async #readFileValues(config: ConfigTable, argv: readonly string[], missing: readonly string[]): Promise<FileValues> {
-    const known = this.#allFlags();
-    // Only a command that starts nodes loads custom roles. If the file is used with such a role, other commands
-    // cannot know the role's flags, so they skip unknown keys instead of rejecting them. The node checks those keys.
-    const mayHaveUnknownFlags = !this.#startsNodes && otherRolesIn([], process.env, config.table['role']).length > 0;
-    const { sectionFlags } = await import('../roles/flags.ts'); // lazily, because it loads the flags of all roles
-    const roles = sectionFlags(this.#customRoles.roles);
-    const entries = Object.entries(config.table).filter(
-      ([key]) => !mayHaveUnknownFlags || known.has(key) || roles.has(key),
-    );
-    const { flags, sections } = parseSettings({ ...config, table: Object.fromEntries(entries) }, [...known], roles);
-    this.sections = sections;
-    await this.#checkUnused(Object.keys(flags), config, argv);
-    if (this.#startsNodes) return flags;
-
-    // Leave out the values that are meant for a node, and warn if one of them would have set a flag of this command.
-    const taken = valuesFor(this.#traits.nodeFile ?? {}, {
-      values: flags,
-      hasSections: Object.keys(config.table).some((key) => roles.has(key)),
-      ownFlags: Object.keys({ ...globalFlags, ...this.ctor.flags }),
-      starts: startCommands(this.config),
-    });
-    const unset = missing.filter((flag) => !process.env[envName(flag)]);
-    for (const flag of droppedFlags(unset, flags, taken)) {
-      this.#warnOnce(`grp: ${flag} in ${config.file} is a setting of a node. This command takes only --${flag}.`);
-    }
-
-    // The CA by which a node verifies the other nodes also verifies the node itself. A command with `--fingerprint` does
-    // not take it, because a CA would replace the fingerprint from its flag, its invitation or its saved login.
-    const { 'tls-trust': trust } = flags;
-    const hasFingerprint = Object.hasOwn(this.ctor.flags ?? {}, 'fingerprint');
-    return trust === undefined || hasFingerprint ? taken : { 'tls-ca': trust, ...taken };
-  }
-
-  get #startsNodes(): boolean {
-    return this.#traits.startsNodes !== undefined;
+  /** The settings in the config file, by role. */
+  get sections(): Readonly<Record<string, Section>> {
+    return this.#resolver.sections;
   }
 
   /** The custom roles in `--role`, which users write themselves, as opposed to those that are built into grp. */
   get ownRoles(): GivenRoles['roles'] {
-    return this.#customRoles.roles;
-  }
-
-  /**
-   * Reports flags in the config file that this command does not have:
-   * - For a command that starts nodes, this is an error, because a node must not silently run without a setting. If the
-   *   file comes from `GRP_CONFIG`, it is only a note, because the setting may be meant for another command.
-   * - Any other command may be given a node's file, so it tolerates the flags of the commands that start nodes. It
-   *   prints a note about the remaining ones, unless the file comes from `GRP_CONFIG`.
-   * @throws GrpError CLI_CONFIG_INVALID
-   */
-  async #checkUnused(
-    settings: readonly string[],
-    { file, isShared }: ConfigTable,
-    argv: readonly string[],
-  ): Promise<void> {
-    const id = this.id ?? '';
-    const startsNodes = this.#startsNodes;
-    const others = startsNodes ? [] : startCommands(this.config).map(({ flags }) => flags);
-    const tables = [globalFlags, this.ctor.flags, this.#customRoles.flags, ...others];
-    const unused = settings.filter((name) => !tables.some((table) => Object.hasOwn(table ?? {}, name)));
-    if (unused.length === 0 || (isShared && !startsNodes)) return;
-    const problems = `"${id.replace(':', ' ')}" does not use ${unused.join(', ')}`;
-    if (startsNodes && !isShared) throw cliError('CLI_CONFIG_INVALID', { context: { file, problems } });
-    if (!wantsJson(argv, process.env)) this.say(`${file}: ${problems}.`);
+    return this.#resolver.customRoles.roles;
   }
 
   /** Prints a line of the result as text, normally on stdout. Does nothing with `--json`. */
@@ -570,7 +410,7 @@ export abstract class GrpCommand extends Command {
 
   protected override async catch(error: Error): Promise<never> {
     if (systemErrorCode(error) === 'EEXIT') throw error; // oclif implements `this.exit()` by throwing
-    throw withSources(await this.#findCause(toGrpError(error)), this.#sources); // `runCli` prints all errors
+    throw withSources(await this.#findCause(toGrpError(error)), this.#resolver.sources); // `runCli` prints all errors
   }
 
   protected override async finally(error: Error | undefined): Promise<void> {
@@ -611,12 +451,6 @@ export abstract class GrpCommand extends Command {
   protected override logJson(value: unknown): void {
     this.results.write(`${jsonText(value)}\n`);
   }
-}
-
-function without<Value>(values: Readonly<Record<string, Value>>, names: readonly string[]): Record<string, Value> {
-  // Avoid a needless copy. On Windows, `process.env` is case-insensitive, but a copy of it is not.
-  if (names.length === 0) return values;
-  return Object.fromEntries(Object.entries(values).filter(([name]) => !names.includes(name)));
 }
 
 /** Returns the directory of the local cluster, which is the one that `cluster up` starts on this machine. */

@@ -1,7 +1,7 @@
 // Reads the config file that `--config` or `GRP_CONFIG` names. A top-level key is either the name of a flag, or the
 // name of a role with a "section" of settings for that role. The section `host` has the settings of the node itself.
 //
-// `GrpCommand.parse` (base.ts) uses this file in two steps. `readConfigFile` only parses the YAML or JSON. Then
+// `FlagResolver` (flag-resolver.ts) uses this file in two steps. `readConfigFile` only parses the YAML or JSON. Then
 // `parseSettings` checks the keys, and separates flags from sections. The steps are separate because the file may name
 // custom roles, which have to be loaded before their flags and sections are known.
 import type { GrpError } from '@grp/core';

@@ -1,4 +1,4 @@
-// Helps `GrpCommand` with flag values that were not typed, but come from a `GRP_*` variable or a config file:
+// Helps `FlagResolver` with flag values that were not typed, but come from a `GRP_*` variable or a config file:
 // - `valuesFor` picks the values that apply when a command is given a node's config file. Some flags, such as `timeout`
 //   and `group`, mean one thing to a node and another to other commands.
 // - `sourcesOf` and `withSources` record where each value came from, so that an error can tell the user.
