@@ -4,19 +4,18 @@
 // cluster's directory (`--dir`):
 //
 //   state.json            each node's process id, addresses and roles
-//   state.lock.PID        held by a command while it changes state.json
+//   state.lock.PID        held by a command while it changes state.json (state-lock.ts)
 //   cluster_config.json   the first voters of the Raft groups
 //   nodes/n1/             the options and data of node n1, and the files in which it reports its start and exit
 //   logs/n1.log           its output
-//   recordings/           the nodes' traces, if they record any
+//   recordings/           the nodes' traces, if they record any (recordings.ts)
 //
 // state.json may be stale, because a node can crash and the system can reuse its process id. Check a node with
-// `isAlive` before relying on its entry.
+// `isAlive` (processes.ts) before relying on its entry.
 import { readFileSync } from 'node:fs';
-import { readFile, rm, readdir, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress } from '@grp/core';
 import {
   isRecord,
@@ -24,98 +23,14 @@ import {
   parseRecord,
   shellWord,
   unlessMissing,
-  withResolvers,
   checkValue,
   is,
   groupOfRole,
 } from '@grp/core/internal';
 import { cliError, invocation } from '../frame/errors.ts';
 import { parseNodeUrl, portOffsets } from '../frame/values.ts';
-
-/** Identifies a process. The start time distinguishes it from a later process that reuses its id. */
-export interface ProcessMark {
-  readonly pid: number;
-  /** The start time of the process, in kernel clock ticks since boot. Null if the system does not report it. */
-  readonly startTicks: number | null;
-}
-
-interface ProcessState {
-  readonly startTicks: number | null;
-  /** Stopped by SIGSTOP. */
-  readonly paused: boolean;
-}
-
-/**
- * Returns the state of a process, or undefined if it does not exist or has exited. Without /proc (macOS, Windows), only
- * its existence is known, and `paused` is always false.
- */
-export function lookUp(pid: number): ProcessState | undefined {
-  if (pid <= 0) return undefined; // `kill` would interpret these ids as process groups
-  let line: string;
-  try {
-    line = readFileSync(`/proc/${pid}/stat`, 'latin1');
-  } catch {
-    if (process.platform === 'linux') return undefined;
-    return exists(pid) ? { startTicks: null, paused: false } : undefined;
-  }
-  return parseStat(line);
-}
-
-/** Parses /proc/PID/stat, see proc(5). Returns undefined for a zombie, a dead process or an invalid line. */
-export function parseStat(line: string): ProcessState | undefined {
-  // The process name is in parentheses, and may itself contain spaces and parentheses.
-  const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
-  const [state] = fields;
-  const startTicks = Number(fields[19]); // field 22 of the line
-  if (state === undefined || Number.isNaN(startTicks) || ['Z', 'X', 'x'].includes(state)) return undefined;
-  return { startTicks, paused: state === 'T' || state === 't' };
-}
-
-/** Whether the process is still running. Returns false if a different process has reused its id. */
-export function isAlive(mark: ProcessMark): boolean {
-  const running = lookUp(mark.pid);
-  if (running === undefined) return false;
-  if (mark.startTicks !== null && running.startTicks !== null) return running.startTicks === mark.startTicks;
-  // Without start times, check that the process looks like a node. Its command line names `node-main` at first, and
-  // becomes "grp node n1" once the node has set its process title.
-  return /^grp node n\d+\b|[/\\]node-main\.[jt]s"? .*options\.json/.test(readCommandLine(mark.pid));
-}
-
-/** The command line of a process; empty if the system does not report it. */
-function readCommandLine(pid: number): string {
-  const query = `(Get-CimInstance Win32_Process -Filter 'ProcessId=${pid}').CommandLine`;
-  const [program, ...args]: [string, ...string[]] =
-    process.platform === 'win32'
-      ? ['powershell', '-NoProfile', '-Command', query]
-      : ['ps', '-ww', '-o', 'command=', '-p', String(pid)];
-  try {
-    if (process.platform === 'linux') return readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ');
-    const { execFileSync } = process.getBuiltinModule('node:child_process');
-    return execFileSync(program, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
-  } catch {
-    return '';
-  }
-}
-
-/** Sends a signal to the process. Returns false if the process has exited or the signal cannot be sent. */
-export function sendSignal(mark: ProcessMark, signal: NodeJS.Signals): boolean {
-  if (!isAlive(mark)) return false;
-  try {
-    process.kill(mark.pid, signal);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-function exists(pid: number): boolean {
-  try {
-    process.kill(pid, 0);
-    return true;
-  } catch (cause) {
-    return (cause as NodeJS.ErrnoException).code === 'EPERM';
-  }
-}
+import { type ProcessMark, isAlive } from './processes.ts';
+import { lockState } from './state-lock.ts';
 
 const schema = 'grp.cluster.state/1';
 
@@ -224,7 +139,7 @@ export async function updateState(
   change: (state: ClusterState | undefined) => readonly ClusterNode[],
 ): Promise<ClusterState> {
   await makeFolder(dir, { isPlain: true });
-  const unlock = await lock(dir);
+  const unlock = await lockState(dir);
   try {
     const before = await readState(dir);
     const nodes = change(before);
@@ -265,59 +180,6 @@ export async function readJsonFile(file: string): Promise<Record<string, unknown
   return parseRecord(await readFile(file, 'utf8').catch(() => ''));
 }
 
-/**
- * Resolves when the latest caller of `lock` in this process has released the lock. Callers within the process queue up
- * here without a timeout, so that a slow disk does not make them fail with CLUSTER_BUSY.
- */
-let unlocked: Promise<void> = Promise.resolve();
-
-/** Locks the state against other processes and other callers in this one. Returns a function that unlocks it. */
-async function lock(dir: string): Promise<() => Promise<void>> {
-  const before = unlocked;
-  const { promise, resolve } = withResolvers<void>();
-  unlocked = promise;
-  await before;
-  try {
-    const file = await createLockFile(dir);
-    return () => rm(file, { force: true }).finally(resolve);
-  } catch (cause) {
-    resolve();
-    throw cause;
-  }
-}
-
-const lockFileOf = (dir: string, pid: number): string => join(dir, `state.lock.${pid}`);
-
-/**
- * Creates this process's lock file, and returns its path once no other running process has one. Each process creates
- * its file before it looks for others, so of two that try concurrently, at least one sees the other and tries again.
- * @throws GrpError CLUSTER_BUSY after 5 s
- */
-async function createLockFile(dir: string): Promise<string> {
-  const file = lockFileOf(dir, process.pid);
-  const deadline = performance.now() + 5_000;
-  for (;;) {
-    // The file may exist already, because a container can give this process the id of a command that was killed.
-    await writeFile(file, '');
-    const [rival] = await sweepLockFiles(dir);
-    if (rival === undefined) return file;
-    await rm(file, { force: true });
-    if (performance.now() > deadline) throw cliError('CLUSTER_BUSY', { context: { file: rival } });
-    await sleep(10 + Math.random() * 20); // random, so that two processes don't keep colliding
-  }
-}
-
-/** Removes the lock files that killed commands have left behind, and returns those of other running processes. */
-async function sweepLockFiles(dir: string): Promise<readonly string[]> {
-  const pids = (await readdir(dir)).flatMap((name) => /^state\.lock\.(\d+)$/.exec(name)?.[1] ?? []).map(Number);
-  const held: string[] = [];
-  for (const pid of pids.filter((one) => one !== process.pid)) {
-    if (lookUp(pid) === undefined) await rm(lockFileOf(dir, pid), { force: true });
-    else held.push(lockFileOf(dir, pid));
-  }
-  return held;
-}
-
 function isState(value: unknown): value is ClusterState {
   if (!isRecord(value) || value['schema'] !== schema || !Array.isArray(value['nodes'])) return false;
   return value['nodes'].every(
@@ -327,43 +189,6 @@ function isState(value: unknown): value is ClusterState {
       typeof node['pid'] === 'number' &&
       typeof node['http'] === 'string',
   );
-}
-
-/** The subdirectory in which the nodes of a cluster write their traces. */
-const recordingsFolder = 'recordings';
-
-const recordingSuffix = '.trace';
-
-/** Removes the recordings of the last cluster in this directory, and creates an empty directory for new ones. */
-export async function clearRecordings(dir: string): Promise<void> {
-  const folder = join(dir, recordingsFolder);
-  await rm(folder, { recursive: true, force: true });
-  await makeFolder(folder);
-}
-
-/** Returns the path for a node's next recording. Each start of the node gets a new file, such as `n1-2.trace`. */
-export async function nextRecording(dir: string, id: string): Promise<string> {
-  const folder = join(dir, recordingsFolder);
-  const runs = (await listRecordings(folder)).filter((file) => file.startsWith(`${id}-`)).length;
-  return join(folder, `${id}-${runs + 1}${recordingSuffix}`);
-}
-
-/**
- * Returns the paths of the recordings in `folder`, which is either a cluster's directory or a plain directory of
- * recordings. They are in natural order, so n2 comes before n10.
- */
-export async function findRecordings(folder: string): Promise<readonly string[]> {
-  const inner = join(folder, recordingsFolder);
-  const innerFiles = await listRecordings(inner);
-  const [base, files] = innerFiles.length > 0 ? [inner, innerFiles] : [folder, await listRecordings(folder)];
-  return files.map((file) => join(base, file));
-}
-
-async function listRecordings(folder: string): Promise<readonly string[]> {
-  const files = await readdir(folder).catch((): string[] => []);
-  return files
-    .filter((file) => file.endsWith(recordingSuffix))
-    .toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
 }
 
 /** The offset of a node's Raft port from its base port. */
@@ -410,20 +235,25 @@ export async function resolveNode(
   node: string | undefined,
   dir: string,
 ): Promise<{ readonly url: string; readonly isInstead: boolean }> {
-  if (node !== undefined && !/^n\d+$/.test(node)) return { url: parseNodeUrl(node), isInstead: false };
-  const state = await readState(dir);
-  const nodes = state?.nodes ?? [];
-  // If the user has killed all nodes, commands still address this cluster until `cluster down`, and fail below. Falling
-  // back to the default port could send a write to a different cluster.
+  if (node !== undefined) {
+    const isLocalId = /^n\d+$/.test(node);
+    const url = isLocalId ? urlOfRunning(requireNode(await requireState(dir), node), dir) : parseNodeUrl(node);
+    return { url, isInstead: false };
+  }
+
+  const nodes = (await readState(dir))?.nodes ?? [];
+  // If the user has killed all nodes, commands still address this cluster until `cluster down`, and fail. Falling back
+  // to the default port could send a write to a different cluster.
   const isKilled = nodes.every(({ intended }) => intended === 'killed');
   const first = nodes.find((one) => isAlive(one)) ?? (isKilled ? nodes[0] : undefined);
-  if (node === undefined && first === undefined) {
-    return { url: parseNodeUrl('127.0.0.1'), isInstead: nodes.some(({ intended }) => intended !== 'stopped') };
-  }
-  if (state === undefined) throw cliError('CLUSTER_NONE', { context: { dir } });
-  const target = node === undefined && first !== undefined ? first : requireNode(state, node ?? '');
-  if (isAlive(target)) return { url: target.http, isInstead: false };
-  const reason = `${target.id} of the cluster in ${dir} does not run`;
-  const hint = `Start it again: ${invocation()} cluster restart ${target.id} --dir ${shellWord(dir)}`;
-  throw cliError('CLI_NODE_UNREACHABLE', { context: { url: target.http, reason }, hint });
+  if (first !== undefined) return { url: urlOfRunning(first, dir), isInstead: false };
+  return { url: parseNodeUrl('127.0.0.1'), isInstead: nodes.some(({ intended }) => intended !== 'stopped') };
+}
+
+/** @throws GrpError CLI_NODE_UNREACHABLE if the node is not running */
+function urlOfRunning(node: ClusterNode, dir: string): string {
+  if (isAlive(node)) return node.http;
+  const reason = `${node.id} of the cluster in ${dir} does not run`;
+  const hint = `Start it again: ${invocation()} cluster restart ${node.id} --dir ${shellWord(dir)}`;
+  throw cliError('CLI_NODE_UNREACHABLE', { context: { url: node.http, reason }, hint });
 }
