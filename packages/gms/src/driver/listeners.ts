@@ -31,13 +31,15 @@ const eventNames: readonly (keyof GroupEvents)[] = [
 interface Reader {
   /**
    * The position of the last message that the application has finished processing. A message is finished when the
-   * application asks for the next event. The position is Infinity once the reader has lost an event.
+   * application asks for the next event.
    */
   finishedPosition: number;
   /** The position of the last message that was yielded to the application. */
   yieldedPosition: number;
-  /** How many events were lost because the buffer overflowed. Stays 0 if the reader tolerates losses. */
+  /** How many events were lost because the buffer overflowed. After a loss, the positions mean nothing. */
   lostCount: number;
+  /** Whether a loss makes the next read throw GMS_READER_BEHIND. */
+  readonly failsAfterLoss: boolean;
   /**
    * Whether a `for await` loop consumes this reader. A loop may be what maintains the state, so it is never dropped,
    * however slow it is.
@@ -49,6 +51,11 @@ interface Reader {
   isDropped: boolean;
   /** Ends the underlying iterator, which frees its buffered events. */
   readonly end: () => void;
+}
+
+/** Whether a barrier at `position` has to wait for this reader. It never waits for one that has lost events. */
+function holdsUp(reader: Reader, position: number): boolean {
+  return reader.lostCount === 0 && reader.finishedPosition < position;
 }
 
 interface ListenerPorts {
@@ -196,6 +203,7 @@ export class Listeners {
       finishedPosition: this.#position,
       yieldedPosition: this.#position,
       lostCount: 0,
+      failsAfterLoss,
       isLoop: false,
       idleSince: this.#ports.clock.now(),
       isDropped: false,
@@ -204,9 +212,7 @@ export class Listeners {
 
     const onDropped = (count: number): void => {
       if (failsAfterLoss && this.#isOnlyConsumer(reader)) this.isStateIncomplete = true;
-      // After a loss, the reader's position is unknown, so barriers no longer wait for it.
-      reader.finishedPosition = Infinity;
-      if (failsAfterLoss) reader.lostCount += count;
+      reader.lostCount += count;
       return options.onDropped?.(count);
     };
 
@@ -232,7 +238,7 @@ export class Listeners {
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Value, void, void> {
     const forget = (): void => {
-      const leavesMessagesUnread = reader.finishedPosition !== Infinity && reader.yieldedPosition < this.#position;
+      const leavesMessagesUnread = reader.lostCount === 0 && reader.yieldedPosition < this.#position;
       if (leavesMessagesUnread && this.#isOnlyConsumer(reader)) this.isStateIncomplete = true;
       this.#readers.delete(reader);
       this.#completeReachedBarriers();
@@ -248,11 +254,13 @@ export class Listeners {
       yield undefined as never;
       onNext();
       for await (const event of source) {
-        if (reader.lostCount > 0) throw gmsError('GMS_READER_BEHIND', { context: { count: reader.lostCount } });
+        if (reader.failsAfterLoss && reader.lostCount > 0) {
+          throw gmsError('GMS_READER_BEHIND', { context: { count: reader.lostCount } });
+        }
         const isMessage = event.type === 'message';
         // If there is a barrier just before this message, wait until the other readers have reached it, too.
         for (const { position, releases } of this.#barriers) {
-          if (!isMessage || position !== reader.finishedPosition) continue;
+          if (!isMessage || reader.lostCount > 0 || position !== reader.finishedPosition) continue;
           await new Promise<void>((release) => releases.push(release));
         }
         if (isMessage) reader.yieldedPosition++;
@@ -292,7 +300,7 @@ export class Listeners {
     const now = clock.now();
     for (const reader of this.#readers) {
       const isIdle = !reader.isLoop && now - (reader.idleSince ?? now) >= idleMs;
-      const isInTheWay = [...this.#barriers].some(({ position }) => reader.finishedPosition < position);
+      const isInTheWay = [...this.#barriers].some(({ position }) => holdsUp(reader, position));
       const mayHoldOnlyCopy = this.#lastWithoutConsumer > reader.yieldedPosition;
       if (!isIdle || !isInTheWay || mayHoldOnlyCopy) continue;
       reader.isDropped = true;
@@ -314,7 +322,7 @@ export class Listeners {
   }
 
   #haveReached(position: number): boolean {
-    return [...this.#readers].every((reader) => reader.finishedPosition >= position);
+    return ![...this.#readers].some((reader) => holdsUp(reader, position));
   }
 
   #removeBarrier(barrier: Barrier): void {
