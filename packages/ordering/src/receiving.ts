@@ -105,7 +105,7 @@ function accept(state: MemberState, epoch: Epoch, sender: number, round: HeldRou
   rule.accept(round);
   const inbound = epoch.inbound[sender] as Inbound;
   if (total === undefined) {
-    inbound.hasNews = true; // the arrival is acknowledged even if the round cannot be delivered yet
+    inbound.hasUnackedArrival = true;
     return arm(state, 'ack', state.now + epoch.ackDelayMs);
   }
 
@@ -136,6 +136,7 @@ function sendProposals(state: MemberState, epoch: Epoch, sender: number): void {
   if (proposed === undefined) return;
   inbound.proposed = undefined;
   inbound.unackedRounds = 0;
+  inbound.isAckUrgent = false;
   const { marks } = epoch.logs[sender] as SenderLog;
   transmit(state, [addressOf(epoch, sender)], { type: 'propose', view: epoch.view.number, ...marks, ...proposed });
 }
@@ -171,7 +172,7 @@ function onDuplicate(state: MemberState, epoch: Epoch, sender: number, round: nu
 
 /** Acknowledges to this sender without the usual delay, by making the `ack` timer fire in the current step. */
 function acknowledgeNow(state: MemberState, epoch: Epoch, sender: number): void {
-  (epoch.inbound[sender] as Inbound).unackedRounds = Infinity;
+  (epoch.inbound[sender] as Inbound).isAckUrgent = true;
   state.timers.set('ack', state.now);
 }
 
@@ -218,7 +219,7 @@ export function onDelivered(state: MemberState, epoch: Epoch, sender: number): v
   if (sender === epoch.rank) return;
   const inbound = epoch.inbound[sender] as Inbound;
   inbound.unackedRounds++;
-  if (inbound.unackedRounds >= epoch.ackRounds) state.timers.set('ack', state.now);
+  if (inbound.isAckUrgent || inbound.unackedRounds >= epoch.ackRounds) state.timers.set('ack', state.now);
   else arm(state, 'ack', state.now + epoch.ackDelayMs);
   arm(state, 'floor', state.now + state.config.resendMs);
 }
@@ -234,8 +235,8 @@ export function resend(state: MemberState, epoch: Epoch, sender: number): void {
 
 /** Handles the `ack` timer: sends the marks to every sender that is owed an acknowledgement. */
 export function acknowledge(state: MemberState, epoch: Epoch): void {
-  for (const [sender, { unackedRounds, hasNews }] of epoch.inbound.entries()) {
-    if (unackedRounds > 0 || hasNews) sendMarks(state, epoch, sender, /* ask */ 0);
+  for (const [sender, { unackedRounds, isAckUrgent, hasUnackedArrival }] of epoch.inbound.entries()) {
+    if (unackedRounds > 0 || isAckUrgent || hasUnackedArrival) sendMarks(state, epoch, sender, /* ask */ 0);
   }
 }
 
@@ -243,7 +244,8 @@ export function acknowledge(state: MemberState, epoch: Epoch): void {
 function sendMarks(state: MemberState, epoch: Epoch, sender: number, ask: number): void {
   const inbound = epoch.inbound[sender] as Inbound;
   inbound.unackedRounds = 0;
-  inbound.hasNews = false;
+  inbound.isAckUrgent = false;
+  inbound.hasUnackedArrival = false;
   const { marks } = epoch.logs[sender] as SenderLog;
   transmit(state, [addressOf(epoch, sender)], { type: 'ack', view: epoch.view.number, ...marks, ask });
 }

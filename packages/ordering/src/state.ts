@@ -309,13 +309,15 @@ export interface Poll {
  * gap in the sender's rounds. It is the counterpart of `Receiver`.
  */
 export class Inbound {
-  /** How many rounds were delivered since the last ack to this sender. It is set to Infinity to force an ack. */
+  /** How many rounds were delivered since the last ack to this sender. */
   unackedRounds = 0;
+  /** Whether the sender may have missed an ack, and therefore gets one without delay. */
+  isAckUrgent = false;
   /**
-   * Whether a new round has arrived since the last ack. It needs an ack even if it cannot be delivered yet. This is not
-   * used with ISIS, where the proposal serves as that ack.
+   * A new round needs an ack even if it cannot be delivered yet. This is not used with ISIS, where the proposal serves
+   * as that ack.
    */
-  hasNews = false;
+  hasUnackedArrival = false;
   /** Rounds that arrived during a flush, by round number. They are used only if the cut includes them. */
   readonly lateRounds = new Map<number, MessageOf<'data'>>();
   lateBytes = 0;
