@@ -571,8 +571,8 @@ class MessengerNode implements Messenger<unknown> {
     for (const state of Array.from(this.#groups.values())) {
       const { group, installed } = state;
       const peer = state.peers.get(id);
-      // A peer that seals only its direct path is still usable, so wait until that path has had its chance.
       if (peer?.search === undefined) continue;
+      // A peer that seals only its direct path is still usable, so wait until that path has had its chance.
       const isUnreachable = peer.path === 'none' && clock.now() - peer.search.startedAt >= config.silentMs;
       if (!isUnreachable || peer.hasOtherKey) continue;
       peer.hasOtherKey = true;
