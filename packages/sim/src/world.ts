@@ -25,14 +25,7 @@ import { simError } from './errors.ts';
 import type { Host, Start } from './host.ts';
 import { HostClock, SimProcess, processClock, Timer, type CrashKind } from './process.ts';
 import type { LinkSettings } from './links.ts';
-import {
-  Network,
-  networkControl,
-  openTransport,
-  type Endpoint,
-  type NetworkControl,
-  type NetworkHost,
-} from './network.ts';
+import { Endpoint, Network, networkControl, openTransport, type NetworkControl, type NetworkHost } from './network.ts';
 import { seedCheck } from './random.ts';
 import { Runner, type UntilOptions } from './runner.ts';
 import { defaultStreamSettings, SimStreams, type StreamSettings } from './streams.ts';
@@ -552,7 +545,12 @@ class SimWorld<App> implements World<App> {
     const settings = { ...defaultStreamSettings, ...this.#options.streams };
     const streamRandom = engine.random.fork('streams').fork(name);
     // As with a real socket, port 0 asks for any free port.
-    const endpoint = (port: number): Endpoint => host.endpoint(port === 0 ? host.freePort() : port);
+    const endpoint = (port: number): Endpoint => {
+      const number = port === 0 ? host.freePort() : port;
+      // Code can still run after its process has ended, for example after an `await`. It gets a port that the network
+      // does not know, so that the real one stays free for the next process.
+      return proc.alive ? host.endpoint(number) : new Endpoint(host, number);
+    };
     return {
       name,
       ip: host.ip,

@@ -319,3 +319,15 @@ describe('running', () => {
     });
   });
 });
+
+test.each(['transport', 'streams'] as const)('a process that has ended cannot keep a port for its %s', (kind) => {
+  const world = createWorld({ seed: 1, nodes: ['a'] });
+  const ended = world.host('a');
+  world.crash('a');
+  ended[kind](port);
+
+  world.restart('a');
+  expect(world.host('a')[kind](port).self).toBe(world.address('a', port));
+  expect(() => ended[kind](port)).not.toThrow();
+  expect(() => world.host('a')[kind](port)).toThrow(expect.objectContaining({ code: 'SIM_PORT_IN_USE' }));
+});
