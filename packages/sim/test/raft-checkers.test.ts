@@ -69,6 +69,8 @@ test('leader append-only: a leader that cuts its log, and a deposed one that may
   const cut: RaftEvent = { at: 2, node: 'a', type: 'log', truncateFrom: 3, entries: [] };
   expect(checkEvents([role('a', 2), cut], leaderAppendOnly())).toHaveLength(1);
   expect(checkEvents([role('a', 2), cut, { ...role('a', 3, [], 'follower'), at: 2 }], leaderAppendOnly())).toEqual([]);
+  const lateStepDown = { ...role('a', 3, [], 'follower'), at: 3 };
+  expect(checkEvents([role('a', 2), cut, lateStepDown], leaderAppendOnly())).toHaveLength(1);
 });
 
 test('state machine safety: another entry, a gap, an order', () => {

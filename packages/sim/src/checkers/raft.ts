@@ -87,14 +87,15 @@ export function leaderAppendOnly(): Checker<RaftEvent> {
   return findings.checker(
     (event) => {
       const { node, at } = event;
-      if (event.type === 'role') {
-        if (event.role === 'leader') leading.set(node, event.term);
-        else leading.delete(node);
-      } else if (event.type === 'start') {
+      if (event.type === 'start') {
         leading.delete(node);
         truncations.delete(node);
       }
       if (truncations.has(node) && (truncations.get(node)?.at !== at || event.type === 'log')) judgeTruncation(node);
+      if (event.type === 'role') {
+        if (event.role === 'leader') leading.set(node, event.term);
+        else leading.delete(node);
+      }
       const term = leading.get(node);
       if (event.type === 'log' && event.truncateFrom !== undefined && term !== undefined) {
         truncations.set(node, { from: event.truncateFrom, term, at });
