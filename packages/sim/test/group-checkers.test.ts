@@ -423,3 +423,11 @@ describe('an excluded member', () => {
     expect(judge([...excluded, ...all.toReversed().map((node) => install(node, 3, ...all)), calm])).toEqual({});
   });
 });
+
+test('an event for another checker does not add a member', () => {
+  const foreign = { type: 'request', node: 'client' } as unknown as Plain;
+  expect(judge([...opening, foreign, calm])).toEqual({});
+  expect(judge([...opening, start('n4'), calm])['liveness after faults stop']).toContain(
+    'n4 never came into the group.',
+  );
+});

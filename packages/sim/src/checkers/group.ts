@@ -649,6 +649,17 @@ function singleLeader(): Checker<GroupEvent> {
   });
 }
 
+/** The events that show that a process exists. A history can also hold events of other checkers. */
+const signsOfLife: ReadonlySet<GroupEvent['type']> = new Set([
+  'start',
+  'send',
+  'deliver',
+  'receipt',
+  'install',
+  'state',
+  'order',
+]);
+
 /** What `groupLiveness` records about one process. */
 interface Progress {
   /** When the process installed its current view. */
@@ -708,7 +719,7 @@ function groupLiveness({ withinMs }: { readonly withinMs: Millis }): Checker<Gro
       if (event.type === 'calm') {
         calmAt = event.at;
         for (const { own, end } of participants.all) own.hasEndedBeforeCalm = end !== undefined;
-      } else {
+      } else if (signsOfLife.has(event.type)) {
         const { own } = participants.of(event.node);
         if (event.type === 'send') own.sent.push({ message: event.message, order, at: event.at });
         else if (event.type === 'deliver') own.delivered.add(event.message);
