@@ -66,6 +66,18 @@ describe('the space-time diagram', async () => {
     expect(text).toContain('■ n4-1');
     expect(text).toMatch(/⋮.*\d+ more rows/);
   });
+
+  test('a long run without faults shows as much of its beginning as fits', () => {
+    const calm = [1, 2, 3, 4, 5].map((at): SpaceTimeEvent => ({
+      type: 'mark',
+      at,
+      lane: 'n1',
+      mark: 'deliver',
+      label: `m${at}`,
+    }));
+    const text = draw(calm, { rowsMax: 3 }).join('\n');
+    expect(text.match(/m\d|\d more rows/g)).toEqual(['m1', 'm2', 'm3', '2 more rows']);
+  });
 });
 
 describe('recordings', async () => {

@@ -29,7 +29,8 @@ export interface DrawOptions extends RowOptions {
   readonly unicode?: boolean;
   /**
    * The maximum number of event rows (default 60). A longer diagram keeps only its first row and the rows around
-   * faults, lost messages, `state` marks and the marks that `isKey` selects. An extra line stands in for each gap.
+   * faults, lost messages, `state` marks and the marks that `isKey` selects. If it has none of these, it keeps its
+   * beginning. An extra line stands in for each gap.
    */
   readonly rowsMax?: number;
 }
@@ -320,12 +321,15 @@ function addMark(rows: SpaceTimeRow[], mark: MarkRow['marks'][number], isKey: bo
 
 /**
  * Chooses at most `max` rows. If not all rows fit, it takes the first row, then the key rows, and then rows at growing
- * distances from the key rows. A number in the result stands for that many omitted rows.
+ * distances from the key rows. Without key rows, it takes the first `max`. A number in the result stands for that many
+ * omitted rows.
  */
 function chooseRows(rows: readonly SpaceTimeRow[], max: number): readonly (SpaceTimeRow | number)[] {
   if (rows.length <= max) return rows;
-  const chosen = new Set<number>([0]);
   const keys = rows.flatMap(({ isKey }, index) => (isKey ? [index] : []));
+  if (keys.length === 0) return [...rows.slice(0, max), rows.length - max];
+
+  const chosen = new Set<number>([0]);
   for (const reach of [0, 1, 2, 3, 4, 6, 8]) {
     for (const key of keys) {
       for (const index of [key - reach, key + reach]) {
