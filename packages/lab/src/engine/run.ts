@@ -54,6 +54,8 @@ export abstract class Run<App, Event = never> {
   readonly #violations: (Violation & { readonly at: Millis })[] = [];
   readonly #figures: Record<string, number> = {};
   readonly #counts: Record<string, number> = {};
+  /** The clients' operations, once `judge` has checked them. */
+  #operations: readonly Operation[] | undefined;
 
   /** The world's seeded generator, which the scenario uses for its own random choices. */
   get random(): Random {
@@ -122,21 +124,23 @@ export abstract class Run<App, Event = never> {
     this.#add(this.checkers.flatMap((checker) => checker.finish()));
     const { world } = this;
     const counts = { ...world.counts(), ...this.#counts };
+    const trace = world.trace();
     return {
       violations: this.#violations,
       figures: this.#figures,
       traceHash: world.traceHash(),
       counts,
       faults: faultsAmong(counts),
-      trace: world.trace(),
+      trace,
+      ...(this.#operations !== undefined && trace.events.length > 0 && { operations: this.#operations }),
     };
   }
 
   /**
-   * Checks that the clients' operations are linearizable, records any violations, and returns the operations. The count
+   * Checks that the clients' operations are linearizable, and adds them and any violations to the report. The count
    * `undecided` tells for how many registers the search gave up. A run without clients has nothing to check.
    */
-  protected judge(history: OperationHistory): readonly Operation[] {
+  protected judge(history: OperationHistory): void {
     const operations = history.all();
     const { violations, undecided } =
       operations.length === 0
@@ -146,7 +150,7 @@ export abstract class Run<App, Event = never> {
     this.count('undecided', undecided.length);
     this.count('operations', operations.length);
     this.count('acknowledged', operations.filter(({ type }) => type === 'ok').length);
-    return operations;
+    this.#operations = operations;
   }
 
   #add(violations: readonly Violation[]): void {

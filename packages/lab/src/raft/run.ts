@@ -213,9 +213,8 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
 
   /** Checks the clients' history for linearizability, and returns the report. */
   override finish(): RaftRunReport {
-    const operations = this.judge(this.#history);
-    const isRecorded = (this.#options.trace?.recordMax ?? 0) > 0;
-    return isRecorded ? { ...super.finish(), operations } : super.finish();
+    this.judge(this.#history);
+    return super.finish();
   }
 
   /** Whether there is a leader, and every voter and learner has applied that leader's whole log. */
