@@ -194,7 +194,8 @@ export class SwimRun extends Run<Swim> {
   report(): SwimRunReport {
     this.completeness.finish(this.world);
     const report = super.finish();
-    return { ...report, violations: this.#swimCheckers.flatMap(({ violations }) => violations) };
+    const found = this.#swimCheckers.flatMap(({ violations }) => violations);
+    return { ...report, violations: [...report.violations, ...found] };
   }
 
   /** Runs all final checks and returns the result. Call it when the faults have ended and the cluster has settled. */
