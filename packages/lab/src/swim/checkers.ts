@@ -200,7 +200,7 @@ export class Completeness extends BaseChecker {
       open.firstMs = tookMs;
       this.firstMs.push(tookMs);
       if (!open.isTurbulent) this.calmCount++;
-      if (tookMs > bounds.firstMs) this.violate(at, `${event.member.name} was in no list for ${tookMs} ms`);
+      if (tookMs > bounds.firstMs) this.violate(at, `nobody noticed ${event.member.name} for ${tookMs} ms`);
     }
     if (tookMs > bounds.lastMs) this.violate(at, `${observer} noticed ${event.member.name} after ${tookMs} ms`);
     if (open.missing.size > 0) return;
