@@ -9,7 +9,7 @@
 // inject it. A crash of the kind `process` kills the process, and `host` is a power failure. New members join through
 // the first three nodes, the "seeds" (which have nothing to do with the random seed). Two checkers are used directly:
 // - `accuracy` checks that no healthy member is declared down. `unwell` exempts a member, both as the subject and as
-//   the author of such a report. `well` ends both exemptions after a grace period, and `up` ends only the first.
+//   the author of such a report. `well` ends both exemptions after a grace period.
 // - `completeness` checks that each crash is noticed in time, by one member (`firstMs`) and by all (`lastMs`). A crash
 //   is "turbulent", and gets wider bounds, if it overlaps with another crash, a leave, a restart or a period declared
 //   by `disturb`.
@@ -287,7 +287,7 @@ export function chaosRun(given: ChaosRunOptions): SwimRunReport {
   if (kinds.includes('loss') || kinds.includes('skew')) run.completeness.disturb(world.now, Infinity);
   chaos(run, { durationMs: options.durationMs, faults, kinds, pauseMs: () => 200 + below(random, 3_000) });
 
-  for (const name of names) run.accuracy.up(name, world.now);
+  for (const name of names) run.accuracy.well(name, world.now);
   const { firstMs, lastMs, calmCount } = run.completeness;
   run.figure('crashesNoticed', firstMs.length);
   // A crash is "calm", or "alone", if no other fault had made it turbulent by the time it was first noticed.
