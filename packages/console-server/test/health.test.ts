@@ -135,3 +135,19 @@ test('the earlier positions are at least five seconds old', async () => {
   stop();
   expect(clock.pendingCount).toBe(0);
 });
+
+test('while a node is down during a key rotation, only a node that cannot join is blamed for its key', () => {
+  const keyFindings = (status: object) => {
+    const nodes = {
+      a: { status: { key: 'old' } },
+      b: { status: { key: 'old' } },
+      c: { status },
+      d: { downSeconds: 60 },
+    };
+    const findings = healthOf(modelOf({ names: 'a b c d', nodes }));
+    return findings.map(({ what }) => what).filter((what) => what.includes('cluster key'));
+  };
+  expect(keyFindings({ key: 'new' })).toEqual([]);
+  const outside = [{ role: 'swim', code: 'no-seed', reason: 'no seed has responded' }];
+  expect(keyFindings({ key: 'new', notReady: outside })).toEqual(['c has another cluster key']);
+});

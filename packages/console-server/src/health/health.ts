@@ -533,7 +533,16 @@ function nodesWithOtherKey(rows: Rows): Rows {
   // During a key rotation, nodes use different keys but accept both. So a difference is reported only if some node is
   // also down or cannot join.
   const isApart = rows.some((row) => row.state === 'down' || row.notReady.some(({ code }) => code === 'no-seed'));
-  return isApart ? keyed.filter(({ key }) => key !== usual) : [];
+  if (!isApart) return [];
+  // Even then, a node's key is evidently accepted if the node is in one membership with nodes that have the usual key.
+  const isUsualKeyJoined = keyed.some((row) => row.key === usual && isJoined(row));
+  return keyed.filter((row) => row.key !== usual && !(isUsualKeyJoined && isJoined(row)));
+}
+
+/** Whether a node is a live member in the asked node's membership, and nothing suggests that this is out of date. */
+function isJoined({ address, state, key, notReady }: NodeRow): boolean {
+  const isListed = address !== '' && (state === 'alive' || state === 'suspect');
+  return isListed && key !== 'other' && !notReady.some(({ code }) => code === 'no-seed');
 }
 
 /**
