@@ -118,10 +118,9 @@ const exchangeMs = 10_000;
 /** The status of a request that was meant for a different node or cluster. */
 export const misdirected = 421;
 export const responseBytesMax = 2 * 1_048_576;
-/**
- * An event stream that is idle for this long is closed. By default, nodes send a keep-alive ping every 15 s, so such a
- * long silence means that the node or the connection has failed.
- */
+/** How often the server of an event stream sends a keep-alive ping. The hub's own pings can be set to be far rarer. */
+const pingMs = 15_000;
+/** An event stream that is idle for this long is closed, because the node or the connection has failed. */
 const silentMs = 60_000;
 const lineMax = 262_144;
 
@@ -292,6 +291,13 @@ function serveRequest(stream: ByteStream, self: Address, given: ChannelParts): S
   let events: Subscription | undefined;
   let stopWatchingTokens = (): void => {};
   const write = (text: string): boolean => stream.write(Buffer.from(text));
+  let cancelPing: Cancel | undefined;
+  const schedulePing = (): void => {
+    cancelPing = clock.wakeAt(clock.now() + pingMs, () => {
+      write(':\n\n');
+      schedulePing();
+    });
+  };
   const finish = (status: number, body = ''): void => {
     write(`${status}\n${body}`);
     stream.end();
@@ -318,6 +324,7 @@ function serveRequest(stream: ByteStream, self: Address, given: ChannelParts): S
       if (refusalOf(path, request, parts) !== undefined) stream.abort();
     });
     write('200\n');
+    schedulePing();
   };
 
   return {
@@ -335,6 +342,7 @@ function serveRequest(stream: ByteStream, self: Address, given: ChannelParts): S
     onDrain: () => events?.drained(),
     onClose() {
       cancelDeadline();
+      cancelPing?.();
       stopWatchingTokens();
       events?.cancel();
     },
