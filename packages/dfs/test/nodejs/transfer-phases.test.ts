@@ -9,7 +9,7 @@ import { frameBytes } from '../../src/nodejs/store/config.ts';
 import type { Frame } from '../../src/nodejs/store/frame-buffers.ts';
 import { blobId } from '../support.ts';
 import { openSimulated } from './simulated-folder.ts';
-import { contentOf, framesOf, sha256Of } from './store-support.ts';
+import { contentOf, framesOf, sha256Of, store as storeBlob } from './store-support.ts';
 
 const port = 7_952;
 const stallMs = 1_000;
@@ -18,7 +18,7 @@ const content = contentOf(blob, frameBytes + 100);
 const frames = framesOf(blob, content);
 
 /** Starts a server, and a client that has opened a put of two frames. No peer sends keepalives. */
-async function openPut() {
+async function openPut(limits: { budgetBytes?: number; windowBytes?: number } = {}) {
   const world = createWorld({ seed: 1 });
   let store!: BlobStore;
   let server: FileServer | undefined;
@@ -26,7 +26,8 @@ async function openPut() {
   world.addNode('n1', async (host) => {
     store = await openSimulated(host);
     const ports = { store, streams: host.streams(port), clock: host.clock, incarnation: () => 1 };
-    server = createFileServer({ ...ports, node: 'n1', config: { stallMs }, answer: async () => ({ kind: 'done' }) });
+    const config = { stallMs, ...limits };
+    server = createFileServer({ ...ports, node: 'n1', config, answer: async () => ({ kind: 'done' }) });
   });
   world.addNode('peers', (host) => void (streams = host.streams(0)));
   await world.runUntil(() => server !== undefined);
@@ -51,6 +52,7 @@ async function openPut() {
     return {
       seen,
       send,
+      session,
       data(index: number, frame = frames[index] as Frame) {
         return send(kinds.data, encodeDataHead(frame.crc, index), ...frame.parts);
       },
@@ -72,6 +74,27 @@ async function openPut() {
       await feed.send(kinds.relay, bodies.relay.encode({ blob, offset, to: [] }));
       return feed;
     },
+    /** Spends the budget with gets whose receiver credits nothing. `hold` keeps them from counting as stalled. */
+    spendBudget: async (reader = connect()) => {
+      let large: string | undefined;
+      void storeBlob(store, 4 * frameBytes, { blob: blobId(2) }).then((id) => (large = id));
+      await world.runUntil(() => large !== undefined);
+      const get = bodies.get.encode({ blob: blobId(2), offset: 0, length: 0, windowBytes: frameBytes });
+      const requests = [2, 3, 4];
+      for (const request of requests) reader.session.send(kinds.get, request, [get]);
+      await world.run(stallMs / 2);
+      expect(server?.status().budgetUsedBytes).toBeGreaterThanOrEqual(limits.budgetBytes ?? Infinity);
+      return {
+        async hold(ms: number) {
+          for (let heldMs = 0; heldMs < ms; heldMs += 200) {
+            for (const request of requests) reader.session.send(kinds.credit, request, [bodies.credit.encode(0)]);
+            await world.run(200);
+          }
+        },
+        release: () => reader.close(),
+      };
+    },
+    wait: (ms: number) => world.run(ms),
     slowDisk: () => world.disk('n1').setFaults({ slowMs: 5 * stallMs }),
     /** Waits until the server is idle, and checks that it holds nothing more. Returns its counters. */
     outcome: async () => {
@@ -112,6 +135,37 @@ test('a client that sends all content but does not finish has stalled', async ()
   await client.data(1);
   expect(await outcome()).toEqual({ isStored: false, 'put-stalled': 1, 'cut-stalled': 1 });
   expect(client.seen).toEqual(['closed']);
+});
+
+const smallBudget = { budgetBytes: 4 * frameBytes, windowBytes: frameBytes };
+
+test('a put is not taken for stalled while the server has stopped reading for lack of memory', async () => {
+  const { client, spendBudget, wait, outcome } = await openPut(smallBudget);
+  const gets = await spendBudget();
+  await client.data(0);
+  await gets.hold(5 * stallMs);
+  await gets.release();
+  await wait(stallMs / 2);
+  await client.data(1);
+  await client.finish();
+  expect(await outcome()).toMatchObject({ isStored: true, 'put-stored': 1 });
+  expect(client.seen).toEqual(['stored']);
+});
+
+test('a client that stays silent after the server has resumed reading has stalled', async () => {
+  const { client, spendBudget, outcome } = await openPut(smallBudget);
+  const gets = await spendBudget();
+  await client.data(0);
+  await gets.hold(5 * stallMs);
+  await gets.release();
+  expect(await outcome()).toMatchObject({ isStored: false, 'put-stalled': 1, 'cut-stalled': 1 });
+});
+
+test('a paused connection is cut if its own gets hold the memory, because their credits cannot arrive', async () => {
+  const { client, spendBudget, outcome } = await openPut(smallBudget);
+  await spendBudget(client);
+  await client.data(0);
+  expect(await outcome()).toMatchObject({ isStored: false, 'cut-stalled': 1 });
 });
 
 test('a put without a feed ends with its client, even while it finishes', async () => {
