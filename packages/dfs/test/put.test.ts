@@ -77,6 +77,13 @@ function typesOf(effects: readonly PutEffect[]): readonly string[] {
   return effects.map(({ type }) => type);
 }
 
+test('a put asks for servers again if the reply is one that only a commit can get', () => {
+  const put = new Put({ ifAbsent: true });
+  const { call } = request(put.effects);
+  expect(put.give({ type: 'reply', call, reply: { kind: 'stale-epoch', view, valid: [] } })).toEqual([]);
+  expect(request(put.wait(config.retryMaxMs)).request.kind).toBe('open-put');
+});
+
 describe('a put whose content was inside a commit before', () => {
   const asked = (put: Put) => put.effects.findLast((effect) => effect.type === 'request');
 

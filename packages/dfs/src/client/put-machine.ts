@@ -386,6 +386,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       case 'committed':
         return this.#onCommitted(reply);
       case 'stale-epoch':
+        if (this.#phase !== 'committing') return this.#retryAfterProblem('the response was stale-epoch');
         return this.#onStale(reply);
       case 'tombstoned':
         return this.#onTombstoned();
