@@ -71,6 +71,20 @@ test('when most members are new ones, the file follows at once', async () => {
   await expect.poll(stored).toEqual(['bob', 'cid', 'dan']);
 });
 
+test('the members that do not fit into the file do not make a write urgent', async () => {
+  const { peers, known, clock, stored } = await setUp();
+  known.push(...Array.from({ length: 600 }, (_, index) => peer(`n${index}`, index + 1)));
+  peers.changed();
+  await clock.advance(250);
+  await expect.poll(stored).toHaveLength(256);
+  known.shift();
+  peers.changed();
+  await clock.advance(9_999);
+  expect(clock.pendingCount).toBe(1);
+  await clock.advance(1);
+  await expect.poll(async () => (await stored())[0]).toBe('n1');
+});
+
 test('a node that sees nobody keeps what it knew', async () => {
   const { peers, known, file, clock, stored } = await setUp();
   known.push(peer('bob', 1));

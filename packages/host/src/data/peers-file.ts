@@ -67,12 +67,12 @@ export function openPeersFile(
 
   return {
     /**
-     * Call this when the members have changed. It schedules a write within `writeMs`. If more than half of the current
-     * members are missing from the last write, the write is urgent, and happens within `urgentWriteMs`.
+     * Call this when the members have changed. It schedules a write within `writeMs`. If more than half of the members
+     * to save are missing from the last write, the write is urgent, and happens within `urgentWriteMs`.
      */
     changed(): void {
       if (isClosed || (cancelTimer !== undefined && isSoon)) return;
-      const peers = snapshot();
+      const peers = snapshot().slice(0, peersMax);
       const isUrgent = peers.filter(({ name }) => !names.has(name)).length * 2 > peers.length;
       if (cancelTimer !== undefined && !isUrgent) return;
       cancelTimer?.();
