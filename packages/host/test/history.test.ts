@@ -1,4 +1,4 @@
-import { appendFile, readdir, stat, writeFile } from 'node:fs/promises';
+import { appendFile, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { figuresMs, History } from '../src/data/history.ts';
@@ -67,6 +67,22 @@ test('memory and disk have a limit, and the newest lines stay', async () => {
   const sizes = await Promise.all((await readdir(folder)).map(async (name) => (await stat(join(folder, name))).size));
   expect(sizes.reduce((sum, size) => sum + size, 0)).toBeLessThan(bytesMax / 2);
   expect(lines(history.since('log', 0, 500)).at(-1)?.['event']).toBe('line 1999');
+});
+
+test('lines reach the disk although their file was deleted before its rotation', async () => {
+  const folder = join(await temporaryFolder(), 'history');
+  const open = () => History.open({ clock: new ManualClock(), bytesMax, folder });
+  const log = (history: History, event: string): void => {
+    for (let count = 0; count < 5; count++) history.add('log', { event, text: 'x'.repeat(1_000) });
+  };
+  const first = await open();
+  log(first, 'before');
+  await first.close();
+  const second = await open();
+  await rm(join(folder, 'log.jsonl'));
+  log(second, 'after');
+  await second.close();
+  expect((await open()).since('log', 0, Infinity)).toContain('"after"');
 });
 
 test('messages, debug lines and very long lines are not kept, and a directory that cannot be written changes nothing', async () => {

@@ -16,6 +16,7 @@ import { appendFile, readFile, stat, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import type { Cancel, Clock, LogFields, Logger } from '@grp/core';
+import { unlessMissing } from '@grp/core/internal';
 import type { NodeEventBody } from '../http/events.ts';
 
 /** The fraction of the space that each kind of line gets. */
@@ -343,7 +344,8 @@ class LineBuffer {
     this.#unwritten = [];
     try {
       if (this.#fileBytes + text.length > this.#halfMax) {
-        await (await import('@grp/storage/internal/node')).renameFile(file, `${file}.old`);
+        const { renameFile } = await import('@grp/storage/internal/node');
+        await renameFile(file, `${file}.old`).catch(unlessMissing);
         this.#fileBytes = 0;
       }
       await appendFile(file, text, { mode: 0o600 });
