@@ -121,3 +121,26 @@ test('a start whose roles become ready one after the other logs no warning', asy
   expect(logger.lines.at(-1)).toEqual({ level: 'info', event: 'node.ready' });
   expect(logger.lines.filter(({ level }) => level !== 'info')).toEqual([]);
 });
+
+test('silent seeds and closed ports are added to a reason that does not end with a command', () => {
+  const command = 'grp node set-aside';
+  const conflict = {
+    ready: () => false,
+    notReady: () => ({ code: 'other-group', reason: `run: ${command}`, command }),
+  };
+  const leaderless = { ready: () => false, notReady: () => ({ code: 'no-leader', reason: 'no leader' }) };
+  const ready = new Readiness({
+    clock: new ManualClock(),
+    logger: recordingLogger(),
+    state: () => 'running',
+    roles: new Map(Object.entries({ kv: conflict, dfs: leaderless })),
+    disk: undefined,
+    silentSeeds: () => ['a:1'],
+    closedPorts: () => ['b:2'],
+    onChange() {},
+  });
+  expect(ready.missing().map(({ reason }) => reason)).toEqual([
+    `run: ${command}`,
+    'no leader; its seeds: a:1; it cannot reach b:2',
+  ]);
+});

@@ -337,11 +337,12 @@ export class Readiness {
 
   /**
    * Adds likely causes to `reasons`, in place. The seeds that have not responded are appended to the first reason
-   * that they may explain, and so are the ports that this node cannot reach.
+   * that they may explain, and so are the ports that this node cannot reach. A reason with a command is skipped, because
+   * the command should stay at the end of the text.
    */
   #appendUnreachable(reasons: Omit<NotReady, 'since'>[]): void {
     const { silentSeeds, closedPorts } = this.#parts;
-    const waiting = reasons.find(({ code }) => code !== 'starting');
+    const waiting = reasons.find(({ code, command }) => code !== 'starting' && command === undefined);
     const seeds = silentSeeds?.()?.join(', ') ?? '';
     if (waiting !== undefined && seeds !== '') {
       // The code `no-seed` already blames the seeds, so its text is replaced rather than extended.
@@ -350,7 +351,6 @@ export class Readiness {
     }
 
     const ports = closedPorts?.().join(', ') ?? '';
-    // Skip reasons that have a command, because the command should stay at the end of the text.
     const withoutCommand = reasons.find(({ command }) => command === undefined);
     if (withoutCommand !== undefined && ports !== '') {
       reasons[reasons.indexOf(withoutCommand)] = {
