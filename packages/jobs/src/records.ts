@@ -96,15 +96,20 @@ export async function readClocks(store: JobStore, options?: JobStoreOptions) {
 
 /** Returns undefined if the text is not a valid record. The job is then treated as new, and the key is overwritten. */
 function parseJobRecord(text: string): JobRecord | undefined {
+  const value = parseObject(text);
+  const isValid =
+    value !== undefined &&
+    typeof value['cron'] === 'string' &&
+    typeof value['timeZone'] === 'string' &&
+    Number.isFinite(value['through']) &&
+    Number.isSafeInteger(value['number']);
+  return isValid ? (value as unknown as JobRecord) : undefined;
+}
+
+function parseObject(text: string): Readonly<Record<string, unknown>> | undefined {
   try {
     const value: unknown = JSON.parse(text);
-    const isValid =
-      isRecord(value) &&
-      typeof value['cron'] === 'string' &&
-      typeof value['timeZone'] === 'string' &&
-      Number.isFinite(value['through']) &&
-      Number.isSafeInteger(value['number']);
-    return isValid ? (value as unknown as JobRecord) : undefined;
+    return isRecord(value) ? value : undefined;
   } catch {
     return undefined;
   }
@@ -149,7 +154,12 @@ export async function writeJob(
   // Store the output only in the history, because every change of the record is sent to every host.
   const stored = run === undefined ? record : { ...record, run: { ...run, output: undefined } };
   const steps: JobStoreOperation[] = [{ put: recordKey(name), value: JSON.stringify(stored) }];
-  if (run !== undefined && changesRun) steps.push({ put: runKey(name, run.number), value: JSON.stringify(run) });
+  if (run !== undefined && changesRun) {
+    // A run that is given up after a failed attempt comes from the record, which lacks that attempt's output.
+    const isGivenUp = hold === 'keep' && run.result !== undefined;
+    const output = isGivenUp ? await readOutput(store, runKey(name, run.number), options) : run.output;
+    steps.push({ put: runKey(name, run.number), value: JSON.stringify({ ...run, output }) });
+  }
   if (hold === 'take') steps.push({ put: heldKey(name), value: session, lease });
   if (hold === 'release') steps.push({ delete: heldKey(name) });
 
@@ -169,6 +179,12 @@ export async function writeJob(
   const holdAfter = { take: { session, token: response.revision }, release: undefined, keep: held };
   const next = { value: record, revision: response.revision };
   return { name, revision: response.revision, record: next, hold: { value: holdAfter[hold] } };
+}
+
+/** Reads the output of a run from its key in the history. */
+async function readOutput(store: JobStore, key: string, options: JobStoreOptions = {}): Promise<unknown> {
+  const [entry] = await readEntries(store, key, options);
+  return entry && parseObject(entry.value)?.['output'];
 }
 
 /** The state of a job, as `listJobs` returns it. */

@@ -433,6 +433,25 @@ describe('policies together', () => {
     expect((await listRuns(kv, 'bill')).map(({ result }) => result)).toEqual(['ok', 'stopped', 'ok', 'ok', 'ok']);
   });
 
+  test('a run keeps the output of its failed attempt if another host gives up its retry', async () => {
+    const { clock, kv, open } = start();
+    const options = { ...minutely, overlap: 'stop', retries: 10 } as const;
+    const first = open('a');
+    first.schedule('bill', options, () => Promise.reject(Object.assign(new Error('broken'), { output: 'no paper' })));
+    await clock.advance(56_000);
+    await first.close();
+    expect(await listRuns(kv, 'bill')).toMatchObject([{ output: 'no paper', retryAt: expect.any(Number) }]);
+
+    await clock.advance(60_000);
+    open('b').schedule('bill', options, () => {});
+    await clock.advance(1_000);
+    const runs = await listRuns(kv, 'bill');
+    expect(runs.map(({ result, output, retryAt }) => [result, output, retryAt])).toEqual([
+      ['ok', undefined, undefined],
+      ['failed', 'no paper', undefined],
+    ]);
+  });
+
   test.each(['a failure', 'a restart'])('runs that are still missed do not end a run after %s', async (event) => {
     const { clock, kv, open } = await behind();
     await until(clock, 8);
