@@ -57,7 +57,7 @@ async function execute(request: MapRequest, group: HostedGroup, map: MapStateMac
 function operationOf({ type, value, expected }: MapRequest): { readonly f: string; readonly value: unknown } {
   if (type === 'get') return { f: 'read', value: null };
   if (type === 'compare-and-set') return { f: 'cas', value: [expected ?? null, value ?? null] };
-  return { f: 'write', value: value ?? null };
+  return { f: 'write', value: type === 'delete' ? null : (value ?? null) };
 }
 
 function parseCommand({ type, key, value, expected }: MapRequest): MapCommand {

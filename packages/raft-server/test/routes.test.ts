@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { openMapRole } from '../src/role.ts';
 
 /** The route of the role, over a log that commits at once. */
-function open() {
+function open(recorder?: object) {
   const log = { entries: 0, reads: 0 };
   const groupOf = (_name: string, map: MapStateMachine) => ({
     raft: {
@@ -17,7 +17,7 @@ function open() {
     server: { read: async (read: () => unknown) => (log.reads++, read()) },
   });
   const { app } = createServer({ config: hostConfig.resolve({}), clock: new ManualClock(), logger: recordingLogger() });
-  openMapRole({ raft: () => ({ open: groupOf }) } as unknown as InternalRoleContext).routes?.(app);
+  openMapRole({ raft: () => ({ open: groupOf }), recorder } as unknown as InternalRoleContext).routes?.(app);
   onTestFinished(() => app.close());
   const ask = (payload: object) =>
     app.inject({ method: 'POST', url: '/v1/raft/map', payload, headers: { host: '127.0.0.1:7953' } });
@@ -54,4 +54,15 @@ test.each([
   const { log, ask } = open();
   expect((await ask(body)).statusCode).toBe(400);
   expect(log.entries).toBe(0);
+});
+
+test('a put is recorded as a write of its value, and a delete as a write of null, whatever value it names', async () => {
+  const recorded: object[] = [];
+  const { ask } = open({ operation: (request: object, run: () => unknown) => (recorded.push(request), run()) });
+  await ask({ type: 'put', key: 'colour', value: 'blue' });
+  await ask({ type: 'delete', key: 'colour', value: 'red' });
+  expect(recorded).toMatchObject([
+    { f: 'write', value: 'blue' },
+    { f: 'write', value: null },
+  ]);
 });
