@@ -6,8 +6,7 @@
 //
 // Each node has a `Machine`, whose disk and clock survive crashes. Every start of the node creates a new `SimProcess`
 // on that machine, and calls the test's start function with a `Host`: the clock, disk, network and so on, bound to that
-// process. The value that the start function returns is called the node's "app". A `NetworkHost` is not a `Host`: it is
-// the machine's place in the network, with its IP address and ports.
+// process. The value that the start function returns is called the node's "app".
 //
 // A node is in one of three states:
 // - running, after `addNode`, `restart` or `resume`.
@@ -200,8 +199,8 @@ const crashCheck = is.oneOf('process', 'host');
 /** A node's machine, which outlives crashes, together with the process that runs on it. */
 interface Machine<App> {
   readonly name: string;
-  /** The machine's place in the network. A restart with a new address replaces it. */
-  host: NetworkHost;
+  /** The machine's IP address and ports. A restart with a new address replaces it. */
+  networkHost: NetworkHost;
   readonly clock: HostClock;
   readonly disk: SimDisk;
   readonly start: Start<App>;
@@ -210,8 +209,8 @@ interface Machine<App> {
   incarnation: number;
   /** The current process or, after a crash, the last one. */
   proc: SimProcess | undefined;
-  /** The `Host` object that was given to `proc`. This is not a network port. */
-  port: Host | undefined;
+  /** The `Host` object that was given to `proc`. */
+  host: Host | undefined;
   /** Holds the value that `start` returned. It is reset to undefined when the process crashes or a new one starts. */
   started: { readonly app: App } | undefined;
 }
@@ -265,11 +264,11 @@ class SimWorld<App> implements World<App> {
   #add(name: string, start: Start<App> = () => undefined as App): Machine<App> {
     if (this.#machines.has(name)) throw simError('SIM_NODE_EXISTS', { context: { name } });
     const engine = this.#engine;
-    const host = this.#network.addHost(name);
+    const networkHost = this.#network.addHost(name);
     const settings = { ...defaultDiskSettings, ...this.#options.disk };
-    const disk = new SimDisk({ engine, owner: host, random: engine.random.fork(`disk:${name}`), settings });
-    const notStarted = { cpuMs: 0, incarnation: 0, proc: undefined, port: undefined, started: undefined };
-    const machine: Machine<App> = { name, host, clock: new HostClock(), disk, start, ...notStarted };
+    const disk = new SimDisk({ engine, owner: networkHost, random: engine.random.fork(`disk:${name}`), settings });
+    const notStarted = { cpuMs: 0, incarnation: 0, proc: undefined, host: undefined, started: undefined };
+    const machine: Machine<App> = { name, networkHost, clock: new HostClock(), disk, start, ...notStarted };
     this.#machines.set(name, machine);
     return machine;
   }
@@ -283,13 +282,13 @@ class SimWorld<App> implements World<App> {
 
   host(name: string): Host {
     const machine = this.#machine(name);
-    if (isAlive(machine) && machine.port !== undefined) return machine.port;
+    if (isAlive(machine) && machine.host !== undefined) return machine.host;
     throw simError('SIM_NODE_NOT_RUNNING', { context: { name, state: 'crashed' } });
   }
 
   address(name: string, port: number): Address {
     checkValue('world.address', 'port', port, portCheck);
-    return this.#machine(name).host.endpoint(port).address;
+    return this.#machine(name).networkHost.endpoint(port).address;
   }
 
   state(name: string): 'running' | 'paused' | 'crashed' {
@@ -315,11 +314,11 @@ class SimWorld<App> implements World<App> {
   crash(name: string, kind: CrashKind = 'process'): void {
     checkValue('world.crash', 'kind', kind, crashCheck);
     const machine = this.#machine(name);
-    const { host, proc, disk } = machine;
+    const { networkHost, proc, disk } = machine;
     // A machine can lose power even if its process has already crashed, but not if it is already off.
-    const losesPower = kind === 'host' && host.up;
+    const losesPower = kind === 'host' && networkHost.up;
     if (isAlive(machine) || losesPower) this.#trace(kind === 'host' ? 'host-crash' : 'crash', machine);
-    if (kind === 'host') host.up = false;
+    if (kind === 'host') networkHost.up = false;
     proc?.end(kind);
     machine.started = undefined;
     // End the process first, which abandons its disk operations in flight, and only then discard unsynced data.
@@ -337,10 +336,10 @@ class SimWorld<App> implements World<App> {
     if (address === 'new') {
       // The old host stays powered off for good, so whatever is sent to its address is lost. The new host takes over
       // its `group`, which is its side of the current partition.
-      const { group } = machine.host;
-      machine.host.up = false;
-      machine.host = this.#network.addHost(name);
-      machine.host.group = group;
+      const { group } = machine.networkHost;
+      machine.networkHost.up = false;
+      machine.networkHost = this.#network.addHost(name);
+      machine.networkHost.group = group;
     }
     this.#start(machine);
   }
@@ -495,19 +494,19 @@ class SimWorld<App> implements World<App> {
   /** Starts a new process on the machine, and powers the machine on if necessary. */
   #start(machine: Machine<App>): void {
     const engine = this.#engine;
-    const proc = new SimProcess(engine, machine.host, machine.clock, ++machine.incarnation);
+    const proc = new SimProcess(engine, machine.networkHost, machine.clock, ++machine.incarnation);
     proc.cpuMs = machine.cpuMs;
-    machine.host.up = true;
+    machine.networkHost.up = true;
     machine.proc = proc;
     machine.started = undefined;
     this.#trace('start', machine, proc.incarnation);
-    machine.port = this.#createHost(machine, proc);
+    machine.host = this.#createHost(machine, proc);
 
     // Call the start function. `engine.running` names the node that is blamed for an exception.
     engine.running = machine.name;
     let app: App | Promise<App>;
     try {
-      app = machine.start(machine.port);
+      app = machine.start(machine.host);
     } catch (cause) {
       throw this.#runner.failed(cause, machine.name);
     }
@@ -533,27 +532,27 @@ class SimWorld<App> implements World<App> {
   }
 
   #trace(kind: TraceKind, machine: Machine<App>, detail = 0): void {
-    this.#engine.trace.event(kind, this.now, machine.host, detail);
+    this.#engine.trace.event(kind, this.now, machine.networkHost, detail);
   }
 
   /** Creates the `Host` through which one process uses its machine. */
   #createHost(machine: Machine<App>, proc: SimProcess): Host {
     const engine = this.#engine;
     const network = this.#network;
-    const { name, host, disk } = machine;
+    const { name, networkHost, disk } = machine;
     const { incarnation } = proc;
     const settings = { ...defaultStreamSettings, ...this.#options.streams };
     const streamRandom = engine.random.fork('streams').fork(name);
     // As with a real socket, port 0 asks for any free port.
     const endpoint = (port: number): Endpoint => {
-      const number = port === 0 ? host.freePort() : port;
+      const number = port === 0 ? networkHost.freePort() : port;
       // Code can still run after its process has ended, for example after an `await`. It gets a port that the network
       // does not know, so that the real one stays free for the next process.
-      return proc.alive ? host.endpoint(number) : new Endpoint(host, number);
+      return proc.alive ? networkHost.endpoint(number) : new Endpoint(networkHost, number);
     };
     return {
       name,
-      ip: host.ip,
+      ip: networkHost.ip,
       incarnation,
       clock: processClock(proc),
       // `fork` derives an independent random generator from a label. Never change a label, or old seeds would no longer
@@ -561,7 +560,7 @@ class SimWorld<App> implements World<App> {
       random: engine.random.fork(`node:${name}`).fork(`life:${incarnation}`),
       logger: {
         log(level, event, fields) {
-          if (proc.alive) engine.trace.text('log', engine.now, host, event, { level, ...fields });
+          if (proc.alive) engine.trace.text('log', engine.now, networkHost, event, { level, ...fields });
         },
       },
       disk: disk.port(proc),
@@ -573,7 +572,7 @@ class SimWorld<App> implements World<App> {
       },
       exit: (reason) => {
         if (!proc.alive) return;
-        engine.trace.text('exit', engine.now, host, reason);
+        engine.trace.text('exit', engine.now, networkHost, reason);
         proc.end('process');
         machine.started = undefined;
       },
@@ -582,7 +581,7 @@ class SimWorld<App> implements World<App> {
   }
 
   /** Implements `Host.buggify`. A "site" is the name of a place in the node's code that can inject a fault. */
-  #createBuggify({ name, host }: Machine<App>, proc: SimProcess): Host['buggify'] {
+  #createBuggify({ name, networkHost }: Machine<App>, proc: SimProcess): Host['buggify'] {
     const engine = this.#engine;
     const draws = engine.random.fork('buggify').fork(`${name}:${proc.incarnation}`);
     return (site, probability = 0.05) => {
@@ -590,7 +589,7 @@ class SimWorld<App> implements World<App> {
       // same on every node and at every call.
       const isEnabled = chance(engine.random.fork('buggify-names').fork(site), 0.25);
       const happens = isEnabled && proc.alive && chance(draws, probability);
-      if (happens) engine.trace.text('buggify', engine.now, host, site);
+      if (happens) engine.trace.text('buggify', engine.now, networkHost, site);
       return happens;
     };
   }
