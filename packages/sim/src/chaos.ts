@@ -155,10 +155,8 @@ class Storm implements Chaos {
   readonly #endsAt: Millis;
   /** The simulator's internals behind `world.network`. Undefined if the simulator did not create that object. */
   readonly #network: Network | undefined;
-  /** Whether the storm has stopped injecting faults. */
-  #isOver = false;
-  /** Whether `world.calm()` has ended all faults, which leaves nothing for the storm to undo. */
-  #isCalm = false;
+  /** A `stopped` storm still undoes its faults in progress. After `world.calm()`, nothing is left to undo. */
+  #phase: 'running' | 'stopped' | 'calm' = 'running';
   /** Counted here because a bandwidth limit has no trace event of its own. */
   #bandwidthFaultCount = 0;
 
@@ -170,30 +168,22 @@ class Storm implements Chaos {
     this.#endsAt = world.now + (options.durationMs ?? Infinity);
     this.plan = drawPlan(this.#random.fork('plan'), options);
 
-    // Storms can overlap. The first one saves the settings that all links share, and `stop` restores them from there.
-    // While `stormCount` is positive, the network also splits and merges the writes to byte streams.
     this.#network = networkOf(world.network);
-    if (this.#network?.stormCount === 0) this.#network.settingsBeforeStorms = this.#network.links.common;
-    if (this.#network !== undefined) this.#network.stormCount++;
-
+    this.#network?.beginStorm();
     world.onCalm(() => {
-      this.#isCalm = true;
       this.stop();
+      this.#phase = 'calm';
     });
+
     world.note('chaos', this.plan); // records the plan in the trace
     this.#drawLinkSettings();
     this.#scheduleNext();
   }
 
   stop(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    if (this.#network === undefined) return;
-    this.#network.stormCount--;
-    // Restore only the settings that this storm has changed.
-    const before = this.#network.settingsBeforeStorms;
-    const changed = linkKinds.filter((kind) => kind in this.plan);
-    this.#network.links.set(Object.fromEntries(changed.map((kind) => [kind, before?.[kind]])));
+    if (this.#phase !== 'running') return;
+    this.#phase = 'stopped';
+    this.#network?.endStorm(linkKinds.filter((kind) => kind in this.plan));
   }
 
   report(): ReturnType<Chaos['report']> {
@@ -214,34 +204,53 @@ class Storm implements Chaos {
     const at = this.#world.now + (this.#options.everyMs ?? 1_000) * exponential(this.#random);
     if (at > this.#endsAt) return;
     this.#world.at(at, () => {
-      if (this.#isOver) return;
+      if (this.#phase !== 'running') return;
       const kind = pick(this.#random, Object.keys(this.plan) as AnyKind[]);
-      if (kind === 'partition') this.#partition();
-      else if (kind === 'bandwidth') this.#limitBandwidth();
-      else if (kind === 'cut') this.#cut();
-      else if (linkKinds.some((one) => one === kind)) this.#drawLinkSettings();
-      else if (kind !== undefined) this.#injectNodeFault(kind);
+      if (kind !== undefined) this.#inject(kind, this.plan[kind] ?? 1);
       this.#scheduleNext();
     });
   }
 
-  /** Injects a fault into a random running node that is not listed in `spare`. */
-  #injectNodeFault(kind: FaultKind): void {
+  #inject(kind: AnyKind, strength: number): void {
+    switch (kind) {
+      case 'loss':
+      case 'duplication':
+      case 'reorder':
+      case 'delay':
+        return this.#drawLinkSettings();
+      case 'partition':
+        return this.#partition();
+      case 'cut':
+        return this.#cut();
+      case 'bandwidth':
+        return this.#limitBandwidth(strength);
+      case 'clock':
+        return this.#withVictim((name) => this.#skewClock(name, strength));
+      case 'cpu':
+        return this.#withVictim((name) => this.#slowCpu(name, strength));
+      case 'disk':
+        return this.#withVictim((name) => this.#harmDisk(name, strength));
+      case 'crash':
+      case 'host-crash':
+      case 'wipe':
+      case 'pause':
+        return this.#withVictim((name) => this.#takeDown(name, kind));
+    }
+  }
+
+  /** Calls `inject` with a random running node that is not listed in `spare`, if there is one. */
+  #withVictim(inject: (name: string) => void): void {
     const world = this.#world;
     const { spare = [] } = this.#options;
-    const name = pick(
-      this.#random,
-      world.names.filter((candidate) => !spare.includes(candidate) && world.state(candidate) === 'running'),
-    );
-    if (name === undefined) return;
-    const strength = this.plan[kind] ?? 1;
-    if (kind === 'clock') this.#skewClock(name, strength);
-    else if (kind === 'cpu') {
-      // At full strength, each callback of the node takes up to 5 ms.
-      world.setCpuMs(name, strength * 5 * fraction(this.#random));
-      this.#scheduleUndo(() => world.setCpuMs(name, 0));
-    } else if (kind === 'disk') this.#harmDisk(name, strength);
-    else this.#takeDown(name, kind);
+    const candidates = world.names.filter((name) => !spare.includes(name) && world.state(name) === 'running');
+    const victim = pick(this.#random, candidates);
+    if (victim !== undefined) inject(victim);
+  }
+
+  /** At full strength, makes each callback of the node take up to 5 ms. */
+  #slowCpu(name: string, strength: number): void {
+    this.#world.setCpuMs(name, strength * 5 * fraction(this.#random));
+    this.#scheduleUndo(() => this.#world.setCpuMs(name, 0));
   }
 
   /** Pauses or crashes the node and brings it back later. Does nothing if `downMax` nodes are already down. */
@@ -309,7 +318,7 @@ class Storm implements Chaos {
   }
 
   /** Limits the bandwidth of all links from and to one random node. */
-  #limitBandwidth(): void {
+  #limitBandwidth(strength: number): void {
     const { names, network } = this.#world;
     const name = pick(this.#random, names);
     if (name === undefined) return;
@@ -318,7 +327,7 @@ class Storm implements Chaos {
     };
     this.#bandwidthFaultCount++;
     // 125,000 bytes/s is 1 Mbit/s. The lowest strength, 0.1, gives 10 Mbit/s.
-    limit(125_000 / (this.plan.bandwidth ?? 1));
+    limit(125_000 / strength);
     this.#scheduleUndo(() => limit(Infinity));
   }
 
@@ -343,7 +352,7 @@ class Storm implements Chaos {
   #scheduleUndo(undo: () => void, afterMs?: Millis): void {
     const ms = afterMs ?? (this.#options.lastsMs ?? 3_000) * exponential(this.#random);
     this.#world.at(this.#world.now + ms, () => {
-      if (!this.#isCalm) undo();
+      if (this.#phase !== 'calm') undo();
     });
   }
 }

@@ -132,13 +132,10 @@ export class Network {
   readonly engine: Engine;
   readonly hosts: NetworkHost[] = [];
   readonly links: Links;
-  /**
-   * The number of running storms. A "storm" is a call of `chaos`, which injects random faults. While there is one,
-   * streams split and merge writes at random.
-   */
-  stormCount = 0;
-  /** The common link settings from before the first of these storms, which a storm restores when it stops. */
-  settingsBeforeStorms: LinkSettings | undefined;
+  /** The number of running storms. A "storm" is a call of `chaos`, which injects random faults. */
+  #stormCount = 0;
+  /** The common link settings from before the first of these storms. */
+  #settingsBeforeStorms: LinkSettings | undefined;
   readonly #byIp = new Map<string, NetworkHost>();
   readonly #byAddress = new Map<string, Endpoint>();
   readonly #random;
@@ -187,6 +184,22 @@ export class Network {
   heal(): void {
     this.#cuts.clear();
     for (const host of this.hosts) host.group = 0;
+  }
+
+  /** Whether a storm is running. Streams then split and merge writes at random. */
+  get hasStorm(): boolean {
+    return this.#stormCount > 0;
+  }
+
+  beginStorm(): void {
+    if (!this.hasStorm) this.#settingsBeforeStorms = this.links.common;
+    this.#stormCount++;
+  }
+
+  /** Gives the settings that a storm has `changed` the values from before the first of any overlapping storms. */
+  endStorm(changed: readonly (keyof LinkSettings)[]): void {
+    this.#stormCount--;
+    this.links.set(Object.fromEntries(changed.map((name) => [name, this.#settingsBeforeStorms?.[name]])));
   }
 
   /** Sends a copy of the payload, subject to partitions, cuts and the link's settings. */

@@ -141,7 +141,7 @@ export class SimStreams implements Streams {
         sizeBytes: 0,
         // While the process is paused or busy, the kernel accepts up to `backlogMax` connections for it. It ignores
         // further requests, which are then retransmitted.
-        welcome() {
+        isAcceptable() {
           const listener = findListener();
           return listener?.proc.blocked !== true || listener.#backlogCount < settings.backlogMax;
         },
@@ -189,8 +189,8 @@ const segmentBytesMax = 65_536;
  * One end of a connection. The kernel's work (buffering, acknowledging and sending) continues while the process is
  * paused. The process's handlers are called one at a time, and never from within a call that the process makes.
  *
- * A socket goes from `connecting` to `open` when the connection is confirmed. It becomes `closed` either normally,
- * after both sides have ended, or abnormally through `break`.
+ * A socket goes from `connecting` to `open` when the connection is confirmed. It closes either normally as `ended`,
+ * after both sides have ended, or through `break` as `broken`. A broken socket responds to each segment with a reset.
  */
 class StreamSocket implements ByteStream, Job {
   readonly peer: Address;
@@ -204,9 +204,7 @@ class StreamSocket implements ByteStream, Job {
   /** The socket at the other end. Undefined until the connection request has arrived there. */
   other: StreamSocket | undefined;
   #handlers: StreamHandlers = {};
-  state: 'connecting' | 'open' | 'closed' = 'connecting';
-  /** Whether the socket was closed abnormally. It then responds to incoming segments with a reset. */
-  #broken = false;
+  state: 'connecting' | 'open' | 'ended' | 'broken' = 'connecting';
 
   // Sending.
   /** Bytes that the process has written, but that have not been sent yet. */
@@ -219,7 +217,7 @@ class StreamSocket implements ByteStream, Job {
   #progressAt: Millis = 0;
   #isTimeoutCheckScheduled = false;
   /** The state of this side's end marker (FIN). After `end`, it is `queued` until all written bytes have been sent. */
-  #ending: 'no' | 'queued' | 'sent' = 'no';
+  #ownEnd: 'no' | 'queued' | 'sent' = 'no';
   /** Whether `write` has returned false, so that the process expects `onDrain`. */
   #drainWanted = false;
 
@@ -230,8 +228,8 @@ class StreamSocket implements ByteStream, Job {
   #ackBytes = 0;
   /** How many bytes the process has read since the last acknowledgement. */
   #creditBytes = 0;
-  /** The state of the peer's end marker. `told` means that it has been passed on to the process. */
-  #peerEnd: 'no' | 'received' | 'told' = 'no';
+  /** The state of the peer's end marker. */
+  #peerEnd: 'no' | 'received' | 'dispatched' = 'no';
   #paused = false;
 
   // The calls of `onOpen`, `onDrain` and `onClose` (with its reason) that the process has not received yet.
@@ -261,7 +259,7 @@ class StreamSocket implements ByteStream, Job {
   write(given: Uint8Array): boolean {
     // Accept any typed array or DataView, and send its underlying bytes.
     const bytes = ArrayBuffer.isView(given) ? new Uint8Array(given.buffer, given.byteOffset, given.byteLength) : given;
-    if (this.state === 'closed' || this.#ending !== 'no' || !this.proc.alive) return false;
+    if (this.#isClosed || this.#ownEnd !== 'no' || !this.proc.alive) return false;
     if (bytes.length > 0) {
       this.#queue.push(new Uint8Array(bytes));
       this.#queuedBytes += bytes.length;
@@ -283,13 +281,13 @@ class StreamSocket implements ByteStream, Job {
   }
 
   end(): void {
-    if (this.state === 'closed' || this.#ending !== 'no' || !this.proc.alive) return;
-    this.#ending = 'queued';
+    if (this.#isClosed || this.#ownEnd !== 'no' || !this.proc.alive) return;
+    this.#ownEnd = 'queued';
     this.#flush();
   }
 
   abort(): void {
-    if (this.state === 'closed' || !this.proc.alive) return;
+    if (this.#isClosed || !this.proc.alive) return;
     this.break('aborted', { sendsReset: true });
     this.#scheduleDispatch();
   }
@@ -298,7 +296,7 @@ class StreamSocket implements ByteStream, Job {
    * Closes the socket because its process has ended or has refused it. The peer gets a reset, except in a power cut.
    */
   crash(kind: CrashKind): void {
-    if (this.state !== 'closed') this.break(undefined, { sendsReset: kind === 'process' });
+    if (!this.#isClosed) this.break(undefined, { sendsReset: kind === 'process' });
   }
 
   /** Sets the handlers, and schedules the delivery of any events that are already waiting. */
@@ -319,7 +317,7 @@ class StreamSocket implements ByteStream, Job {
 
   /** Closes the socket abnormally and notifies the process, but not the peer. */
   fail(reason: StreamEnd): void {
-    if (this.state === 'closed') return;
+    if (this.#isClosed) return;
     this.break(reason, { sendsReset: false });
     this.#dispatch();
   }
@@ -389,15 +387,19 @@ class StreamSocket implements ByteStream, Job {
     this.#acknowledge();
   }
 
+  get #isClosed(): boolean {
+    return this.state === 'ended' || this.state === 'broken';
+  }
+
   /** Whether both sides have ended, so that the socket can close normally. */
-  get #isEnded(): boolean {
-    return this.#ending === 'sent' && this.#peerEnd === 'told' && this.state !== 'closed';
+  get #mayClose(): boolean {
+    return this.#ownEnd === 'sent' && this.#peerEnd === 'dispatched' && !this.#isClosed;
   }
 
   /** Returns true if the socket is closed and must ignore an incoming segment. A broken socket also sends a reset. */
   #rejectIfClosed(): boolean {
-    if (this.#broken) this.#sendReset();
-    return this.state === 'closed';
+    if (this.state === 'broken') this.#sendReset();
+    return this.#isClosed;
   }
 
   /**
@@ -405,8 +407,7 @@ class StreamSocket implements ByteStream, Job {
    * `reason` to `onClose`. If `reason` is undefined, `onClose` is not called.
    */
   break(reason: StreamEnd | undefined, { sendsReset }: { readonly sendsReset: boolean }): void {
-    this.#close(reason);
-    this.#broken = true;
+    this.#close('broken', reason);
     this.#openDue = false;
     this.#drainDue = false;
     this.#queue = [];
@@ -416,8 +417,8 @@ class StreamSocket implements ByteStream, Job {
     this.flow.kill();
   }
 
-  #close(reason: StreamEnd | undefined): void {
-    this.state = 'closed';
+  #close(state: 'ended' | 'broken', reason: StreamEnd | undefined): void {
+    this.state = state;
     this.#closeDue = reason;
     const { engine, owner } = this.proc;
     engine.trace.text('stream.close', engine.now, owner, reason ?? 'crash');
@@ -457,9 +458,9 @@ class StreamSocket implements ByteStream, Job {
     } else if (this.#paused) return false;
     else if (this.#received.length > 0) this.#dispatchData(handlers);
     else if (this.#peerEnd === 'received') {
-      this.#peerEnd = 'told';
+      this.#peerEnd = 'dispatched';
       handlers.onEnd?.();
-    } else if (this.#isEnded) this.#close('ended');
+    } else if (this.#mayClose) this.#close('ended', 'ended');
     else return false;
     return true;
   }
@@ -488,7 +489,7 @@ class StreamSocket implements ByteStream, Job {
 
   /** Returns true half of the time during a storm. Otherwise returns false, without drawing a random number. */
   #flipStormCoin(): boolean {
-    return this.#network.stormCount > 0 && chance(this.#chunkRandom, 0.5);
+    return this.#network.hasStorm && chance(this.#chunkRandom, 0.5);
   }
 
   /** Tells the peer how many bytes have arrived, and how many the process has read, since the last acknowledgement. */
@@ -496,7 +497,7 @@ class StreamSocket implements ByteStream, Job {
     const other = this.other;
     const ackBytes = this.#ackBytes;
     const creditBytes = this.#creditBytes;
-    if (other === undefined || this.#broken || ackBytes + creditBytes === 0) return;
+    if (other === undefined || this.state === 'broken' || ackBytes + creditBytes === 0) return;
     this.#ackBytes = 0;
     this.#creditBytes = 0;
     this.flow.send({ sizeBytes: 0, land: () => other.onAck(ackBytes, creditBytes) });
@@ -520,10 +521,10 @@ class StreamSocket implements ByteStream, Job {
         this.#drainDue = true;
         this.#scheduleDispatch();
       }
-      if (this.#ending === 'queued') {
-        this.#ending = 'sent';
+      if (this.#ownEnd === 'queued') {
+        this.#ownEnd = 'sent';
         this.#sendCounted(1, { sizeBytes: 1, land: () => other.onEnd() });
-        if (this.#isEnded) this.#scheduleDispatch();
+        if (this.#mayClose) this.#scheduleDispatch();
       }
     }
     this.#watchForTimeout();
@@ -561,7 +562,7 @@ class StreamSocket implements ByteStream, Job {
         // Nothing is in flight, for example because the peer's window is full, so no acknowledgement is due. TCP probes
         // the peer in this case and treats a response as progress. Here the probe takes no time.
         if (this.#unackedBytes === 0 && canProbe) {
-          if (other.#broken) return this.onReset();
+          if (other.state === 'broken') return this.onReset();
           this.#progressAt = engine.now;
         }
         // Use exactly the same sum as in `schedule` above. Otherwise, rounding could make the check repeat endlessly at
@@ -606,7 +607,7 @@ export const defaultStreamSettings: StreamSettings = {
 interface Segment {
   readonly sizeBytes: number;
   /** Returns whether the receiver can take the segment now. If not, the segment is retransmitted as if it were lost. */
-  welcome?(): boolean;
+  isAcceptable?(): boolean;
   /** Delivers the segment to the receiver. */
   land(): void;
 }
@@ -766,7 +767,7 @@ class Flow {
   }
 
   #canDeliver(segment: Segment): boolean {
-    return this.reachable && (segment.welcome?.() ?? true);
+    return this.reachable && (segment.isAcceptable?.() ?? true);
   }
 
   /** Retries the first stalled segment. If it gets through, so do all segments behind it. */
