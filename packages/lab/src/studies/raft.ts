@@ -283,12 +283,14 @@ interface LogPlanOptions {
 /** A simulated cluster (`run`), with the `tap` that records it and a list of its `leaders` so far. */
 type Watched = ReturnType<typeof watchRaft>;
 
-/** A write that the plan has made. `outcome` is its description in the report, and is updated when the write ends. */
+/** A write that the plan has made. `outcome` is updated when the write ends. */
 interface Write {
   readonly value: string;
   readonly askedAt: number;
   readonly node: string;
-  outcome: string;
+  outcome:
+    | { readonly type: 'pending' | 'refused' | 'unknown' }
+    | { readonly type: 'confirmed'; readonly afterMs: number };
 }
 
 /** How long `settleUnder` waits for the election. */
@@ -388,14 +390,17 @@ function settleUnder(leader: string, { run, tap }: Watched): void {
 
 /** Proposes a write at `node`. Returns a record whose `outcome` is updated when the proposal ends. */
 function proposeWrite({ run: { world }, tap }: Watched, node: string, value: string): Write {
-  const write: Write = { value, askedAt: world.now, node, outcome: 'never confirmed' };
+  const write: Write = { value, askedAt: world.now, node, outcome: { type: 'pending' } };
   tap.mark(node, 'send', value);
   world.node(node).replica.propose(writeOf('colour', value), ({ type }) => {
+    if (type === 'done') {
+      write.outcome = { type: 'confirmed', afterMs: world.now - write.askedAt };
+      return;
+    }
     // A proposal that fails in the same instant is treated as refused. After a later failure, the outcome is unknown.
-    if (type === 'done') write.outcome = `confirmed after ${(world.now - write.askedAt).toFixed(1)} ms`;
-    else if (world.now === write.askedAt) write.outcome = `refused: ${node} does not lead`;
-    else write.outcome = 'not confirmed: it may or may not have been stored';
-    if (type !== 'done') tap.mark(node, 'trouble', `${value} ${write.outcome.split(':')[0]}`);
+    const isRefused = world.now === write.askedAt;
+    write.outcome = { type: isRefused ? 'refused' : 'unknown' };
+    tap.mark(node, 'trouble', `${value} ${isRefused ? 'refused' : 'not confirmed'}`);
   });
   return write;
 }
@@ -471,10 +476,10 @@ function factsOf(
   leader: string | undefined,
   kept: ReadonlySet<string> | undefined,
 ): readonly StudyFact[] {
-  const lost = writes.filter(({ value, outcome }) => outcome.startsWith('confirmed') && !kept?.has(value));
-  const writeFacts = writes.slice(0, factsMax).map(({ value, askedAt, node, outcome }) => ({
-    what: `${value}, asked of ${node} at ${(askedAt - startsAt).toFixed(0)} ms`,
-    value: outcome,
+  const lost = writes.filter(({ value, outcome }) => outcome.type === 'confirmed' && !kept?.has(value));
+  const writeFacts = writes.slice(0, factsMax).map((write) => ({
+    what: `${write.value}, asked of ${write.node} at ${(write.askedAt - startsAt).toFixed(0)} ms`,
+    value: outcomeText(write),
   }));
   const lostText = leader === undefined ? 'unknown: there is no leader' : lost.map(({ value }) => value).join(' ');
   return [
@@ -482,4 +487,17 @@ function factsOf(
     { what: 'confirmed and lost', value: lostText === '' ? 'none' : lostText },
     ...writeFacts,
   ];
+}
+
+function outcomeText({ node, outcome }: Write): string {
+  switch (outcome.type) {
+    case 'pending':
+      return 'never confirmed';
+    case 'confirmed':
+      return `confirmed after ${outcome.afterMs.toFixed(1)} ms`;
+    case 'refused':
+      return `refused: ${node} does not lead`;
+    case 'unknown':
+      return 'not confirmed: it may or may not have been stored';
+  }
 }
