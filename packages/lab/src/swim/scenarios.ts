@@ -258,12 +258,31 @@ export interface ChaosRunOptions extends SwimRunOptions {
   readonly kinds?: readonly ChaosKind[];
 }
 
+/** The faults that can isolate a healthy member, so that it looks as if it had failed. */
+const isolatingKinds: ReadonlySet<ChaosKind> = new Set(['cut', 'partition', 'pause']);
+
 class ChaosRun extends SwimRun {
-  /**
-   * Whether this run can cut links, partition the network or pause members. A healthy member can then look as if it had
-   * failed, so the run checks neither the accuracy of reports nor how soon crashes are noticed.
-   */
-  isBlurred = false;
+  #mayIsolate = false;
+
+  /** Stops checking the accuracy of reports, and how soon crashes are noticed, because members may be isolated. */
+  allowIsolation(): void {
+    this.#mayIsolate = true;
+    for (const name of this.world.names) this.accuracy.unwell(name);
+  }
+
+  override crash(name: string, kind?: 'process' | 'host'): void {
+    if (this.#mayIsolate) this.world.crash(name, kind);
+    else super.crash(name, kind);
+  }
+
+  override leave(name: string): void {
+    super.leave(name, !this.#mayIsolate);
+  }
+
+  override restart(name: string): void {
+    super.restart(name);
+    if (this.#mayIsolate) this.accuracy.unwell(name);
+  }
 }
 
 /** Injects random faults for `durationMs`. Then ends all faults, after which the member lists must converge. */
@@ -281,8 +300,7 @@ export function chaosRun(given: ChaosRunOptions): SwimRunReport {
   // Each run uses only some kinds of faults, because one fault can hide the effects of another.
   const possible = options.kinds ?? chaosKinds;
   const kinds = sample(random, possible, 1 + below(random, possible.length));
-  run.isBlurred = kinds.some((kind) => kind === 'cut' || kind === 'partition' || kind === 'pause');
-  if (run.isBlurred) for (const name of names) run.accuracy.unwell(name);
+  if (kinds.some((kind) => isolatingKinds.has(kind))) run.allowIsolation();
   // With loss, and with clocks that jump past scheduled probes, crashes are noticed later.
   if (kinds.includes('loss') || kinds.includes('skew')) run.completeness.disturb(world.now, Infinity);
   chaos(run, { durationMs: options.durationMs, faults, kinds, pauseMs: () => 200 + below(random, 3_000) });
@@ -299,18 +317,13 @@ export function chaosRun(given: ChaosRunOptions): SwimRunReport {
 
 /** Restarts the node if it has crashed. Otherwise crashes it, provided that more than two members are running. */
 function crash(run: ChaosRun, name: string): void {
-  const { world, isBlurred } = run;
-  const kind = chance(world.random, 0.3) ? 'host' : 'process';
-  if (world.state(name) === 'crashed') run.restart(name);
-  else if (run.running().length > 2 && !isBlurred) run.crash(name, kind);
-  else if (run.running().length > 2) world.crash(name, kind);
-  // `run.restart` makes the accuracy checker expect a healthy member again, which a blurred run must undo.
-  if (isBlurred) run.accuracy.unwell(name);
+  const kind = chance(run.random, 0.3) ? 'host' : 'process';
+  if (run.world.state(name) === 'crashed') run.restart(name);
+  else if (run.running().length > 2) run.crash(name, kind);
 }
 
 /** Like `crash`, but the member leaves gracefully. */
 function leave(run: ChaosRun, name: string): void {
   if (run.world.state(name) === 'crashed') run.restart(name);
-  else if (run.running().includes(name) && run.running().length > 2) run.leave(name, !run.isBlurred);
-  if (run.isBlurred) run.accuracy.unwell(name);
+  else if (run.running().includes(name) && run.running().length > 2) run.leave(name);
 }
