@@ -5,7 +5,7 @@ import { isLong, scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { orderingSteps, sequencerSteps } from '../src/ordering/scenarios.ts';
 import { runTextbookIsis } from './support/textbook-isis.ts';
-import { deliveredOrReported, uniformViews } from '../src/ordering/run.ts';
+import { deliveredOrReported, uniformViews } from '../src/ordering/checkers.ts';
 import { ordering } from './support/protocols.ts';
 
 const faults = ['crash', 'leave', 'join', 'exclude.false', 'pause', 'partition', 'drop.loss', 'duplicate', 'reorder'];

@@ -13,7 +13,8 @@ import { lastingFault, progressCheckers } from '../engine/progress.ts';
 import { addFaults, sinceStart, storyPlan } from '../engine/story.ts';
 import { firstMark, firstViolation, type LabStudy, type StudyReport } from '../engine/study.ts';
 import { TraceTap, type Described } from '../trace/tap.ts';
-import { authorityOf, OrderingSubject } from '../ordering/run.ts';
+import { authorityOf } from '../ordering/authority.ts';
+import { OrderingSubject } from '../ordering/subject.ts';
 
 const names = ['ann', 'bob', 'cat', 'dan'];
 /** The link from ann to cat is slow, the others are fast. */
