@@ -3,7 +3,7 @@ import { hostConfig } from '@grp/host';
 import { EventHub } from '@grp/host/api';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
-import { ClusterEvents } from '../src/cluster/cluster.ts';
+import { ClusterEvents } from '../src/cluster/cluster-events.ts';
 import type { PeerChannel, PeerStream } from '../src/cluster/peer-channel.ts';
 import type { PeerAddress } from '../src/cluster/peers.ts';
 
