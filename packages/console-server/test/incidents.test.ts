@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { clusterModel } from '../src/cluster/cluster-state.ts';
-import { eventLines, IncidentLog } from '../src/history/incidents.ts';
+import { eventLines } from '../src/history/event-lines.ts';
+import { IncidentLog } from '../src/history/incidents.ts';
 import { JobIncidents } from '../src/history/job-incidents.ts';
 import { timelineOf } from '../src/history/timeline.ts';
 

@@ -22,11 +22,10 @@
 //
 // An event's `noun` names its source: `swim` (the membership), `gms` (the multicast group), `raft`, or the `node`
 // itself. All times are in wall-clock milliseconds, and a period whose `to` is undefined is ongoing.
-//
-// The last part of the file, from `EventLine` on, is separate: it turns one node's events into readable lines.
-import { listText, plural, firstNodeOf, groupBy } from '@grp/core/internal';
-import { healthTraits } from '@grp/host/api';
-import { hasEnded, shownState, type ClusterModel, type NodeRow, type RaftGroup } from '../cluster/cluster-state.ts';
+import { listText, plural, groupBy } from '@grp/core/internal';
+import { hasEnded, type ClusterModel, type NodeRow, type RaftGroup } from '../cluster/cluster-state.ts';
+import { beforeFirstCheck, checkOf, type Unreachable } from './check.ts';
+import { lastingReasons, leaderIn } from './event-fields.ts';
 import {
   failuresIn,
   isDeclared,
@@ -37,11 +36,10 @@ import {
   type Sides,
 } from './failures.ts';
 import { timesOf, timesWithoutMembers, waitsAfter, waitsIn, type GroupFact, type Wait } from './group-waits.ts';
-import { hasFarMajority, ownViewText } from '../health/own-view.ts';
 import { is, togetherMs } from '../health/finding.ts';
 import { logName } from '../cluster/group-reports.ts';
 import { outagesOf, type Downtime, type LeaderReport, type Outage } from './outages.ts';
-import { number, record, records, text, type Json } from '../cluster/read.ts';
+import { number, record, text, type Json } from '../cluster/read.ts';
 import { lanesOf, type Lane, type Span } from './timeline.ts';
 import { durationText } from '../duration-text.ts';
 
@@ -113,29 +111,11 @@ export class IncidentLog {
   readonly #ended = new Set<string>();
   /** The members whose multicast messages are blocked, each with the time at which that fact was received here. */
   readonly #waiting = new Map<string, number>();
-  /** The cluster's current logs. Histories can also mention the logs of roles that no node has any more. */
-  #logs: readonly string[] | undefined;
-  /** The name of the multicast group. If there are several, they share one lane, and this lists all their names. */
-  #group = 'default';
-  /** Whether some node is still configured to take part in a multicast group (it has the role gms). */
-  #hasGroup = true;
-  /** Whether the multicast group has the quorum rule `none`, with which each side of a partition continues. */
-  #isQuorumless = false;
-  /** The logs of which a majority was out of reach at the last check, but may be running. */
-  #unseenLogs: readonly string[] = [];
-  /** Whether the node that made the last check may be on the smaller side of a partition. */
-  #isOwnView = false;
   /** The periods in which nodes were not running, according to their own histories. */
   #downtimes: (Downtime & Pick<Span, 'kind'>)[] = [];
   /** For each node, the time up to which its own history is known. */
   readonly #heardAt = new Map<string, number>();
-  /**
-   * The nodes that were unreachable at the last check. An ongoing incident takes its wording from here, so that it
-   * agrees with the console's list of nodes.
-   */
-  #unreachable = new Map<string, Unreachable>();
-  /** The nodes of the cluster at the last check, and the time of that check. */
-  #listed: { readonly names: ReadonlySet<string>; readonly at: number } | undefined;
+  #lastCheck = beforeFirstCheck;
 
   constructor(factsMax = 5_000) {
     this.#factsMax = factsMax;
@@ -166,15 +146,11 @@ export class IncidentLog {
    */
   observe({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, now: number): void {
     const by = rows.find(({ isSelf }) => isSelf)?.name ?? '';
-    if (raft.length > 0) this.#logs = raft.map(({ name }) => name);
-    const groups = new Set(rows.flatMap(({ group }) => group?.group ?? []));
-    if (groups.size > 0) this.#group = [...groups].join(' or ');
-    this.#hasGroup = rows.some(({ roles }) => roles.includes('gms'));
-    if (groups.size > 0) this.#isQuorumless = rows.some(({ group }) => group?.quorum === 'none');
-    this.#unseenLogs = raft.filter((group) => hasFarMajority(rows, group)).map(({ name }) => name);
-    this.#isOwnView = ownViewText({ rows, raft }) !== undefined;
-    this.#unreachable = unreachableIn(rows);
-    this.#noteListed(new Set(rows.map(({ name }) => name)), by, now);
+    const before = this.#lastCheck;
+    this.#lastCheck = checkOf({ rows, raft }, now, before);
+    for (const node of before.names ?? []) {
+      if (this.#isRemoved(node)) this.#note({ kind: 'unlisted', at: before.at, by, node }, now);
+    }
 
     const missed = [
       ...rows.flatMap((row) => [
@@ -188,16 +164,9 @@ export class IncidentLog {
     for (const fact of missed) if (fact !== undefined) this.#note(fact, now);
   }
 
-  /** Notes the nodes that have disappeared from the cluster since the last check. */
-  #noteListed(names: ReadonlySet<string>, by: string, now: number): void {
-    const { names: before = [], at = now } = this.#listed ?? {};
-    for (const node of before) if (!names.has(node)) this.#note({ kind: 'unlisted', at, by, node }, now);
-    this.#listed = { names, at: now };
-  }
-
   /** Whether a node no longer belongs to the cluster. Nobody waits for its return, so its failure is over. */
   #isRemoved(node: string): boolean {
-    return this.#listed?.names.has(node) === false;
+    return this.#lastCheck.names?.has(node) === false;
   }
 
   /**
@@ -324,7 +293,9 @@ export class IncidentLog {
 
     // Find the outages of each current log, from its leaders and from the times at which nodes were not running.
     const roles = groupBy(
-      facts.filter((fact) => fact.kind === 'role').filter(({ group }) => this.#logs?.includes(group) !== false),
+      facts
+        .filter((fact) => fact.kind === 'role')
+        .filter(({ group }) => this.#lastCheck.logs?.includes(group) !== false),
       ({ group }) => group,
     );
     // A node's own history says best when it was not running. Use the reports of others only for the absences that its
@@ -349,7 +320,7 @@ export class IncidentLog {
     const allWaits = waitsIn(multicastFacts);
     const stops = timesWithoutMembers(multicastFacts, downtimes)
       // If no node has the role gms any more, the lack of members is not an ongoing outage.
-      .filter(({ to }) => to !== undefined || this.#hasGroup)
+      .filter(({ to }) => to !== undefined || this.#lastCheck.hasGroup)
       // Skip a period that an earlier wait covers, because the failure behind that wait already accounts for it.
       .filter(
         ({ from, to = Infinity }) =>
@@ -388,7 +359,7 @@ export class IncidentLog {
    * any of them is reachable.
    */
   #stateOf(nodes: readonly string[]): Unreachable | undefined {
-    const states = new Set(nodes.map((node) => this.#unreachable.get(node)));
+    const states = new Set(nodes.map((node) => this.#lastCheck.unreachable.get(node)));
     if (states.has(undefined)) {
       return undefined;
     }
@@ -416,16 +387,16 @@ export class IncidentLog {
     // The lanes of the logs and of the multicast group. Before `knownSince`, a lane shows neither health nor trouble.
     const services = [...roles].flatMap(([group, reports]): Lane | [] => {
       const knownSince = reports.find(({ leader }) => leader !== undefined)?.at;
-      const isUnseen = this.#unseenLogs.includes(group);
+      const isUnseen = this.#lastCheck.unseenLogs.includes(group);
       const spans = outages.filter((outage) => outage.group === group).map((outage) => spanOf(outage, { isUnseen }));
       return knownSince === undefined ? [] : { of: 'service', name: logName(group), knownSince, spans };
     });
     const viewedAt = facts.find(({ kind }) => kind === 'view' || kind === 'blocked')?.at;
     if (viewedAt !== undefined) {
       const spans = timesOf([...[...waits.values()].flat(), ...stops]).map((time) =>
-        spanOf(time, { isUnseen: this.#isOwnView }),
+        spanOf(time, { isUnseen: this.#lastCheck.isOwnView }),
       );
-      services.push({ of: 'service', name: `the group ${this.#group}`, knownSince: viewedAt, spans });
+      services.push({ of: 'service', name: `the group ${this.#lastCheck.groupName}`, knownSince: viewedAt, spans });
     }
 
     // The lanes of the nodes.
@@ -475,7 +446,7 @@ export class IncidentLog {
     ];
     const continuing = reporters('view', to);
     const isSplit = [failed, others].every((side) => side.some((node) => continuing.includes(node)));
-    if (!this.#isQuorumless || !isSplit) return [];
+    if (!this.#lastCheck.isQuorumless || !isSplit) return [];
     if (to === Infinity) return ['Both sides of the multicast group continue, and one side will lose its messages.'];
     const losers = reporters('excluded', to + rejoinMs).toSorted(byName);
     const lost =
@@ -530,7 +501,7 @@ export class IncidentLog {
           ...untimedSentence(failure),
           ...this.#splitSentences(facts, { failed, others }, startedAt, backAt),
           ...groupSentence(waited, stopped),
-          ...logSentences(logs, outages, failure, this.#unseenLogs),
+          ...logSentences(logs, outages, failure, this.#lastCheck.unseenLogs),
           ...removalSentence(removed),
         ],
       };
@@ -538,24 +509,6 @@ export class IncidentLog {
     const uncaused = outages.filter((outage) => outage.cause === undefined && isLong(outage)).map(outageIncident);
     return [...incidents, ...uncaused, ...this.#unreadyPeriodsIn(facts)].toSorted((a, b) => b.startedAt - a.startedAt);
   }
-}
-
-/**
- * `down`: the node's process has ended. `cut`: it is on the smaller side of a partition. `away`: it could be either.
- */
-type Unreachable = 'down' | 'cut' | 'away';
-
-function unreachableIn(rows: readonly NodeRow[]): Map<string, Unreachable> {
-  const states = new Map<string, Unreachable>();
-  for (const row of rows) {
-    const state = shownState(row);
-    if (state === 'cut') {
-      states.set(row.name, 'cut');
-    } else if (state === 'down') {
-      states.set(row.name, hasEnded(row) ? 'down' : 'away');
-    }
-  }
-  return states;
 }
 
 type Period = Pick<Span, 'from' | 'to'>;
@@ -642,15 +595,6 @@ function factOf(by: string, event: Json, at: number): Fact | undefined {
     default:
       return undefined;
   }
-}
-
-/**
- * Returns why a node is not ready, leaving out the reasons that are normal during startup or that result from the
- * failure of another node.
- */
-function lastingReasons(event: Json): readonly string[] {
-  const lasting = records(event['reasons']).filter(({ code }) => !healthTraits(text(code)).isTransient);
-  return lasting.map(({ role, reason }) => `${text(role)}: ${text(reason)}`);
 }
 
 /**
@@ -785,99 +729,4 @@ const namesMax = 4;
 function namesText(names: readonly string[]): string {
   if (names.length <= namesMax) return listText(names);
   return `${names.slice(0, namesMax - 1).join(', ')} and ${plural(names.length - namesMax + 1, 'other')}`;
-}
-
-/** An event as a line of text, for the console's list of events. */
-export interface EventLine {
-  readonly at: number;
-  readonly words: string;
-  readonly tone: 'plain' | 'good' | 'warn' | 'bad';
-}
-
-/** For each type of membership event, the words that follow the member's name, and the tone of the line. */
-const memberWords: Readonly<Record<string, readonly [words: string, tone: EventLine['tone']]>> = {
-  join: ['has joined', 'good'],
-  alive: ['responds again', 'good'],
-  suspect: ['is slow to respond', 'warn'],
-  down: ['is down', 'bad'],
-  leave: ['has left', 'plain'],
-  conflict: ['is the name of two nodes', 'bad'],
-};
-
-/**
- * Describes the events of one node, the newest first. Leaves out transient states, such as an election in progress, and
- * events that only repeat what an earlier line has said.
- */
-export function eventLines(events: readonly Json[]): readonly EventLine[] {
-  const shown: Shown = { leaders: new Map(), isReady: false };
-  const lines: EventLine[] = [];
-  for (const event of events) {
-    const line = lineOf(shown, event);
-    if (line !== undefined) lines.push({ at: number(event['at']), ...line });
-  }
-  return lines.toReversed();
-}
-
-/** What earlier lines have said, so that later ones do not repeat it. */
-interface Shown {
-  readonly leaders: Map<string, string>;
-  isReady: boolean;
-}
-
-/** A line without its time, or undefined if the event gets no line. */
-type Line = Omit<EventLine, 'at'> | undefined;
-
-function lineOf(shown: Shown, event: Json): Line {
-  const type = text(event['type']);
-  switch (event['noun']) {
-    case 'swim': {
-      if (!Object.hasOwn(memberWords, type)) return undefined;
-      const [words, tone] = memberWords[type] as (typeof memberWords)[string];
-      return { words: `${text(record(event['member'])['name'], text(event['name']))} ${words}`, tone };
-    }
-    case 'gms':
-      return type === 'excluded' ? { words: 'The multicast group has excluded this node', tone: 'bad' } : undefined;
-    case 'raft':
-      return type === 'role' ? leaderLine(shown, event) : undefined;
-    case 'node':
-      return type === 'absent' ? absenceLine(event) : readinessLine(shown, event);
-    default:
-      return undefined;
-  }
-}
-
-function leaderLine({ leaders }: Shown, event: Json): Line {
-  const group = text(event['group'], 'raft');
-  const leader = leaderIn(event);
-  if (leader === '' || leaders.get(group) === leader) return undefined;
-  leaders.set(group, leader);
-  return { words: `${leader} leads ${logName(group)}`, tone: 'plain' };
-}
-
-function absenceLine({ cause, forMs }: Json): Line {
-  const what = cause === 'pause' ? 'was frozen' : 'did not run';
-  return { words: `This node ${what} for ${durationText(number(forMs))}`, tone: cause === 'stop' ? 'plain' : 'bad' };
-}
-
-function readinessLine(shown: Shown, event: Json): Line {
-  if (event['type'] === 'stopping') {
-    shown.isReady = false;
-    return { words: 'This node stops', tone: 'plain' };
-  }
-  const reasons = lastingReasons(event);
-  if (reasons.length > 0) {
-    shown.isReady = false;
-    return { words: `This node is not ready: ${reasons.join('; ')}`, tone: 'bad' };
-  }
-  if (event['type'] !== 'ready' || shown.isReady) return undefined;
-  shown.isReady = true;
-  return { words: 'This node is ready', tone: 'good' };
-}
-
-/**
- * Returns the node that an event names as the leader, or an empty string if it names none. A stored event may have
- * only the id of the leader's server, from which the node's name is then derived.
- */
-function leaderIn(event: Json): string {
-  return text(event['leaderNode'], firstNodeOf(text(event['leader'])));
 }
