@@ -1,6 +1,7 @@
 // What the fault buttons do in particular cases. lab-every-button.test.ts presses all of them.
 import { describe, expect, test } from 'vitest';
-import { behindOf, momentAt } from '../src/lab/moment.ts';
+import { momentAt } from '../src/lab/moment.ts';
+import { behindOf } from '../src/lab/orders.ts';
 import type { Shown } from '../src/lab/shown.ts';
 import { buttonsAt, lesson, press, problemsOf } from './support/fault-buttons.ts';
 

@@ -5,7 +5,8 @@ import { checksAt, makeCatalogue, readRecordings, shrink, simulate } from '../sr
 import { askAt, coneOf, interestingUntil, isInCone, layOut, neighbour, sayTo } from '../src/lab/diagram.ts';
 import { differenceOf, outcomeRows, narrate } from '../src/lab/compare.ts';
 import { faultsOf, linkFaults, stepText, withFault, type FaultKind } from '../src/lab/faults.ts';
-import { atPlace, momentAt, ordersOf, timelineOf } from '../src/lab/moment.ts';
+import { momentAt, timelineOf } from '../src/lab/moment.ts';
+import { atPlace, ordersOf } from '../src/lab/orders.ts';
 import { endOf, fitted, panned, showing, timeAt, xAt, zoomed } from '../src/lab/viewport.ts';
 
 const still = (): number => 0;

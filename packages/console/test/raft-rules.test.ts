@@ -2,7 +2,7 @@ import { labLessons, type Plan } from '@grp/lab/internal';
 import { expect, test } from 'vitest';
 import { introRequest } from '../src/lab/catalogue.ts';
 import { cutOffAt, planLines, withFault } from '../src/lab/faults.ts';
-import { rulesOf } from '../src/lab/moment.ts';
+import { rulesOf } from '../src/lab/raft-rules.ts';
 
 const lesson = labLessons.find(({ name }) => name === 'raft') as (typeof labLessons)[number] & { readonly plan: Plan };
 const lanes = ['n1', 'n2', 'n3', 'n4', 'n5'];

@@ -9,7 +9,7 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { firstFrom } from '../../src/lab/diagram.ts';
 import { cutOffAt, type FaultKind } from '../../src/lab/faults.ts';
-import { rulesOf } from '../../src/lab/moment.ts';
+import { rulesOf } from '../../src/lab/raft-rules.ts';
 import { offersOf } from '../../src/lab/offers.ts';
 import type { Shown } from '../../src/lab/shown.ts';
 import { Crown } from '../icons.tsx';

@@ -1,7 +1,8 @@
 // Prepares a run for display. Everything that doesn't depend on the time cursor is computed here, once per run.
 import { isPlayground, type LabRequest } from './catalogue.ts';
 import { type Diagram, interestingUntil, layOut } from './diagram.ts';
-import { type Orders, ordersOf, type Timeline, timelineOf } from './moment.ts';
+import { type Timeline, timelineOf } from './moment.ts';
+import { type Orders, ordersOf } from './orders.ts';
 import type { LabResult } from './simulation.ts';
 
 /** A run, together with the data that the diagram and the panels derive from it. */
