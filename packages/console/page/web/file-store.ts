@@ -11,7 +11,6 @@
 //
 // After a transient error (`ApiError.isPassing`), such as the loss of a server, the step is retried until it succeeds
 // or the user cancels. Failures go to the outbox, which keeps them until the user dismisses them.
-import { withResolvers } from '@grp/core/internal';
 import { signal } from '@preact/signals';
 import { folderOf, peopleUrl, type RoomDetails } from '../../src/web/messages.ts';
 import type { SharedFile } from '../../src/web/text.ts';
@@ -19,6 +18,7 @@ import type { Outbox } from './outbox.ts';
 import { put, revoke } from './put.ts';
 import { failureText, fileUrl, pause, requestId, ApiError } from './requests.ts';
 import type { SessionStore } from './session.ts';
+import { orAbort, Slots } from './waiting.ts';
 
 export interface StoredFile {
   readonly name: string;
@@ -89,12 +89,9 @@ export class FileStore {
   readonly #outbox: Outbox;
   /** Reports a failed action. */
   readonly fail: Outbox['fail'];
-  /** Callbacks that resume the uploads waiting in `#acquireSlot`. */
-  readonly #waiting = new Set<() => void>();
+  readonly #slots = new Slots(concurrentUploadsMax);
   /** The room whose files were opened last, or undefined for the team files. */
   #room: string | undefined;
-  /** The number of uploads that hold a slot. */
-  #running = 0;
   /** Counts the calls of `#list`, so that only the latest one publishes its result. */
   #listRequests = 0;
 
@@ -252,49 +249,56 @@ export class FileStore {
    * @throws ApiError
    */
   async #store(file: File, upload: Upload, signal: AbortSignal): Promise<Uploaded | undefined> {
-    const { id, isAttached } = upload;
-    let { name } = upload;
-    this.#updateUpload(id, { name });
-    // `copy` is the number for the next alternative name, such as `plan (2).txt`.
-    for (let copy = 2; !signal.aborted;) {
-      // Step 1: look up the name.
+    const { id } = upload;
+    const onProgress = (sent: number): void => this.#updateUpload(id, { sent });
+    this.#updateUpload(id, { name: upload.name });
+
+    // Copy 1 has the file's own name, and copy 2 a name such as `plan (2).txt`.
+    for (let copy = 1; !signal.aborted;) {
+      const name = copy === 1 ? upload.name : copyName(upload.name, copy);
       const newest = await this.#retry(upload, signal, () => this.#newest(name));
-      if (newest === 'closed') {
-        name = copyName(upload.name, copy++);
+      if (newest === 'denied') {
+        copy++;
         continue;
       }
-
-      // Step 2: resolve a conflict. An attachment always moves on to the next name. Any other upload replaces the
-      // user's own file without asking. For someone else's file, the user decides, unless the upload has already been
-      // renamed, in which case it moves on to the next name.
-      const isOwn = newest?.author !== undefined && newest.author === this.#session.value?.name && !isAttached;
-      const keepsBoth = isAttached || name !== upload.name;
-      const isTaken = newest !== undefined && !isOwn;
-      if (isTaken && (keepsBoth || (await orAbort(this.#askAboutConflict(id, newest), signal)) === 'keep both')) {
-        name = copyName(upload.name, copy++);
-        continue;
+      if (newest !== undefined) {
+        const rule = this.#conflictRule(upload, newest, { isRenamed: copy > 1 });
+        const choice = rule === 'ask' ? await orAbort(this.#askAboutConflict(id, newest), signal) : rule;
+        if (choice === 'keep both') {
+          copy++;
+          continue;
+        }
       }
       this.#updateUpload(id, { name });
 
-      // Step 3: send the file. If someone has changed it since step 1, this fails with DFS_CONFLICT and the loop starts
-      // again. Retries after a transient error use the same request id, so that the node can recognize them.
-      const condition = newest === undefined ? 'if-absent=true' : `if-version=${newest.version}`;
+      // Retries after a transient error use the same request id, so that the node can recognize them.
       const putId = requestId();
+      const condition = newest === undefined ? 'if-absent=true' : `if-version=${newest.version}`;
       const url = `${fileUrl(name)}?${condition}&request-id=${putId}`;
-      const onProgress = (sent: number): void => this.#updateUpload(id, { sent });
-      if (!(await this.#acquireSlot(signal))) return undefined;
+      if (!(await this.#slots.acquire(signal))) return undefined;
       try {
         const version = await this.#retry(upload, signal, () => put(file, url, signal, onProgress));
         if (version !== undefined) return { path: name, version };
         return (await revoke(this.#ask, name, putId)) ? undefined : await this.#ownVersionAfter(name, newest);
       } catch (cause) {
+        // After a conflict, somebody has changed the file since the lookup, so look it up again.
         if ((cause as ApiError).code !== 'DFS_CONFLICT') throw cause;
       } finally {
-        this.#running--;
-        for (const resume of this.#waiting) resume();
+        this.#slots.release();
       }
     }
     return undefined;
+  }
+
+  /** Decides what an upload does about an existing file of the same name. */
+  #conflictRule(
+    { isAttached }: Upload,
+    { author }: FileVersion,
+    { isRenamed }: { readonly isRenamed: boolean },
+  ): 'replace' | 'keep both' | 'ask' {
+    if (isAttached) return 'keep both';
+    if (author !== undefined && author === this.#session.value?.name) return 'replace';
+    return isRenamed ? 'keep both' : 'ask';
   }
 
   /** Finds the version that an upload has stored, if its response was lost. @throws ApiError */
@@ -304,18 +308,6 @@ export class FileStore {
     );
     if (own === undefined) throw new ApiError('DFS_NOT_FOUND', 'Check the list of files.', false);
     return { path: name, version: own.version };
-  }
-
-  /** Waits for one of the `concurrentUploadsMax` slots, which `#store` releases. Returns false if `signal` aborts. */
-  async #acquireSlot(signal: AbortSignal): Promise<boolean> {
-    while (this.#running >= concurrentUploadsMax && !signal.aborted) {
-      const { promise, resolve } = withResolvers<void>();
-      this.#waiting.add(resolve);
-      await orAbort(promise, signal);
-      this.#waiting.delete(resolve);
-    }
-    if (!signal.aborted) this.#running++;
-    return !signal.aborted;
   }
 
   /**
@@ -337,16 +329,16 @@ export class FileStore {
   }
 
   /**
-   * Returns the newest version of a file, or undefined if the file does not exist or was deleted. Returns `closed` if
-   * the node denies access to the file, because it belongs to an earlier room that had the same folder.
+   * Returns the newest version of a file, or undefined if the file does not exist or was deleted. Returns `denied` if
+   * the file belongs to an earlier room that had the same folder.
    */
-  async #newest(name: string): Promise<FileVersion | 'closed' | undefined> {
+  async #newest(name: string): Promise<FileVersion | 'denied' | undefined> {
     const [newest] = await this.versions(name, 1).catch((cause: ApiError) => {
       if (cause.code === 'DFS_NOT_FOUND') return [];
-      if (cause.code === 'CHAT_FILE_DENIED') return ['closed'] as const;
+      if (cause.code === 'CHAT_FILE_DENIED') return ['denied'] as const;
       throw cause;
     });
-    return newest !== 'closed' && newest?.deleted === true ? undefined : newest;
+    return newest !== 'denied' && newest?.deleted === true ? undefined : newest;
   }
 
   async #askAboutConflict(id: string, { author }: FileVersion): Promise<'replace' | 'keep both'> {
@@ -385,7 +377,8 @@ export class FileStore {
     let next = after;
     const listing: StoredFile[] = after === undefined ? [] : [...shown];
     // A page can be short or empty, because the node filters out files that the user must not see. So keep fetching
-    // until there is at least one file, and as many as are shown now (or more than that, when appending).
+    // until a refresh has as many files as are shown now, or an append has added one.
+    const wantedCount = after === undefined ? Math.max(1, shown.length) : shown.length + 1;
     do {
       const query = new URLSearchParams({
         limit: String(pageSize),
@@ -398,7 +391,7 @@ export class FileStore {
       if (request !== this.#listRequests) return; // This response is stale.
       listing.push(...reply.files);
       ({ next } = reply);
-    } while (next !== undefined && listing.length < Math.max(1, shown.length + (after === undefined ? 0 : 1)));
+    } while (next !== undefined && listing.length < wantedCount);
     this.files.value = listing;
     this.hasMore.value = next !== undefined;
     this.listError.value = undefined;
@@ -411,16 +404,6 @@ function changedMeanwhile(): ApiError {
 
 export function baseName(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);
-}
-
-/** Waits for `promise`, but returns undefined as soon as `signal` aborts. */
-function orAbort<Result>(promise: Promise<Result>, signal: AbortSignal): Promise<Result | undefined> {
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => resolve(undefined);
-    if (signal.aborted) onAbort();
-    signal.addEventListener('abort', onAbort);
-    void promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
-  });
 }
 
 /**
