@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import type { NodeEventBody } from '../src/http/events.ts';
 import type { RunningRole } from '../src/roles/running-role.ts';
-import { Readiness, type NodeState } from '../src/health/status.ts';
+import { Readiness } from '../src/health/readiness.ts';
+import type { NodeState } from '../src/health/status.ts';
 import { testCertificate, testKey } from '@grp/testkit/certificate';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';

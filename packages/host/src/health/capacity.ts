@@ -1,7 +1,7 @@
 // Warns operators before a node runs out of something, such as heap, file descriptors or room for keys.
 //
 // The roles and the process describe each limited resource as a `Capacity`. The host exports these as metrics
-// (host-metrics.ts), and turns those that are at least 80% full into warnings and log lines (status.ts).
+// (host-metrics.ts), and turns those that are at least 80% full into warnings and log lines (readiness.ts).
 import { readFileSync } from 'node:fs';
 import type { Logger, Millis, BudgetStatus } from '@grp/core';
 import { bytesText } from '../api/text.ts';

@@ -11,7 +11,7 @@
 // 4. Everything in the list `opened` is closed, also in reverse order.
 //
 // `Lifecycle` (lifecycle.ts) decides when steps 2 to 4 run, and limits the time for stopping. `Readiness`
-// (health/status.ts) decides whether the node is ready.
+// (health/readiness.ts) decides whether the node is ready.
 //
 // A role is "replicated" if it keeps its state in a Raft group. The "membership" is the list of the cluster's nodes,
 // which one role, such as `swim`, provides to the others.
@@ -60,7 +60,8 @@ import type { HostControl, InternalRoleContext, Role, RoleContext, ServiceOf } f
 import { isRoleReady, type Endpoints, type RunningRole } from '../roles/running-role.ts';
 import { keyFingerprint } from '../options/secrets.ts';
 import { PortWatch, SeedWatch } from '../network/silent-seeds.ts';
-import { Readiness, serviceCommand, type HostStatus } from '../health/status.ts';
+import { Readiness } from '../health/readiness.ts';
+import { serviceCommand, type HostStatus } from '../health/status.ts';
 
 /** The resources opened so far, each with a function `run` that closes it. They are closed in reverse order. */
 export type Opened = { readonly what: string; readonly run: () => Promise<void> }[];
