@@ -47,7 +47,9 @@ import {
 import { zoneOfStart } from './crontab.ts';
 import { jobError } from './errors.ts';
 import { hostZones } from './host-zones.ts';
-import { JobsMachine, type HostTime, type JobsEffect, type JobsInput, type JobView, type JobWrite } from './machine.ts';
+import type { HostTime } from './cluster-clock.ts';
+import type { JobView } from './job.ts';
+import { JobsMachine, type JobsEffect, type JobsInput, type JobWrite } from './machine.ts';
 import {
   closeWaitMs,
   resolvePolicy,

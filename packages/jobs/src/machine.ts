@@ -16,64 +16,27 @@
 // The machine reconciles: it runs whatever the store says that this host holds, and aborts everything else. So a lost
 // response or a restart needs no special handling. It schedules by the "cluster time", the median of all hosts' clocks.
 //
-// The record tracks the schedule with a watermark, `through`: all scheduled times up to and including it have been
-// dealt with. So setting it to `at - 1` keeps the run for `at` due. A run that the watermark passes before it has begun
-// is either "owed" (a job with `missed: 'all'` still makes it up) or "left out" (it will not take place). Somebody can
-// also request an extra run, and the record's `asked` is then the time of that request.
-//
-// A job is defined either by `jobs.schedule`, for all future runs, or by `jobs.once`, in a program that cron has
-// started for one scheduled time. We call such a program a "start" (see crontab.ts). Cron starts it on every host. One
-// start wins the run, and the others "stand by": they wait until it has ended, in case it needs another attempt.
+// planning.ts decides what to do with a job that this host is not running, and defines the terms "watermark"
+// (`through`) and "start". job.ts has what this host knows about each job.
 import { Deadlines, invariant, type Millis } from '@grp/core';
+import { clockMinMs, ClusterClock, type HostTime } from './cluster-clock.ts';
 import { isRunOfStart } from './crontab.ts';
-import { changeOfTimes } from './earlier-rules.ts';
-import { countRuns, storedSchedule, withLeftOut, withOwed } from './owed.ts';
 import {
-  handedBack,
-  awaitsRetry,
-  dueRun,
-  giveUp,
-  nextStep,
-  recordEnd,
-  recordProblem,
-  replaceWith,
-  whileWorking,
-  wouldPause,
-  type AttemptEnd,
-  type JobSituation,
-  type JobStep,
-} from './rules.ts';
-import { parseSchedule, type Schedule, type ScheduleText } from './schedule.ts';
-import { isOpen, overdueMs, throughOf, type JobPolicy, type JobRecord, type JobRun } from './state.ts';
-
-/** A job as its program defines it. */
-export interface JobDefinition extends JobPolicy, Required<ScheduleText> {
-  readonly name: string;
-  /** Whether this host has all the tags in `on`. */
-  readonly mayRun: boolean;
-  /** The tags that a host needs in order to run the job. */
-  readonly on?: Readonly<Record<string, string>> | undefined;
-  /** Set by `jobs.once`: the scheduled time that this program was started for. */
-  readonly only?: Millis | undefined;
-}
-
-/** A host's claim to run a job. The store deletes it when that host's lease ends. */
-export interface JobHold {
-  readonly session: string;
-  /** The fencing token: the revision of the store at which the hold was taken. It increases with each attempt. */
-  readonly token: number;
-}
-
-/**
- * The stored state of a job at one revision. If `record` or `hold` is absent, that key was not read. If only its
- * `value` is undefined, the key does not exist or is not valid.
- */
-export interface JobView {
-  readonly name: string;
-  readonly revision: number;
-  readonly record?: { readonly value: JobRecord | undefined; readonly revision: number };
-  readonly hold?: { readonly value: JobHold | undefined };
-}
+  applyView,
+  newJob,
+  rulesVersion,
+  scheduleOf,
+  unannouncedChange,
+  withSchedule,
+  type Attempt,
+  type Job,
+  type JobDefinition,
+  type JobHold,
+  type JobView,
+} from './job.ts';
+import { planStep, type ClusterTime } from './planning.ts';
+import { handedBack, awaitsRetry, dueRun, recordEnd, recordProblem, whileWorking, type AttemptEnd } from './rules.ts';
+import { isOpen, overdueMs, throughOf, type JobRecord, type JobRun } from './state.ts';
 
 export type JobsInput =
   | { readonly type: 'define'; readonly job: JobDefinition }
@@ -147,97 +110,11 @@ export type JobsEffect =
   | { readonly type: 'abort'; readonly name: string; readonly reason: 'lost' | 'stopped' }
   | { readonly type: 'notice'; readonly notice: JobNotice };
 
-/** We assume that a clock that shows an earlier time has not been set since its host booted. */
-// oxlint-disable-next-line no-restricted-globals -- reads no clock
-const clockMinMs = Date.UTC(2026, 0);
-/**
- * If a record's `through` is further in the future than this, we assume that a wrong clock has produced it. Debian's
- * cron has the same limit.
- */
-const clockErrorMaxMs = 3 * 3_600_000;
-/** Replaces `clockErrorMaxMs` for a job that runs so often that it would sit out several runs (see `wouldPause`). */
-const pauseMaxMs = 3_600_000;
-/**
- * How long a job must appear to be ahead of the clocks before its `through` is moved back. The delay allows for clock
- * readings from other hosts that have not arrived here yet.
- */
-const setBackMs = 15_000;
-/** How old we expect a clock reading in the store to be, at most. Each host publishes a reading every 10 s. */
-const storedClockAgeMaxMs = 30_000;
-/** A job is marked as failing if no host has begun its run for this long. This is enough for a host to restart. */
-const noHostMs = 30_000;
-/** Hosts that stand by for a run begin its next attempt immediately. If none has after this long, all are gone. */
-const abandonedMs = 5_000;
 /** How often a job is checked while its run is waiting for a host. */
 const checkIntervalMs = 5_000;
-/** If a wall clock shifts by more than this relative to the monotonic clock, all jobs are checked again. */
-const jumpMs = 1_000;
-/**
- * The version of the rules for scheduled times, which is stored in `JobRecord.rules`. A record without that field may
- * need the warning `times-changed`.
- */
-const rulesVersion = 2;
+
 /** The inputs that affect every job. */
 const inputsForAll: readonly JobsInput['type'][] = ['session', 'clocks', 'went-back', 'drain', 'close'];
-
-/** An attempt on this host. It is kept until its end has been recorded in the store, or no longer can be. */
-interface Attempt {
-  readonly token: number;
-  readonly run: JobRun;
-  aborted?: 'lost' | 'stopped';
-  /** Set when the function has been reported as stuck. */
-  problem?: string;
-  /** Set when the attempt has held up the next run for `overdueMs`. */
-  isOverdue?: true;
-  /** Set when the function has returned or thrown. */
-  end?: AttemptEnd;
-}
-
-/** What this host knows about one job. */
-interface Job {
-  readonly definition: JobDefinition;
-  readonly schedule: Schedule;
-  /** Caches the text of the warning `times-changed`, which is calculated when it is first needed. */
-  change: { readonly text: string | undefined } | undefined;
-  /**
-   * Whether the record has ever had this program's schedule. After that, a job of `jobs.schedule` accepts any schedule
-   * that another program stores, so that two programs don't keep overwriting each other's.
-   */
-  isScheduleStored: boolean;
-  /** Whether a write is in flight. A job has at most one. */
-  isWriting: boolean;
-  /**
-   * The latest known record, or undefined until it has been read. `revision` is that of its last change. `seenAt`, here
-   * and in `hold`, is the revision of the view that it came from.
-   */
-  record: { readonly value: JobRecord | undefined; readonly revision: number; readonly seenAt: number } | undefined;
-  hold: { readonly value: JobHold | undefined; readonly seenAt: number };
-  /** Caches the parsed schedule of `record`, if it differs from this program's schedule. */
-  stored: { readonly text: string; readonly schedule: Schedule } | undefined;
-  attempt: Attempt | undefined;
-  /** The `startedAt` of this host's latest attempt. It keeps the host from reporting a takeover from itself. */
-  lastStart: Millis | undefined;
-  /** Since when this host has been waiting for another host to begin an attempt that it may not begin itself. */
-  needsHostSince: Millis | undefined;
-  /** Whether the previous attempt on this host was overdue. Used to warn only once about a job that is always slow. */
-  wasOverdue: boolean;
-  /** Since when the record's `through` has been so far ahead of the clocks that the job would stall. */
-  aheadSince: Millis | undefined;
-  /** When to check the job again if no input arrives, in cluster time. */
-  until: Millis;
-}
-
-/** A reading of this host's clocks. `now` is the monotonic clock, and `wall` is the wall clock. */
-export interface HostTime {
-  readonly now: Millis;
-  readonly wall: Millis;
-}
-
-/** `now` is the cluster time. `latest` is the later of `now` and this host's wall clock. */
-interface ClusterTime {
-  readonly now: Millis;
-  readonly latest: Millis;
-}
 
 /**
  * The state machine for all jobs of one host.
@@ -249,8 +126,7 @@ interface ClusterTime {
 export class JobsMachine {
   readonly #host: string;
   readonly #jobs = new Map<string, Job>();
-  /** For each other host's session, that host's wall clock minus this host's monotonic clock. */
-  #clocks: Map<string, Millis> | undefined;
+  readonly #clock = new ClusterClock();
   #session: string | undefined;
   #phase: 'open' | 'draining' | 'closing' = 'open';
   #hasReportedClock = false;
@@ -265,12 +141,6 @@ export class JobsMachine {
   readonly #unregistered = new Set<Job>();
   /** The names that the next `takeFinished` returns. */
   #finished = new Set<string>();
-  /**
-   * The offsets of the cluster time and of this host's wall clock from the monotonic clock, as of the last jump.
-   * They start as NaN, so the first step is treated as a jump. `isSet` says whether the cluster time had reached
-   * `clockMinMs`.
-   */
-  #clockOffsets = { cluster: NaN, own: NaN, isSet: false };
 
   /** @param host this host's name, as it is recorded in the runs that it begins */
   constructor(host: string) {
@@ -309,12 +179,13 @@ export class JobsMachine {
     for (const input of inputs) this.#handleInput(input, time);
     const effects: JobsEffect[] = [];
     const wall = this.clusterTime(time);
-    if (this.#clocks !== undefined && wall < clockMinMs && !this.#hasReportedClock) {
+    if (this.#clock.isLoaded && wall < clockMinMs && !this.#hasReportedClock) {
       this.#hasReportedClock = true;
       effects.push({ type: 'notice', notice: { type: 'clock-unset', wall } });
     }
 
-    this.#noteClocks(wall, time);
+    // After a jump of a clock, the deadline of any job may be wrong.
+    if (this.#clock.takeJump(wall, time)) this.#markAllChanged();
     const jobs = this.#changed;
     this.#changed = new Set();
     for (let job = this.#deadlines.takeDue(wall); job !== undefined; job = this.#deadlines.takeDue(wall)) jobs.add(job);
@@ -326,16 +197,6 @@ export class JobsMachine {
       this.#reindex(job);
     }
     return effects;
-  }
-
-  /** Marks all jobs as changed if a clock has jumped, because their deadlines may then be wrong. */
-  #noteClocks(wall: Millis, time: HostTime): void {
-    const offsets = { cluster: wall - time.now, own: time.wall - time.now, isSet: wall >= clockMinMs };
-    const isSame = (clock: 'cluster' | 'own'): boolean =>
-      Math.abs(offsets[clock] - this.#clockOffsets[clock]) <= jumpMs;
-    if (isSame('cluster') && isSame('own') && offsets.isSet === this.#clockOffsets.isSet) return;
-    this.#clockOffsets = offsets;
-    this.#markAllChanged();
   }
 
   #markAllChanged(): void {
@@ -384,18 +245,11 @@ export class JobsMachine {
     return Math.max(0, (this.#deadlines.earliest() ?? Infinity) - this.clusterTime(time));
   }
 
-  /**
-   * Returns the median of the hosts' wall clocks, so that one wrong clock among three or more cannot start a run too
-   * early. With an even number of clocks, the later of the middle two wins, because a host without a clock battery
-   * boots in 1970.
-   */
-  clusterTime({ now, wall }: HostTime): Millis {
-    const others = Array.from(this.#clocks?.values() ?? [], (ahead) => now + ahead);
-    const all = [wall, ...others].toSorted((a, b) => a - b);
-    return all[Math.floor(all.length / 2)] as Millis;
+  clusterTime(time: HostTime): Millis {
+    return this.#clock.median(time);
   }
 
-  #handleInput(input: JobsInput, { now, wall }: HostTime): void {
+  #handleInput(input: JobsInput, time: HostTime): void {
     if (inputsForAll.includes(input.type)) this.#markAllChanged();
     switch (input.type) {
       case 'define': {
@@ -421,15 +275,11 @@ export class JobsMachine {
         return;
       case 'clocks': {
         const others = input.walls.filter(([session]) => session !== this.#session);
-        // A stored reading is some seconds old. If its age could explain why it is behind our clock, assume that the
-        // two clocks agree.
-        const isLikeOwn = (other: Millis): boolean => other <= wall && wall - other < storedClockAgeMaxMs;
-        this.#clocks = new Map(others.map(([session, other]) => [session, (isLikeOwn(other) ? wall : other) - now]));
-        return;
+        return this.#clock.load(others, time);
       }
       case 'clock':
-        if (input.wall === undefined) this.#clocks?.delete(input.session);
-        else if (input.session !== this.#session) this.#clocks?.set(input.session, input.wall - now);
+        if (input.wall === undefined) this.#clock.remove(input.session);
+        else if (input.session !== this.#session) this.#clock.update(input.session, input.wall, time);
         return;
       case 'ended':
       case 'stuck': {
@@ -453,7 +303,7 @@ export class JobsMachine {
 
   /**
    * Takes the next action for one job, based on its stored state. If this host has the hold, that is to begin the
-   * attempt or record its end. Otherwise `#next` decides. Also sets `job.until`.
+   * attempt or record its end. Otherwise `planStep` decides. Also sets `job.until`.
    */
   #reconcile(job: Job, time: ClusterTime): readonly JobsEffect[] {
     const { attempt, hold } = job;
@@ -487,7 +337,7 @@ export class JobsMachine {
 
     // This host is not running the job, so it may compete for the next attempt.
     if (this.#phase !== 'open') return [];
-    const step = this.#next(job, record, time);
+    const step = planStep(job, record, time, this.#host);
     if (step.type === 'write') return [this.#write(job, step.record, step.takes ? 'take' : 'keep')];
     // Keep checking a run that is waiting for a host, because it may become too late to begin at all.
     job.until = job.needsHostSince === undefined ? step.until : Math.min(step.until, now + checkIntervalMs);
@@ -506,7 +356,7 @@ export class JobsMachine {
 
   /** A write needs a lease, a plausible cluster time, a record that has been read, and no other write in flight. */
   #canWrite(job: Job, now: Millis): boolean {
-    const isReady = this.#session !== undefined && this.#clocks !== undefined && now >= clockMinMs;
+    const isReady = this.#session !== undefined && this.#clock.isLoaded && now >= clockMinMs;
     return isReady && job.record !== undefined && !job.isWriting;
   }
 
@@ -601,94 +451,6 @@ export class JobsMachine {
     };
     return { name, state: 'failing', run: { ...(isOpen(run) ? run : unbegun), error: problem } };
   }
-
-  /** Decides the next step for a job that this host is not running. */
-  #next(job: Job, record: JobRecord | undefined, { now, latest }: ClusterTime): JobStep {
-    const { cron, timeZone, only } = job.definition;
-    // Create the record. A new job has no missed runs, but for a start, the run for `only` must still be due.
-    if (record === undefined) {
-      return replaceWith({
-        cron,
-        timeZone,
-        through: only === undefined ? now : only - 1,
-        number: 0,
-        rules: rulesVersion,
-      });
-    }
-
-    // `through` was stored by a clock that was far ahead. Reset it, or the job would not run until that time.
-    const aheadMs = record.through - latest;
-    if (aheadMs > clockErrorMaxMs || (aheadMs > pauseMaxMs && wouldPause(scheduleOf(job, record), record, latest))) {
-      return replaceWith({ ...record, through: now });
-    }
-    // After a smaller correction of the clocks, reset it only if the job would otherwise stall for several of its runs,
-    // and only once that has been so for `setBackMs`.
-    const isAhead = only === undefined && wouldPause(scheduleOf(job, record), record, latest);
-    job.aheadSince = isAhead ? Math.min(job.aheadSince ?? now, now) : undefined;
-    if (job.aheadSince !== undefined) {
-      const until = job.aheadSince + setBackMs;
-      return now < until ? { type: 'wait', until } : replaceWith({ ...record, through: now });
-    }
-
-    // Apply the scheduling rules. If they only say to wait, there may still be a warning or a missing host to report.
-    if (hasSchedule(record, job)) job.isScheduleStored = true;
-    const step =
-      only === undefined ? this.#nextOfSchedule(job, record, now) : this.#nextOfStart(job, record, only, now);
-    if (step.type === 'write') return step;
-    // Rewrite the record even though it is unchanged, so that `#write` attaches the warning and marks it as given.
-    if (unannouncedChange(job, record, record) !== undefined) return replaceWith(record);
-    return watchHosts(job, record, step, now);
-  }
-
-  /**
-   * The next step for a job of `jobs.schedule`. Each program stores its schedule once, so the program that started last
-   * wins. If a run is already due under the old schedule, that run begins first.
-   */
-  #nextOfSchedule(job: Job, record: JobRecord, now: Millis): JobStep {
-    const schedule = scheduleOf(job, record);
-    const step = this.#apply(job, { record, schedule, now, mayRun: job.definition.mayRun });
-    if (job.isScheduleStored) return step;
-    if (step.type === 'write') return step.takes ? { ...step, record: withSchedule(step.record, job, now) } : step;
-    const isDue = record.paused !== true && dueRun(schedule, record, now, job.definition).at !== undefined;
-    return isDue ? step : replaceWith(withSchedule(record, job, now));
-  }
-
-  /**
-   * The next step for a job of `jobs.once`, in a program that cron has started for the time `at`. Unlike in
-   * `#nextOfSchedule`, the program's own schedule applies immediately.
-   */
-  #nextOfStart(job: Job, stored: JobRecord, at: Millis, now: Millis): JobStep {
-    const { definition, schedule } = job;
-    const { run } = stored;
-    // Another host has begun our run under a different time zone. Stand by until it ends, then mark `at` as done.
-    if (isRunOfStart(stored, definition, schedule, at) && throughOf(stored) < at) {
-      if (!isOpen(run)) return replaceWith(withSchedule(stored, job, at));
-      return this.#apply(job, { record: stored, schedule, now, mayRun: definition.mayRun });
-    }
-
-    // `own` is the record with this program's schedule. Our run is pending until the watermark has reached `at`.
-    const own = withSchedule(stored, job, at - 1);
-    const isPending = throughOf(own) < at;
-    const isDue = isPending && own.paused !== true;
-    // If somebody has requested a run, the scheduled run also satisfies that request.
-    const record = isDue && !isOpen(run) ? { ...own, asked: undefined } : own;
-    // An open run from an earlier start is continued only if our own run is not due, or if the job wants all missed
-    // runs. Otherwise `watchHosts` gives it up, unless another host continues it.
-    const takesOlder = !isDue || definition.missed === 'all';
-    const isWanted = isOpen(run) ? run.at === at || (run.at < at && takesOlder) : isPending;
-    const step = this.#apply(job, { record, schedule, now, mayRun: definition.mayRun && isWanted });
-    if (step.type === 'write') return step;
-
-    // Our run is no longer pending, so this host will not store its schedule along with the run. Store it separately.
-    if (!job.isScheduleStored && !isPending) return replaceWith(own);
-    // Later runs belong to later starts, so drop `needsHost`: it is not this program's job to watch over them.
-    return isPending || isWanted ? step : { type: 'wait', until: step.until };
-  }
-
-  /** Applies the scheduling rules of rules.ts to the job, from this host's point of view. */
-  #apply(job: Job, situation: Pick<JobSituation, 'record' | 'schedule' | 'now' | 'mayRun'>): JobStep {
-    return nextStep(job.definition, { ...situation, isHeld: job.hold.value !== undefined, host: this.#host });
-  }
 }
 
 /** Whether somebody has requested a run that this host can begin. */
@@ -730,24 +492,6 @@ function watchOverdue(job: Job, attempt: Attempt, record: JobRecord, now: Millis
   return job.wasOverdue ? [] : [{ type: 'notice', notice: { type: 'overdue', name: job.definition.name } }];
 }
 
-/**
- * Puts a time limit on a run that needs a host and that no host begins. If this host lacks the job's tags, it marks the
- * job as failing after `noHostMs`. If it has them, it gives up the abandoned run after `abandonedMs`.
- */
-function watchHosts(job: Job, record: JobRecord, step: Extract<JobStep, { type: 'wait' }>, now: Millis): JobStep {
-  const { mayRun, on = {} } = job.definition;
-  job.needsHostSince = step.needsHost === true ? (job.needsHostSince ?? now) : undefined;
-  if (job.needsHostSince === undefined) return step;
-  const deadline = job.needsHostSince + (mayRun ? abandonedMs : noHostMs);
-  if (now < deadline) return { type: 'wait', until: Math.min(step.until, deadline) };
-
-  // A host with the tags gets here only as a start (`jobs.once`) that has declined another start's open run.
-  if (mayRun) return isOpen(record.run) ? giveUp(record, record.run, now) : step;
-  const tags = Object.entries(on).map(([tag, value]) => `${tag}=${value}`);
-  const problem = `no host with ${tags.length === 1 ? 'the tag' : 'the tags'} ${tags.join(', ')} begins its run`;
-  return record.problem === undefined ? replaceWith(recordProblem(record, problem, now)) : step;
-}
-
 /** Returns the notices to report if `record` replaces the stored record. */
 function noticesOf(job: Job, record: JobRecord, hold: JobWrite['hold']): readonly JobNotice[] {
   const { name } = job.definition;
@@ -763,71 +507,4 @@ function noticesOf(job: Job, record: JobRecord, hold: JobWrite['hold']): readonl
     notices.push({ type: 'no-host', name, problem: record.problem });
   }
   return notices;
-}
-
-function newJob(definition: JobDefinition): Job {
-  return {
-    definition,
-    schedule: parseSchedule(definition),
-    change: undefined,
-    isScheduleStored: false,
-    isWriting: false,
-    record: undefined,
-    hold: { value: undefined, seenAt: 0 },
-    stored: undefined,
-    attempt: undefined,
-    lastStart: undefined,
-    needsHostSince: undefined,
-    aheadSince: undefined,
-    wasOverdue: false,
-    until: 0,
-  };
-}
-
-function hasSchedule(record: JobRecord, { definition }: Job): boolean {
-  return record.cron === definition.cron && record.timeZone === definition.timeZone;
-}
-
-/** Returns the record with this program's schedule, which applies to the times after `since`. */
-function withSchedule(record: JobRecord, job: Job, since: Millis): JobRecord {
-  if (hasSchedule(record, job)) return record;
-  const { cron, timeZone, only } = job.definition;
-  if (since <= record.through) return { ...record, cron, timeZone };
-
-  // The runs that were due under the old schedule normally become owed (see owed.ts). A start leaves them out instead,
-  // because it cannot know when the crontab was edited: a daily line that moves from 2:00 to 3:00 must not run twice
-  // that day.
-  const former = scheduleOf(job, record);
-  const accounted =
-    only === undefined
-      ? withOwed(record, former, since)
-      : withLeftOut(record, countRuns(former, throughOf(record), since - 1));
-  return { ...accounted, cron, timeZone, through: since };
-}
-
-/**
- * If the job was scheduled by the earlier rules and now runs at different times, describes the difference (see
- * earlier-rules.ts). Returns undefined if there is no difference, or if the warning has already been given.
- */
-function unannouncedChange(job: Job, old: JobRecord, next: JobRecord): string | undefined {
-  if (old.rules !== undefined || old.cron !== next.cron || !hasSchedule(next, job)) return undefined;
-  if (job.definition.only !== undefined && old.timeZone !== next.timeZone) {
-    return `its schedule counts in ${next.timeZone} instead of ${old.timeZone}`;
-  }
-  job.change ??= { text: changeOfTimes(job.definition, next.through) };
-  return job.change.text;
-}
-
-/** Copies a view into the job. Reads, writes and the watch can respond out of order, so stale parts are ignored. */
-function applyView(job: Job, { revision, record, hold }: JobView): void {
-  if (record !== undefined && revision >= (job.record?.seenAt ?? 0)) job.record = { ...record, seenAt: revision };
-  if (hold !== undefined && revision >= job.hold.seenAt) job.hold = { ...hold, seenAt: revision };
-}
-
-/** Returns the parsed schedule of `record`, which may be that of another program. */
-function scheduleOf(job: Job, record: JobRecord): Schedule {
-  if (hasSchedule(record, job)) return job.schedule;
-  const text = `${record.timeZone} ${record.cron}`;
-  if (job.stored?.text !== text) job.stored = { text, schedule: storedSchedule(record) };
-  return job.stored.schedule;
 }

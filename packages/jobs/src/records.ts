@@ -17,7 +17,8 @@
 import type { Millis } from '@grp/core';
 import { isRecord, checkOptions, checkValue, is, waitChecks } from '@grp/core/internal';
 import { jobError } from './errors.ts';
-import type { JobView, JobWrite } from './machine.ts';
+import type { JobView } from './job.ts';
+import type { JobWrite } from './machine.ts';
 import { memo } from './memo.ts';
 import { storedSchedule, withOwed } from './owed.ts';
 import type { JobStore, JobStoreEntry, JobStoreOperation, JobStoreOptions } from './ports.ts';

@@ -1,6 +1,6 @@
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
-import type { JobDefinition } from '../src/machine.ts';
+import type { JobDefinition } from '../src/job.ts';
 import { SimulatedCluster, type Mistake } from './cluster.ts';
 import { slowTimes } from './slow-times.ts';
 

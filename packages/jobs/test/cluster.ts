@@ -1,5 +1,6 @@
 import type { JobRecord, JobRun } from '../src/index.ts';
-import { JobsMachine, type JobDefinition, type JobHold, type JobsInput, type JobWrite } from '../src/machine.ts';
+import type { JobDefinition, JobHold } from '../src/job.ts';
+import { JobsMachine, type JobsInput, type JobWrite } from '../src/machine.ts';
 
 const ttlMs = 10_000;
 

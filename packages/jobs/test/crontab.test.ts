@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { zoneOfStart } from '../src/crontab.ts';
 import type { JobRecord } from '../src/index.ts';
-import { JobsMachine, type JobDefinition, type JobNotice, type JobsInput } from '../src/machine.ts';
+import type { JobDefinition } from '../src/job.ts';
+import { JobsMachine, type JobNotice, type JobsInput } from '../src/machine.ts';
 import { parseSchedule, lastDue } from '../src/schedule.ts';
 
 const berlin = 'Europe/Berlin';
