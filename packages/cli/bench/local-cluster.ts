@@ -90,8 +90,9 @@ export function residentMegabytes(pids: readonly number[]): number {
   return (Math.max(...residentKiB) * 1_024) / 1e6;
 }
 
-/** Writes `count` files of 100 random bytes. */
+/** Writes `count` files of 100 random bytes, with a replica on each node. */
 export async function putFiles(cluster: LocalCluster, count: number, atOnce?: number): Promise<void> {
   await using client = cluster.connectFiles();
-  await manyAtOnce(count, (number) => client.put(`small/${number}`, randomBytes(100)), atOnce);
+  const options = { replicas: cluster.pids.length };
+  await manyAtOnce(count, (number) => client.put(`small/${number}`, randomBytes(100), options), atOnce);
 }
