@@ -5,7 +5,7 @@
 // meant for a different store, applies the client's timeout, explains why the store is unavailable, and tracks the
 // progress of large requests. The protocol is described under "HTTP" in packages/kv/PROTOCOL.md.
 import { GrpError, type Clock } from '@grp/core';
-import { Arrival, freeMemory, isExpectedStore } from '@grp/core/internal';
+import { Arrival, freeBuffer, freeMemory, isExpectedStore } from '@grp/core/internal';
 import { asDocument, streamsOf, type HttpReply, type HttpRequest, type Router } from '@grp/host/api';
 import { readClientTimeout, servePerRequest } from '@grp/host/internal';
 import type { HostedGroup } from '@grp/host/internal/raft';
@@ -148,6 +148,7 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
           }
           const response = await answerBinaryRequest(service, { name, body }, options);
           freeMemory(body); // Raft has its own copy of each command
+          reply.raw.once('finish', () => freeBuffer(response));
           reply.type(binaryType);
           return response;
         } catch (cause) {

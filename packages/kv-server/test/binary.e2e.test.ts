@@ -31,7 +31,9 @@ test('connectKv sends bytes to a node, and other clients read the same values as
   await using client = connectKv({ servers: [`127.0.0.1:${ports['http']}`], timeoutMs: 60_000 });
   await client.put('batched', value);
   await client.put('alone', value, { timeoutMs: 60_000 });
-  expect((await client.get('batched'))?.value === value).toBe(true);
+  // The server frees each response, which must affect neither other responses nor the stored value.
+  const entries = await Promise.all(Array.from({ length: 8 }, () => client.get('batched')));
+  expect(entries.map((entry) => entry?.value === value)).toEqual(Array.from({ length: 8 }, () => true));
   expect([...types]).toEqual(['application/x-protobuf']);
 
   const post = async (path: string, type: string, body: string) => {

@@ -84,7 +84,7 @@ export function resultOf<Value>(shape: Shape<Value>, { revision, content }: Bina
 }
 
 /**
- * Like `answerKvRequest`, for a binary body.
+ * Like `answerKvRequest`, for a binary body. The response has a buffer of its own, which the caller may free.
  * @throws GrpError KV_REQUEST_INVALID, or the error with which the store refuses the request
  */
 export async function answerBinaryRequest(
