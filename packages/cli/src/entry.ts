@@ -10,8 +10,8 @@ import { fileURLToPath } from 'node:url';
 const busyRoles: readonly string[] = ['chat', 'gms', 'kv', 'raft'];
 
 /**
- * Whether a node with these roles needs more room for garbage. Such a node keeps V8's default limit on heap growth, and
- * in a local cluster it also gets a larger young generation.
+ * Whether a node with these roles needs more room for garbage. Such a node lets its heap grow further, and in a local
+ * cluster it also gets a larger young generation.
  */
 export function isBusy(roles: readonly string[]): boolean {
   return roles.some((role) => busyRoles.includes(role));

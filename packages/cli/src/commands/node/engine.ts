@@ -4,17 +4,21 @@ import { setFlagsFromString } from 'node:v8';
 import { isBusy } from '../../entry.ts';
 
 /**
- * How much the heap may grow, in percent, before V8 runs the next full garbage collection. By default, V8 lets the heap
- * grow to a multiple of the live data if the machine has room, but a node shares its machine with other programs. A
- * file server (dfs) gets more room, because with the usual value it would spend a third of its time collecting garbage.
- * Nodes with a role that needs still more room (see `isBusy`) keep V8's default.
+ * Sets how much the heap may grow before V8 runs the next full garbage collection. By default, V8 chooses between a
+ * tenth and a multiple of the live data, depending on how fast the program allocates objects.
  */
-const garbagePercent = { usual: 20, dfs: 60 };
+export function setHeapGrowth(roles: readonly string[]): void {
+  const percent = heapGrowthPercent(roles);
+  if (percent !== undefined) setFlagsFromString(`--heap-growing-percent=${percent}`);
+}
 
-/** Makes V8 collect garbage sooner, as far as these roles allow. */
-export function limitGarbage(roles: readonly string[]): void {
-  if (isBusy(roles)) return;
-  setFlagsFromString(`--heap-growing-percent=${garbagePercent[roles.includes('dfs') ? 'dfs' : 'usual']}`);
+function heapGrowthPercent(roles: readonly string[]): number | undefined {
+  // Large values need many bytes but few objects, so V8 would choose a low value, and collect after every few puts.
+  if (roles.includes('kv')) return 100;
+  if (isBusy(roles)) return undefined;
+  // A node shares its machine with other programs, so the other roles get little room. A file server needs more, or it
+  // would spend a third of its time collecting garbage.
+  return roles.includes('dfs') ? 60 : 20;
 }
 
 /**

@@ -23,7 +23,7 @@ import { consoleFolder } from '../console/page.ts';
 import { cliError } from '../../frame/errors.ts';
 import { toGrpError, armSignals } from '../../frame/exit.ts';
 import { waitFor } from '../../frame/wait.ts';
-import { limitGarbage, optimizeEarly } from './engine.ts';
+import { optimizeEarly, setHeapGrowth } from './engine.ts';
 import { whenPresent } from './late-start.ts';
 import type { TerminalView } from './terminal-view.ts';
 
@@ -114,7 +114,7 @@ export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
   const { onReady, view } = hooks;
   const defaultLevel = hooks.isLogHidden === true ? 'silent' : 'info';
   const { roles } = spec.options;
-  limitGarbage(roles);
+  setHeapGrowth(roles);
   const interruption = armSignals();
   // Handle SIGHUP from the start, because by default it would kill the process. It is ignored until the node exists.
   let reload = async (): Promise<void> => {};
