@@ -4,20 +4,15 @@ export { backupParts, checkedBackup, readContent, firstPart, type RaftBackupFact
 export { readChunks, raftFactsOf, readBackup, recoveryError } from './raft/backup.ts';
 export { loadBackup, type LoadVerdict } from './raft/load-backup.ts';
 export { readRaftLog, type LoggedEntry, type LoggedGroup } from './raft/read-log.ts';
+export { forkGroups, type ForkedGroups, type ForkOptions } from './raft/fork.ts';
 export {
   beginGroup,
   checkBackup,
-  forkGroups,
-  continueFromSurvivor,
   restoreGroup,
   restoreGroups,
-  type ContinuedGroup,
-  type ForkedGroups,
-  type ForkOptions,
-  type GoOnOptions,
   type RebuiltGroup,
   type RestoredGroup,
   type RestoreOptions,
-  type SurvivorFacts,
-} from './raft/recovery.ts';
+} from './raft/restore.ts';
+export { continueFromSurvivor, type ContinuedGroup, type GoOnOptions, type SurvivorFacts } from './raft/survivor.ts';
 export { setAside } from './raft/set-aside.ts';

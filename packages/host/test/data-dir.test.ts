@@ -5,7 +5,7 @@ import { chmod, chown, mkdir, readdir, readFile, realpath, rename, stat, symlink
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { forbiddenIn, openDataDir } from '../src/data/data-dir.ts';
-import { beginGroup } from '../src/raft/recovery.ts';
+import { beginGroup } from '../src/raft/restore.ts';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
 const locked = { code: 'NODE_DATA_DIR_LOCKED', kind: 'conflict' };

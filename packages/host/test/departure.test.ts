@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { setAsideFoldersMax, diskContents } from '../src/data/disk-contents.ts';
 import { Departure } from '../src/raft/departure.ts';
 import { groupFolder, logFolder } from '../src/raft/identity.ts';
-import { forkGroups } from '../src/raft/recovery.ts';
+import { forkGroups } from '../src/raft/fork.ts';
 import type { RunningRole } from '../src/roles/running-role.ts';
 
 const absent: ServerReport = { node: 'a', id: null, ageMs: 0, state: 'absent' };

@@ -1,7 +1,7 @@
 // Reads backup files, and defines the errors that backups, restores and recoveries share.
 //
 // A backup is a sequence of parts, in a format that `@grp/storage` defines. The first part holds the "facts", which
-// describe the backup, for example the Raft group that it was taken from. recovery.ts does the actual restoring.
+// describe the backup, for example the Raft group that it was taken from. restore.ts does the actual restoring.
 import { createReadStream } from 'node:fs';
 import { defineErrors } from '@grp/core';
 import { problemOf, systemErrorCode } from '@grp/core/internal';
