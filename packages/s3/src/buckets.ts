@@ -19,7 +19,9 @@ import { browse, parseEncoding, lastOf, listedTime } from './paging.ts';
 import { writeTo } from './destination.ts';
 import { isConflict, S3Error } from './errors.ts';
 import { etagOf, versionIdOf } from './object-info.ts';
-import { aclAsked, aclDocument, readContent, readDocument, lookUp, numberOfId } from './objects.ts';
+import { aclAsked, aclDocument } from './acl-documents.ts';
+import { readContent, readDocument } from './documents.ts';
+import { lookUp, numberOfId } from './object-lookups.ts';
 import { versionsWith, type StoredVersion } from './ports.ts';
 import { textIn, texts, xmlDocument, type XmlFields } from './xml.ts';
 

@@ -14,7 +14,8 @@ import { listedTime } from './paging.ts';
 import { algorithmNamed } from './checksums.ts';
 import { S3Error } from './errors.ts';
 import { checksumXml, copySource, parseInfoHeaders, versionIdOf } from './object-info.ts';
-import { givesIds, putVersion, store, versionFor, versionHeader, whileReplaced, type Stored } from './objects.ts';
+import { versionFor, whileReplaced } from './object-lookups.ts';
+import { givesIds, putVersion, storeContent, versionHeader, type Stored } from './object-writes.ts';
 import { copied } from './payload.ts';
 import type { StoreCondition, StoredVersion } from './ports.ts';
 import { xmlDocument } from './xml.ts';
@@ -91,7 +92,7 @@ async function copyVersion(s3: S3, call: Call, to: Destination): Promise<S3Respo
   const put = async (how: StoreCondition): Promise<Stored> => {
     const content = await s3.store.read(source, undefined, call.signal);
     const payload = copied(content, source.bytes, algorithm ?? parseInfo(source).checksum?.algorithm);
-    return store(s3, { to, name, payload, info }, { ...how, signal: call.signal });
+    return storeContent(s3, { to, name, payload, info }, { ...how, signal: call.signal });
   };
   const copy = async (): Promise<CopyResponse> => {
     const stored = await putVersion(s3, call, { to, isRepeatable: true }, put);

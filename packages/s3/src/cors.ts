@@ -7,7 +7,7 @@ import type { Bucket, CorsRule } from './access.ts';
 import { bucketFor } from './authorization.ts';
 import type { S3Response, Call, S3 } from './calls.ts';
 import { S3Error } from './errors.ts';
-import { readDocument } from './objects.ts';
+import { readDocument } from './documents.ts';
 import { texts, xmlDocument, type XmlElement } from './xml.ts';
 
 const rulesMax = 100;

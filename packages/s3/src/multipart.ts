@@ -32,7 +32,9 @@ import { algorithmNamed, checksumAlgorithms, combinedCrc, createChecksum, isComb
 import { respondInTime, copyResult, sourceFor, type CopyResponse } from './copies.ts';
 import { isConflict, S3Error } from './errors.ts';
 import { checksumElement, checksumHeaders, checksumXml, parseInfoHeaders } from './object-info.ts';
-import { givesIds, putVersion, readDocument, store, versionHeader, whileReplaced, type Stored } from './objects.ts';
+import { readDocument } from './documents.ts';
+import { whileReplaced } from './object-lookups.ts';
+import { givesIds, putVersion, storeContent, versionHeader, type Stored } from './object-writes.ts';
 import { copied, type Payload } from './payload.ts';
 import { filesWith, versionWith, type StoredVersion } from './ports.ts';
 import { textIn, texts, xmlDocument, type XmlElement } from './xml.ts';
@@ -147,7 +149,7 @@ async function storePart(
   // The object's checksum is derived from those of its parts, so each part needs one, even if the client sends none.
   payload.algorithm = upload.info.wantedChecksum?.algorithm;
   const content = { to: { bucket }, name, payload, info: () => ({}) };
-  return store(s3, content, { partsOf: upload.file.name, signal }).catch((cause: unknown) => {
+  return storeContent(s3, content, { partsOf: upload.file.name, signal }).catch((cause: unknown) => {
     // A conflict means that the upload was completed or aborted while this part was arriving.
     throw isConflict(cause) ? noUpload() : cause;
   });

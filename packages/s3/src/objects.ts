@@ -1,37 +1,21 @@
-// The S3 operations on objects: put, get, delete, attributes, tags and ACLs. operations.ts routes requests here. Copies
-// (copies.ts) and multipart uploads (multipart.ts) build on `store`, `putVersion` and the lookups in this file.
+// The S3 operations on objects: put, get, delete, attributes, tags and ACLs. operations.ts routes requests here. The
+// handlers build on object-lookups.ts and object-writes.ts, which explain versioning and the races between servers.
 //
 // The object KEY in the bucket BUCKET is the file `BUCKET/KEY` in the store, and its S3 metadata is in the attributes
-// of each version (see docs/adr/0016-objects-are-files.md). What a write does depends on the bucket's versioning:
-// - Never enabled: a put replaces the object, and a delete erases it.
-// - Enabled: a put adds a version with its own id. A delete adds a "delete marker", a version without content.
-// - Suspended: a put or delete adds a version with the id `null`, which replaces the previous version with that id.
-//
-// Many servers share the store, so the object or its bucket can change between a lookup and the next step. Writes
-// therefore pass conditions to the store, which checks them atomically, and reads start over if their version is gone.
-//
-// One such condition is `ifBucket`: the bucket must still be the same one, with the same versioning. A write keeps the
-// bucket's settings in a `Destination`, named `to`. If the versioning has changed, `writeTo` reloads them and retries.
+// of each version (see docs/adr/0016-objects-are-files.md).
 //
 // `S3` holds the dependencies that all requests share, and a `Call` is one authenticated request, whose body is its
 // `payload`. The attributes are a string, which `parseInfo` decodes into an `ObjectInfo`.
-import { Readable } from 'node:stream';
 import { GrpError } from '@grp/core';
 import { defined } from '@grp/core/internal';
-import { aclInForce, type Bucket } from './access.ts';
-import { encodeAttributes, parseInfo, type CannedAcl, type ObjectChecksum, type ObjectInfo } from './attributes.ts';
-import {
-  allowedAcl,
-  parseAcl,
-  bucketFor,
-  requireBucket,
-  checkListable,
-  checkReadable,
-  onlyCanned,
-} from './authorization.ts';
+import type { Bucket } from './access.ts';
+import { aclAsked, aclDocument } from './acl-documents.ts';
+import { encodeAttributes, parseInfo, type ObjectChecksum, type ObjectInfo } from './attributes.ts';
+import { allowedAcl, parseAcl, bucketFor, requireBucket, checkListable, checkReadable } from './authorization.ts';
 import { checkKey, parseChoice, header, nameOf, parseNumber, type S3Response, type Call, type S3 } from './calls.ts';
 import { changeIf, checkRead, checkRemoval, rangeFor } from './conditions.ts';
-import { destinationOf, refresh, writeTo, type Destination } from './destination.ts';
+import { destinationOf, refresh, writeTo } from './destination.ts';
+import { readDocument } from './documents.ts';
 import { isConflict, S3Error } from './errors.ts';
 import {
   checkedTags,
@@ -44,171 +28,33 @@ import {
   parseInfoHeaders,
   versionIdOf,
 } from './object-info.ts';
-import type { Digests, Payload } from './payload.ts';
+import { isNewest, lookUp, versionFor, wantedBy, whileReplaced, type Wanted } from './object-lookups.ts';
 import {
-  filesWith,
-  versionWith,
-  type ByteRange,
-  type StoreCondition,
-  type StoredVersion,
-  type StorePut,
-} from './ports.ts';
+  bufferedBytesMax,
+  givesIds,
+  putVersion,
+  removeOlderNullVersion,
+  storeContent,
+  versionHeader,
+} from './object-writes.ts';
+import { filesWith, type ByteRange, type StoreCondition, type StoredVersion } from './ports.ts';
 import { headerValue } from './signature.ts';
-import { checkShape, parseXml, textIn, texts, xmlDocument, type XmlElement, type XmlShape } from './xml.ts';
+import { textIn, texts, xmlDocument, type XmlElement } from './xml.ts';
 
-/** Content up to this size is read into memory first, so that the store or this server can retry a failed put. */
-const bufferedBytesMax = 1_048_576;
-/** The limit for a single put. As in S3, a larger object needs a multipart upload. */
-const putBytesMax = 5_368_709_120;
-/** The size limit for a request body that is not an object's content. */
-const documentBytesMax = 4_194_304;
 /** The most objects in one DeleteObjects request, and the most parts in one page of GetObjectAttributes. */
 const keysMax = 1_000;
 /** How many objects of one DeleteObjects request are deleted concurrently. */
 const concurrentDeletes = 32;
-const readTriesMax = 10;
+
 /**
  * The limit on attempts to change a version's attributes. When several requests race, one of them wins each round, so
  * this allows for about as many concurrent requests.
  */
 const annotateTriesMax = 100;
 
-/** Reads a request body that is not an object's content, such as an XML document, into memory. */
-export function readContent({ payload }: Call, hasChecksum = true): Promise<Buffer> {
-  return payload.read(documentBytesMax, hasChecksum);
-}
-
-/**
- * Parses the request body as XML. Its root element must be `name`, and may contain only the elements in `shape`.
- * @param hasChecksum false if the request's checksum headers describe something other than this body
- * @throws S3Error MalformedXML, NotImplemented
- */
-export async function readDocument(call: Call, name: string, shape: XmlShape, hasChecksum = true): Promise<XmlElement> {
-  const document = parseXml((await readContent(call, hasChecksum)).toString('utf8'));
-  if (document.name !== name) throw new S3Error('MalformedXML', `The request takes the XML element ${name}.`);
-  checkShape(document, shape);
-  return document;
-}
-
-/** An object, or a part of one, that is to be stored. */
-interface Content {
-  readonly to: Destination;
-  /** The name of the file in the store. */
-  readonly name: string;
-  readonly payload: Payload;
-  /** Returns the metadata to store. It is called after all content has been read. */
-  readonly info: () => ObjectInfo;
-}
-
-/** The result of a put: the store's number for the new version, and the ETag and checksum of its content. */
-export interface Stored {
-  readonly version: number;
-  readonly digests: Digests;
-}
-
-type Put = Omit<StorePut, 'attributes' | 'length'>;
-
-/**
- * Writes a payload to the store, provided that it is within the size limit and the bucket's quota.
- * @throws S3Error EntityTooLarge, QuotaExceeded
- */
-export async function store(s3: S3, content: Content, put: Put): Promise<Stored> {
-  const { to, name, payload } = content;
-  if ((payload.length ?? 0) > putBytesMax) {
-    throw new S3Error('EntityTooLarge', 'An object of more than 5 GiB needs a multipart upload.');
-  }
-  // If the put replaces the current version, the quota check takes the freed space into account. With `keepsAll`, the
-  // store keeps the earlier versions, so nothing is freed.
-  const replaced = put.keepsAll === true ? undefined : name;
-  return s3.access.withinQuota(to.bucket, { bytes: payload.length, replaced }, () => send(s3, content, put));
-}
-
-/**
- * Passes the payload to the store, as a buffer if it is known to be small and otherwise as a stream. The attributes are
- * computed last, because they include the content's MD5 and checksum.
- */
-async function send(s3: S3, { to, name, payload, info }: Content, put: Put): Promise<Stored> {
-  const { store } = s3;
-  const { length } = payload;
-  const attributes = (): string => encodeAttributes({ ...info(), ...payload.digests });
-  const options = { ...put, ...defined({ length, sha256: payload.takeSha256() }) };
-  if (length !== undefined && length <= bufferedBytesMax) {
-    const bytes = await payload.read(bufferedBytesMax);
-    const { version } = await store.put(name, bytes, { ...options, attributes: attributes() });
-    return { version, digests: payload.digests };
-  }
-
-  // A streamed put cannot be retried, and the bucket's versioning may change during a long upload. So reload the bucket
-  // after the last block. This also updates `put.ifBucket`, which reads from `to`, just before the store checks it.
-  async function* blocks(): AsyncGenerator<Buffer> {
-    yield* payload.blocks();
-    if (put.ifBucket !== undefined) await refresh(s3, to);
-  }
-  const content = Readable.from(blocks(), { objectMode: false, highWaterMark: 2 * bufferedBytesMax });
-  const { version } = await store.put(name, content, { ...options, attributes }).catch((cause: unknown) => {
-    const { errored } = content;
-    content.on('error', () => {}).destroy();
-    // If the stream failed, for example on a wrong checksum, report that error. The store knows only that the content
-    // ended early.
-    throw errored instanceof S3Error || errored instanceof GrpError ? errored : cause;
-  });
-  return { version, digests: payload.digests };
-}
-
-/** Whether new versions in this bucket get their own ids, instead of the id `null`. */
-export function givesIds({ versioning }: Bucket): boolean {
-  return versioning === 'Enabled';
-}
-
-/**
- * Call this after storing `version`. If versioning is suspended, it erases the previous version with the id `null`,
- * because S3 allows only one such version per object.
- */
-async function removeOlderNullVersion({ store }: S3, bucket: Bucket, name: string, version: number): Promise<void> {
-  if (bucket.versioning !== 'Suspended') return;
-  let previousWasNull = false;
-  for await (const one of store.versions(name)) {
-    const isNull = one.version < version && versionIdOf(one, bucket) === 'null';
-    if (isNull) await store.remove(name, { erase: one.version });
-    // There can be several in a row, if a server crashed between its write and this cleanup. Stop after the last one.
-    if (previousWasNull && !isNull) return;
-    previousWasNull = isNull;
-  }
-}
-
-/** Returns the header with the id of a version that was just stored, if versioning is enabled. */
-export function versionHeader(bucket: Bucket, version: number): Record<string, string> {
-  return givesIds(bucket) ? { 'x-amz-version-id': idOfNumber(version, bucket) } : {};
-}
-
 /** Returns the header with the id of an existing version, if versioning is enabled or suspended. */
 function existingVersionHeader(bucket: Bucket, version: StoredVersion): Record<string, string> {
   return bucket.versioning === undefined ? {} : { 'x-amz-version-id': versionIdOf(version, bucket) };
-}
-
-/**
- * Stores a new version of an object by calling `put`, which must pass its argument on to the store. That argument
- * enforces the request's preconditions, such as `If-Match`, and the bucket's versioning.
- *
- * If the store rejects the put because the object or the versioning has changed concurrently, `put` is called again,
- * provided that `isRepeatable` says that its content can be read a second time.
- */
-export async function putVersion<Result extends { readonly version: number }>(
-  s3: S3,
-  call: Call,
-  { to, isRepeatable }: { readonly to: Destination; readonly isRepeatable: boolean },
-  put: (how: StoreCondition & Pick<StorePut, 'keepsAll'>) => Promise<Result>,
-): Promise<Result> {
-  const stored = await changeIf(s3, call, isRepeatable, (condition) =>
-    writeTo(
-      s3,
-      to,
-      (ifBucket) => put({ ...condition, ifBucket, keepsAll: ifBucket.versioning !== undefined }),
-      isRepeatable,
-    ),
-  );
-  await removeOlderNullVersion(s3, to.bucket, nameOf(call), stored.version);
-  return stored;
 }
 
 /** Handles PutObject. */
@@ -225,7 +71,7 @@ export async function putObject(s3: S3, call: Call): Promise<S3Response> {
   const isRepeatable = (payload.length ?? Infinity) <= bufferedBytesMax;
 
   const { version, digests } = await putVersion(s3, call, { to, isRepeatable }, (how) =>
-    store(s3, content, { ...how, signal }),
+    storeContent(s3, content, { ...how, signal }),
   );
   const headers = {
     etag: `"${digests.etag}"`,
@@ -233,70 +79,6 @@ export async function putObject(s3: S3, call: Call): Promise<S3Response> {
     ...versionHeader(to.bucket, version),
   };
   return { status: 200, headers };
-}
-
-/** An object, and perhaps one of its versions. */
-interface Wanted {
-  readonly key: string;
-  readonly versionId?: string | undefined;
-}
-
-function wantedBy({ key, query }: Call): Wanted {
-  return { key, versionId: query.get('versionId') };
-}
-
-/** Whether `versionId` simply means the newest version. In a bucket that never had versioning, `null` does too. */
-function isNewest({ versioning }: Bucket, versionId: string | undefined): versionId is 'null' | undefined {
-  return versionId === undefined || (versioning === undefined && versionId === 'null');
-}
-
-/**
- * Finds the version with the wanted id, or the newest version if there is no id. The result may be a delete marker.
- * @param isRead tells the store that the content will be read next
- * @throws S3Error InvalidArgument
- */
-export async function lookUp(
-  { store }: S3,
-  bucket: Bucket,
-  { key, versionId }: Wanted,
-  isRead = false,
-): Promise<StoredVersion | undefined> {
-  const name = nameOf({ bucket: bucket.name, key });
-  if (isNewest(bucket, versionId)) return store.find(name, { isRead });
-  if (!/^(?:null|\d{1,15}(?:-[\da-f]{1,32})?)$/.test(versionId)) {
-    throw new S3Error('InvalidArgument', 'The version id is not valid.');
-  }
-  // Most ids are derived from the version's number, which allows a direct lookup. The id `null`, and ids that are
-  // stored in the attributes (after a restore or a slow copy), may need a scan of the object's versions.
-  const version = numberOfId(versionId, bucket);
-  const found = await store.find(name, { isRead, ...defined({ version }) });
-  // The version with that number is the right one, unless its attributes give it a different id.
-  if (found !== undefined && version !== undefined && parseInfo(found).versionId === undefined) return found;
-  const isWanted = (one: StoredVersion): boolean => versionIdOf(one, bucket) === versionId;
-  return found !== undefined && isWanted(found) ? found : versionWith(store, name, isWanted);
-}
-
-/** The inverse of `idOfNumber`. Returns undefined if this bucket would not derive the id from any version number. */
-export function numberOfId(versionId: string, bucket: Bucket): number | undefined {
-  const version = Number.parseInt(versionId, 10);
-  return version > 0 && idOfNumber(version, bucket) === versionId ? version : undefined;
-}
-
-/**
- * Like `lookUp`, but throws the appropriate S3 error if the version is missing or is a delete marker.
- * @throws S3Error NoSuchKey, NoSuchVersion, MethodNotAllowed
- */
-export async function versionFor(s3: S3, bucket: Bucket, wanted: Wanted, isRead = false): Promise<StoredVersion> {
-  const { key, versionId } = wanted;
-  const found = await lookUp(s3, bucket, wanted, isRead);
-  if (found === undefined && versionId !== undefined) throw new S3Error('NoSuchVersion', `${key} has no such version.`);
-  if (found === undefined) {
-    throw new S3Error('NoSuchKey', `There is no object ${key}.`, { 'x-amz-delete-marker': 'false' });
-  }
-  if (!found.isDeleted) return found;
-  const headers = { 'x-amz-delete-marker': 'true', 'x-amz-version-id': versionIdOf(found, bucket) };
-  if (versionId === undefined) throw new S3Error('NoSuchKey', `The object ${key} was removed.`, headers);
-  throw new S3Error('MethodNotAllowed', 'This version only says that the object was removed.', headers);
 }
 
 /**
@@ -351,22 +133,6 @@ export const replacedHeaders = [
   'content-disposition',
   'content-encoding',
 ];
-
-/**
- * Runs `read`, which looks up a version and then reads it. Retries if the store reports `not-found`, which happens when
- * the version is replaced or deleted between those two steps.
- * @throws S3Error ServiceUnavailable
- */
-export async function whileReplaced(read: () => Promise<S3Response>): Promise<S3Response> {
-  for (let tries = 0; tries < readTriesMax; tries++) {
-    try {
-      return await read();
-    } catch (cause) {
-      if (!(cause instanceof GrpError) || cause.kind !== 'not-found') throw cause;
-    }
-  }
-  throw new S3Error('ServiceUnavailable', 'The object is replaced faster than it can be read. Repeat the request.');
-}
 
 /** Handles GetObject and HeadObject. */
 export function getObject(s3: S3, call: Call): Promise<S3Response> {
@@ -648,70 +414,4 @@ async function annotate(
     await refresh(s3, { bucket: found.bucket });
   }
   throw new S3Error('SlowDown', 'Too many requests change this object at once.');
-}
-
-const groupUriPrefix = 'http://acs.amazonaws.com/groups/global/';
-/**
- * Maps the grants of an ACL document to the equivalent canned ACL, which is S3's term for a predefined one. Each key
- * lists the grants to anyone but the owner, as `GROUP PERMISSION`, sorted and joined with commas.
- */
-const cannedAclByGrants: Readonly<Record<string, CannedAcl>> = {
-  '': 'private',
-  'AllUsers READ': 'public-read',
-  'AllUsers READ,AllUsers WRITE': 'public-read-write',
-  'AuthenticatedUsers READ': 'authenticated-read',
-};
-
-const aclShape = {
-  Owner: texts('ID', 'DisplayName'),
-  AccessControlList: { Grant: { Grantee: texts('ID', 'DisplayName', 'URI', 'EmailAddress'), Permission: {} } },
-};
-
-/**
- * Returns the canned ACL that a request names in `x-amz-acl`, or that is equivalent to the ACL document in its body.
- * @throws S3Error NotImplemented if no canned ACL is equivalent, AccessDenied if the document names a different owner
- */
-export async function aclAsked(call: Call, { owner }: Bucket): Promise<CannedAcl> {
-  const named = parseAcl(call);
-  if (named !== undefined) {
-    await call.payload.expectNothing(/* hasChecksum */ true);
-    return named;
-  }
-
-  const policy = await readDocument(call, 'AccessControlPolicy', aclShape);
-  const claimed = policy.children.find(({ name }) => name === 'Owner');
-  const list = policy.children.find(({ name }) => name === 'AccessControlList');
-  const claimedId = claimed && textIn(claimed, 'ID');
-  if (claimedId && claimedId !== owner) {
-    throw new S3Error('AccessDenied', `An ACL cannot change the owner, who is ${owner}.`);
-  }
-
-  const grants = (list?.children ?? []).flatMap((grant) => {
-    const grantee = grant.children.find(({ name }) => name === 'Grantee');
-    const id = grantee && textIn(grantee, 'ID');
-    const group = grantee && textIn(grantee, 'URI');
-    // The owner always has all rights, so ignore grants to the owner. A grant to any other user matches no canned ACL.
-    return id === owner ? [] : [`${group?.replace(groupUriPrefix, '')} ${textIn(grant, 'Permission')}`];
-  });
-  const acl = cannedAclByGrants[[...new Set(grants)].toSorted().join(',')];
-  if (acl === undefined) throw onlyCanned(call);
-  return acl;
-}
-
-/** Renders a canned ACL as an XML document, with its grants to groups and full control for the bucket's owner. */
-export function aclDocument(bucket: Bucket, stored: CannedAcl | undefined): string {
-  const { owner } = bucket;
-  const acl = aclInForce(bucket, stored);
-  const schema = 'xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"';
-  const group = acl === 'authenticated-read' ? 'AuthenticatedUsers' : 'AllUsers';
-  const groupPermissions = acl === 'private' ? [] : acl === 'public-read-write' ? ['READ', 'WRITE'] : ['READ'];
-  const person = { ID: owner, DisplayName: owner };
-  const grants = [
-    ...groupPermissions.map((Permission) => ({
-      [`Grantee ${schema} xsi:type="Group"`]: { URI: groupUriPrefix + group },
-      Permission,
-    })),
-    { [`Grantee ${schema} xsi:type="CanonicalUser"`]: person, Permission: 'FULL_CONTROL' },
-  ];
-  return xmlDocument('AccessControlPolicy', { Owner: person, AccessControlList: { Grant: grants } });
 }
