@@ -47,14 +47,14 @@ const threadCell = { queuedBytes: 0, state: 1, steps: 2 } as const;
 const threadState = { starting: 0, running: 1, stopping: 2, stopped: 3 } as const;
 /**
  * The indexes of the cells that each `LogOutput` shares with the thread. `dropped` is the total number of lost lines,
- * and `untold` is the number that no note in the log has reported yet. The thread sets `isReopened` to 1 when it has
- * reopened the file.
+ * and `unreported` is the number that no note in the log has reported yet. The thread sets `isReopened` to 1 when it
+ * has reopened the file.
  */
-const outputCell = { descriptor: 0, dropped: 1, untold: 2, isReopened: 3 } as const;
+const outputCell = { descriptor: 0, dropped: 1, unreported: 2, isReopened: 3 } as const;
 
 /**
  * The code of the thread, which handles one `Task` per message. If a write fails with EAGAIN, it retries every 10 ms.
- * Any other error drops the line. If the dropped line was itself a note, its count goes back into `untold`.
+ * Any other error drops the line. If the dropped line was itself a note, its count goes back into `unreported`.
  */
 const threadSource = `
 const { closeSync, openSync, writeSync } = process.getBuiltinModule('node:fs');
@@ -67,7 +67,7 @@ function step() {
   Atomics.add(own, ${threadCell.steps}, 1);
   Atomics.notify(own, ${threadCell.steps});
 }
-function write({ cells, bytes, told }) {
+function write({ cells, bytes, reportedLines }) {
   for (let at = 0; at < bytes.length; ) {
     if (Atomics.load(own, ${threadCell.state}) !== ${threadState.running}) return enter(${threadState.stopped});
     try {
@@ -76,8 +76,8 @@ function write({ cells, bytes, told }) {
     } catch ({ code }) {
       if (code === 'EAGAIN') Atomics.wait(own, ${threadCell.state}, ${threadState.running}, 10);
       else {
-        if (told === undefined) Atomics.add(cells, ${outputCell.dropped}, 1);
-        return Atomics.add(cells, ${outputCell.untold}, told ?? 1);
+        if (reportedLines === undefined) Atomics.add(cells, ${outputCell.dropped}, 1);
+        return Atomics.add(cells, ${outputCell.unreported}, reportedLines ?? 1);
       }
     }
   }
@@ -104,7 +104,7 @@ interface Task {
   readonly cells: Int32Array;
   readonly bytes: Uint8Array;
   /** Set if `bytes` is a note about dropped lines. It is the number of lines that the note reports. */
-  readonly told?: number;
+  readonly reportedLines?: number;
   /** If set, the thread switches the output to this file, and writes nothing. */
   readonly file?: string;
 }
@@ -256,12 +256,12 @@ class Writer {
 }
 
 /** The fallback without a thread. It blocks if the device hangs, and drops the line on any error, even EAGAIN. */
-function writeWithoutThread({ cells, bytes, told }: Task): void {
+function writeWithoutThread({ cells, bytes, reportedLines }: Task): void {
   try {
     for (let at = 0; at < bytes.length;) at += writeSync(Atomics.load(cells, outputCell.descriptor), bytes, at);
   } catch {
-    if (told === undefined) Atomics.add(cells, outputCell.dropped, 1);
-    Atomics.add(cells, outputCell.untold, told ?? 1);
+    if (reportedLines === undefined) Atomics.add(cells, outputCell.dropped, 1);
+    Atomics.add(cells, outputCell.unreported, reportedLines ?? 1);
   }
 }
 
@@ -338,7 +338,7 @@ export class LogOutput {
     while (this.#heldBackBytes > heldBackBytesMax && this.#heldBack.length > 1) {
       this.#heldBackBytes -= this.#heldBack.shift()?.length ?? 0;
       Atomics.add(this.#cells, outputCell.dropped, 1);
-      Atomics.add(this.#cells, outputCell.untold, 1);
+      Atomics.add(this.#cells, outputCell.unreported, 1);
     }
 
     // Wait for this line to be written only if the thread has kept up so far.
@@ -366,8 +366,10 @@ export class LogOutput {
   /** Sends the held-back lines even if the thread's queue is full, preceded by a note if any lines were dropped. */
   sendNewest(): void {
     const cells = this.#cells;
-    const told = Atomics.exchange(cells, outputCell.untold, 0);
-    if (told > 0) this.#writer.send({ cells, bytes: new TextEncoder().encode(this.#note(told)), told });
+    const reportedLines = Atomics.exchange(cells, outputCell.unreported, 0);
+    if (reportedLines > 0) {
+      this.#writer.send({ cells, bytes: new TextEncoder().encode(this.#note(reportedLines)), reportedLines });
+    }
     for (const bytes of this.#heldBack.splice(0)) this.#writer.send({ cells, bytes });
     this.#heldBackBytes = 0;
     this.#writer.waiting.delete(this);
