@@ -249,6 +249,20 @@ describe('a snapshot', () => {
     expect([tries, raft.status().snapshotIndex]).toEqual([3, raft.status().appliedIndex]);
   });
 
+  test('that keeps failing is reported once a minute, and whenever the reason changes', async () => {
+    let reason = 'first';
+    const { world, raft, errors, settle } = await serverWith(plain({ snapshot: () => fail(new Error(reason)) }));
+    await settle(raft.propose(noBytes));
+    raft.snapshot();
+    await world.run(55_000);
+    expect(errors).toHaveLength(1);
+    await world.run(15_000);
+    expect(errors).toHaveLength(2);
+    reason = 'second';
+    await world.run(6_000);
+    expect(errors.map(({ message }) => /first|second/.exec(message)?.[0])).toEqual(['first', 'first', 'second']);
+  });
+
   test('is restored before the next command, also by an async function', async () => {
     let items: unknown[] = [];
     const restore = (saved: unknown[]): unknown =>
