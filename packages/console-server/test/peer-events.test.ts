@@ -15,10 +15,10 @@ function follow() {
   const streamTo = (other: () => StreamHandlers, own: () => StreamHandlers): ByteStream => ({
     peer: address,
     write(bytes) {
-      if (!link.isCut) clock.wakeAt(clock.now() + 1, () => void other().onData?.(bytes));
+      if (!link.isCut) clock.wakeAt(clock.now() + 1, () => other().onData?.(bytes));
       return true;
     },
-    abort: () => void own().onClose?.('aborted'),
+    abort: () => own().onClose?.('aborted'),
     end() {},
     pause() {},
     resume() {},

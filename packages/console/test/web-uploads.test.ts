@@ -128,7 +128,7 @@ test('if somebody takes the name of a copy meanwhile, the upload moves on withou
 
 test('three files are sent at a time, and each way to end frees a place', async () => {
   const { store, puts, failures, sent } = openStore();
-  store.upload([...'abcdefgh'].map(fileOf));
+  store.upload('a b c d e f g h'.split(' ').map(fileOf));
   const names = async (): Promise<string> => (await sent()).map(([name]) => name).join('');
   expect(await names()).toBe('abc');
 

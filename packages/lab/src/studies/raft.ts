@@ -497,7 +497,7 @@ function outcomeText({ node, outcome }: Write): string {
       return `confirmed after ${outcome.afterMs.toFixed(1)} ms`;
     case 'refused':
       return `refused: ${node} does not lead`;
-    case 'unknown':
+    default:
       return 'not confirmed: it may or may not have been stored';
   }
 }
