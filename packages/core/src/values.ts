@@ -1,5 +1,4 @@
-// Converts a program's values to JSON without silently losing data. The file starts with a few unrelated helpers for
-// plain objects and operating system errors.
+// Converts a program's values to JSON without silently losing data.
 //
 // `JSON.stringify` drops data without an error: a `Map`, for example, becomes `{}`. So `checkedLevel` walks a value
 // before it is sent or stored, and looks for two things:
@@ -17,69 +16,6 @@ import { callNow, isThenable } from './edge/guard.ts';
 import { fieldsOfArray, isTypedArray, typeNameOf, type TypedArray } from './edge/typed-arrays.ts';
 import { causeText, GrpError } from './errors.ts';
 import { StateChanges } from './state-changes.ts';
-
-/** True for an object that is not an array, such as a parsed JSON object. */
-export function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-/**
- * Parses a JSON object from a string or from UTF-8 bytes. Returns undefined if the JSON is invalid or is not an object.
- */
-export function parseRecord(json: string | Uint8Array): Record<string, unknown> | undefined {
-  try {
-    const value: unknown = JSON.parse(typeof json === 'string' ? json : decoder.decode(json));
-    return isRecord(value) ? value : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-/** The operating system's code of an error, such as `ENOENT`. */
-export function systemErrorCode(cause: unknown): string | undefined {
-  const code = isRecord(cause) ? cause['code'] : undefined; // under Jest, such an error is no instance of `Error`
-  return typeof code === 'string' ? code : undefined;
-}
-
-/** Do not reword this text. Nodes of all releases match it to recognize that a peer's disk is full. */
-export const diskFullText = 'the disk is full';
-
-const systemErrorTexts: Readonly<Record<string, string>> = {
-  ENOENT: 'there is no such file or directory',
-  EACCES: 'permission denied',
-  EPERM: 'permission denied',
-  EISDIR: 'it is a directory',
-  ENOTDIR: 'a part of the path is not a directory',
-  EROFS: 'the file system is read-only',
-  ENOSPC: diskFullText,
-  EDQUOT: 'the quota is used up',
-  ENAMETOOLONG: 'the name is too long',
-  EADDRNOTAVAIL: 'this host has no such address',
-  ERR_ACCESS_DENIED: 'the permission model of Node.js (--permission) forbids it',
-  ENOTFOUND: 'the name is unknown',
-};
-
-/** Describes in a few words why a system call has failed, such as "permission denied". */
-export function problemOf(cause: unknown): string {
-  const code = systemErrorCode(cause);
-  return systemErrorTexts[code ?? ''] ?? code ?? (isRecord(cause) ? causeText(cause) : 'unknown');
-}
-
-/**
- * A `catch` handler for reads: returns undefined if the file or directory does not exist, and rethrows other errors.
- */
-export function unlessMissing(cause: unknown): undefined {
-  if (systemErrorCode(cause) !== 'ENOENT') throw cause;
-  return undefined;
-}
-
-/**
- * Returns the fields without those that are `undefined`, so that they do not replace defaults or appear in a document.
- */
-export function defined<const T extends object>(fields: T): { -readonly [K in keyof T]?: Exclude<T[K], undefined> } {
-  const kept = Object.entries(fields).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(kept) as { [K in keyof T]?: Exclude<T[K], undefined> };
-}
 
 /** Converts values to bytes and back. You can pass the modules of msgpack and cbor directly. */
 export interface Codec {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { defined } from '../src/values.ts';
+import { defined } from '../src/records.ts';
 
 test('only undefined fields are left out', () => {
   const fields = { a: undefined, b: false, c: 0, d: '', e: null };

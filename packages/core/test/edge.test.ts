@@ -4,7 +4,7 @@ import { ManualClock } from '@grp/testkit/manual-clock';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { causeText } from '../src/errors.ts';
 import { Events } from '../src/events.ts';
-import { systemErrorCode } from '../src/values.ts';
+import { systemErrorCode } from '../src/system-errors.ts';
 import { checkOptions, checkValue, is, nearestName, notNull, required, secret } from '../src/edge/checks.ts';
 import { callNow, guarded, guardedLogger, reporterOf } from '../src/edge/guard.ts';
 import { Ending, opening, waitChecks, within } from '../src/edge/handle.ts';

@@ -1,7 +1,8 @@
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { sleep } from '../src/deadlines.ts';
-import { isRecord, systemErrorCode } from '../src/values.ts';
+import { isRecord } from '../src/records.ts';
+import { systemErrorCode } from '../src/system-errors.ts';
 
 test('sleep ends after its time, at an abort, and at once if the signal was aborted before', async () => {
   const clock = new ManualClock();

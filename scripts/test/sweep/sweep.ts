@@ -2,7 +2,7 @@
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { GrpError } from '../../../packages/core/src/index.ts';
-import { systemErrorCode } from '../../../packages/core/src/values.ts';
+import { systemErrorCode } from '../../../packages/core/src/system-errors.ts';
 import {
   begun,
   eventually,
