@@ -16,21 +16,19 @@
 // server, but may start later calls at another one.
 //
 // The main parts are:
-// - `FailoverServers`, the client's list of servers and its guess at the leader. All calls of a client share it.
+// - `FailoverServers` (failover-servers.ts), the client's list of servers and its guess at the leader.
 // - `FailoverMachine`, the retry rules for one call, as a state machine without I/O.
 // - `callServers`, which runs that machine and makes the attempts.
 // - `CallProgress`, which tracks whether data is still flowing, to tell a slow server from a dead one. See
 //   docs/adr/0038-progress-is-not-silence.md.
-import { tryParseAddress } from './address.ts';
 import { drive, type Machine, type Wake } from './driver.ts';
-import { checkValue, is } from './edge/checks.ts';
 import { bindContext } from './edge/context.ts';
 import { afterDoubt } from './edge/doubt.ts';
 import { guarded, warn } from './edge/guard.ts';
+import { FailoverBackoff } from './failover-backoff.ts';
+import type { FailoverServers } from './failover-servers.ts';
 import type { Cancel, Clock, Millis, Random } from './ports.ts';
-import { Advances, graceAfter, stillMoving } from './progress.ts';
-import { below, fraction } from './random.ts';
-import { SlowServers } from './slow-servers.ts';
+import { graceAfter, stillMoving } from './progress.ts';
 
 /** The result of a failed attempt at one server. Another server, or a later attempt, may succeed. */
 export interface Setback {
@@ -214,7 +212,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
    */
   #progressUntil(server: string, askedAt: Millis): Millis {
     const { servers, hedgeMs } = this.#options;
-    const last = historyOf(servers).advances.latest(server, askedAt);
+    const last = servers.advances.latest(server, askedAt);
     if (last === undefined || last.at <= askedAt) return -Infinity;
     return last.at + hedgeMs + graceAfter(last.at - last.askedAt);
   }
@@ -330,58 +328,6 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     const defaultReason = isUnknown ? 'unknown' : this.#hasNoQuorum ? 'no-quorum' : 'unreachable';
     this.abandon(this.#now);
     this.#effects.push({ type: 'give-up', reason: reason ?? defaultReason, problem });
-  }
-}
-
-/** What all calls of one client have observed about its servers: recent progress, and long waits. */
-interface ServerHistory {
-  /** The latest reports of progress, each with its server, the start of its attempt, and its own time. */
-  readonly advances: Advances;
-  /** The recent long waits at each server, from which it picks a server that may be faster. */
-  readonly slow: SlowServers;
-}
-
-const histories = new WeakMap<FailoverServers, ServerHistory>();
-
-function historyOf(servers: FailoverServers): ServerHistory {
-  let history = histories.get(servers);
-  if (history === undefined) {
-    history = { advances: new Advances(), slow: new SlowServers() };
-    histories.set(servers, history);
-  }
-  return history;
-}
-
-/** The shortest and longest pause between attempts. */
-export interface FailoverBackoffOptions {
-  /** The first pause. Each further one is twice as long. */
-  readonly firstMs: Millis;
-  /** The longest pause. */
-  readonly maxMs: Millis;
-  /** Adds jitter: each pause is shortened by up to half, so that clients do not all retry at the same time. */
-  readonly random?: Random;
-}
-
-/** Exponential backoff: each call of `next` returns a pause twice as long as the last, up to a limit. */
-export class FailoverBackoff {
-  readonly #options: FailoverBackoffOptions;
-  #pauseMs: Millis;
-
-  constructor(options: FailoverBackoffOptions) {
-    this.#options = options;
-    this.#pauseMs = options.firstMs;
-  }
-
-  next(): Millis {
-    const { maxMs, random } = this.#options;
-    const pauseMs = Math.min(this.#pauseMs, maxMs);
-    this.#pauseMs = Math.min(2 * pauseMs, maxMs);
-    return random === undefined ? pauseMs : pauseMs * (0.5 + fraction(random) / 2);
-  }
-
-  /** Starts again with the shortest pause, after a success. */
-  reset(): void {
-    this.#pauseMs = this.#options.firstMs;
   }
 }
 
@@ -514,7 +460,7 @@ interface AttemptId {
   readonly askedAt: Millis;
 }
 
-/** Records the progress of one call in the client's history, and detects when its server is slow (rules 6 and 7). */
+/** Records the progress of one call in `FailoverServers`, and detects when its server is slow (rules 6 and 7). */
 class CallProgress {
   readonly #options: FailoverCallOptions;
   /**
@@ -540,7 +486,7 @@ class CallProgress {
     const { servers, clock, hedgeMs } = this.#options;
     const { server, askedAt } = asked;
     const at = clock.now();
-    historyOf(servers).advances.note({ server, askedAt, at });
+    servers.advances.note({ server, askedAt, at });
     if (!isAlone) return;
     this.#moving = asked;
     if (at - askedAt >= hedgeMs) leaveSlow(asked, this.#options);
@@ -570,7 +516,7 @@ class CallProgress {
  */
 function leaveSlow({ server, askedAt }: AttemptId, { servers, clock, onSlow }: FailoverCallOptions): void {
   if (onSlow === undefined) return;
-  const { slow } = historyOf(servers);
+  const { slow } = servers;
   const now = clock.now();
   const waitedMs = now - askedAt;
   slow.note(server, waitedMs, now);
@@ -589,7 +535,7 @@ function leaveSlow({ server, askedAt }: AttemptId, { servers, clock, onSlow }: F
  * response from it must not make the client switch back.
  */
 function wasLeftAsSlow({ server, askedAt }: AttemptId, servers: FailoverServers): boolean {
-  return prefersOther(servers, server) && historyOf(servers).slow.isNotedSince(server, askedAt);
+  return prefersOther(servers, server) && servers.slow.isNotedSince(server, askedAt);
 }
 
 function prefersOther({ leader }: FailoverServers, server: string): boolean {
@@ -616,121 +562,4 @@ function listenForAbort(signal: AbortSignal, onAbort: () => void): Cancel {
 /** Whether an attempt ended without success. */
 export function isSetback(outcome: unknown): outcome is Setback {
   return typeof outcome === 'object' && outcome !== null && (outcome as { type?: unknown }).type === 'setback';
-}
-
-/** The maximum number of advertised addresses that a client keeps. The same limit applies to former addresses. */
-const learntMax = 64;
-
-/** The options of `FailoverServers`. */
-export interface FailoverServersOptions {
-  /** The servers that the user has given, as `host:port`. They are never removed. */
-  readonly servers: readonly string[];
-  readonly random: Random;
-}
-
-/**
- * The servers of a group, in the order in which a client asks them:
- * 1. The leader, if one is known.
- * 2. The addresses that the user gave or that the servers advertise, starting with the least recently asked.
- * 3. Former addresses, which were advertised once but are missing from the latest list.
- *
- * Because the servers advertise their current addresses, a client can follow a group even if all of them change.
- */
-export class FailoverServers {
-  readonly #given: readonly string[];
-  /** The latest list of addresses that a server has advertised. */
-  #advertised: readonly string[] = [];
-  /** All known addresses, the least recently asked first. */
-  #order: readonly string[];
-  #leader: string | undefined;
-  /** When the oldest abandoned attempt at `#leader` started, or undefined if there was none since its last success. */
-  #silentSince: Millis | undefined;
-
-  constructor(options: FailoverServersOptions) {
-    const call = 'new FailoverServers';
-    checkValue(call, 'options', options, is.recordOf(is.anything));
-    const { servers, random } = options;
-    checkValue(call, 'servers', servers instanceof Set ? [...servers] : (servers ?? []), is.listOf(is.string));
-    this.#given = [...new Set(servers)];
-    if (this.#given.length > 0) checkValue(call, 'random', random, is.objectWith('nextU32'));
-    // Start at a random server, so that clients that start together spread their load.
-    const first = this.#given.length === 0 ? 0 : below(random, this.#given.length);
-    this.#order = [...this.#given.slice(first), ...this.#given.slice(0, first)];
-  }
-
-  /** The server to ask first: usually the last one that executed a request or was named as the leader. */
-  get leader(): string | undefined {
-    return this.#leader;
-  }
-
-  /** All servers, in the current order. */
-  get all(): readonly string[] {
-    // Former addresses come last. They may be dead, and the client would have to wait for each of them in turn.
-    const others = this.#order.filter((server) => server !== this.#leader);
-    const current = others.filter((server) => this.#isCurrent(server));
-    const former = others.filter((server) => !this.#isCurrent(server));
-    return [...(this.#leader === undefined ? [] : [this.#leader]), ...current, ...former];
-  }
-
-  /** Returns the next server to ask, and marks it as the most recently asked. Returns undefined if all are excluded. */
-  next(isExcluded: (server: string) => boolean = () => false): string | undefined {
-    const leader = this.#leader;
-    const next = leader !== undefined && !isExcluded(leader) ? leader : this.all.find((server) => !isExcluded(server));
-    if (next !== undefined) this.#toEnd(next);
-    return next;
-  }
-
-  /** Stores the list of addresses that a server has advertised. Invalid addresses and empty lists are ignored. */
-  learn(servers: readonly string[]): void {
-    const advertised = [...new Set(servers)]
-      .filter((server) => tryParseAddress(server) !== undefined)
-      .slice(0, learntMax);
-    if (advertised.length === 0) return;
-    this.#advertised = advertised;
-    const fresh = advertised.filter((server) => !this.#order.includes(server));
-    // Servers that are no longer in the list are kept until they fail, because the list may be outdated.
-    this.#order = [...fresh, ...this.#order];
-    const former = this.#order.filter((server) => !this.#isCurrent(server));
-    const surplus = former.slice(0, Math.max(0, former.length - learntMax));
-    if (surplus.length > 0) this.#order = this.#order.filter((server) => !surplus.includes(server));
-  }
-
-  /** Stores the leader that a server has named. Pass undefined if that server knows no leader. */
-  lead(server: string | undefined): void {
-    if (server !== this.#leader) this.#silentSince = undefined;
-    this.#leader = server !== undefined && tryParseAddress(server) !== undefined ? server : undefined;
-  }
-
-  /** Records that the server has executed a request, so that the next request goes to it first. */
-  worked(server: string): void {
-    this.#leader = server;
-    this.#silentSince = undefined;
-  }
-
-  /**
-   * Records that the request sent at `askedAt` got no response, and returns the time since which the server has been
-   * silent. For the leader, this spans consecutive requests. For any other server, it is just `askedAt`.
-   */
-  silentSince(server: string, askedAt: Millis): Millis {
-    if (server !== this.#leader) return askedAt;
-    this.#silentSince ??= askedAt;
-    return this.#silentSince;
-  }
-
-  /** Records that the server could not be reached or did not respond. If it is a former address, it is forgotten. */
-  failed(server: string): void {
-    if (this.#leader === server) this.#leader = undefined;
-    if (!this.#isCurrent(server)) this.#order = this.#order.filter((other) => other !== server);
-  }
-
-  /** Whether the user gave the address or it is in the latest advertised list. Otherwise, it is a former address. */
-  #isCurrent(server: string): boolean {
-    return this.#given.includes(server) || this.#advertised.includes(server);
-  }
-
-  #toEnd(server: string): void {
-    if (this.#order.at(-1) !== server && this.#order.includes(server)) {
-      this.#order = [...this.#order.filter((other) => other !== server), server];
-    }
-  }
 }

@@ -1,7 +1,8 @@
 // An error promises that nothing was changed only if that holds for every attempt of the request.
 import { expect, test } from 'vitest';
 import { retryUntil } from '../src/edge/retry.ts';
-import { callServers, failoverDefaults, FailoverServers, type Setback } from '../src/failover.ts';
+import { FailoverServers } from '../src/failover-servers.ts';
+import { callServers, failoverDefaults, type Setback } from '../src/failover.ts';
 import { GrpError, systemClock, systemRandom } from '../src/index.ts';
 
 const full = new GrpError({

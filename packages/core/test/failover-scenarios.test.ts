@@ -1,6 +1,7 @@
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
-import { callServers, FailoverServers, failoverDefaults, type FailoverAttempt, type Setback } from '../src/failover.ts';
+import { FailoverServers } from '../src/failover-servers.ts';
+import { callServers, failoverDefaults, type FailoverAttempt, type Setback } from '../src/failover.ts';
 import type { Random } from '../src/index.ts';
 
 const names = ['a:1', 'b:1', 'c:1', 'd:1', 'e:1'];

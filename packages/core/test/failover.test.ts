@@ -1,6 +1,7 @@
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { describe, expect, test } from 'vitest';
-import { callServers, FailoverMachine, FailoverServers, type Setback } from '../src/failover.ts';
+import { FailoverServers } from '../src/failover-servers.ts';
+import { callServers, FailoverMachine, type Setback } from '../src/failover.ts';
 import type { Random } from '../src/index.ts';
 import { wake } from '../src/driver.ts';
 

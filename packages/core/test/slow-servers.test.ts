@@ -1,6 +1,7 @@
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { describe, expect, test } from 'vitest';
-import { callServers, failoverDefaults, FailoverServers, type FailoverAttempt } from '../src/failover.ts';
+import { FailoverServers } from '../src/failover-servers.ts';
+import { callServers, failoverDefaults, type FailoverAttempt } from '../src/failover.ts';
 import type { Random } from '../src/index.ts';
 
 const random: Random = { nextU32: () => 0, fork: () => random };
