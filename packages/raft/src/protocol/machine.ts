@@ -20,6 +20,7 @@ import * as applier from './applier.ts';
 import { serverNamed, type ConfigurationEntry } from './configurations.ts';
 import * as election from './election.ts';
 import * as follower from './follower.ts';
+import * as handover from './handover.ts';
 import * as leader from './leader.ts';
 import * as reads from './reads.ts';
 import * as recovery from './recovery.ts';
@@ -281,7 +282,7 @@ const inputHandlers: {
     if (admitOrRefuse(state, ticket)) leader.changeConfiguration(state, ticket, steps);
   },
   transfer: (state, { ticket, to, isLasting = true }) =>
-    leader.requestHandover(state, ticket, to && serverNamed(state.configuration, to), isLasting),
+    handover.requestHandover(state, ticket, to && serverNamed(state.configuration, to), isLasting),
   // The writes up to this number are synced. A commit, our own vote or a repair may have been waiting for that.
   durable(state, { number }) {
     state.disk.confirm(number, state.now);
@@ -290,15 +291,15 @@ const inputHandlers: {
     repair.continueRepair(state);
   },
   'persist-failed': (state, { reason }) => onDiskFailure(state, reason),
-  // The disk is nearly full, or has room again. `leader.escape` gives up the leadership, if we have it.
+  // The disk is nearly full, or has room again. `handover.resign` gives up the leadership, if we have it.
   space(state, { isLow }) {
     state.isLowOnSpace = isLow;
-    if (isLow) leader.escape(state);
+    if (isLow) handover.resign(state);
   },
   // Starts or ends a quarantine: this server's state differs from the majority's, so it must not lead.
   aside(state, { isAside }) {
     state.isQuarantined = isAside;
-    if (isAside) leader.escape(state);
+    if (isAside) handover.resign(state);
   },
   snapshot: (state, { damaged }) => applier.wantSnapshot(state, damaged),
   applied: (state, { index }) => applier.onApplied(state, index),
@@ -390,7 +391,7 @@ function runDeadlines(state: RaftState, pausedMs: Millis): void {
     if (name === 'election') election.onElectionTimeout(state);
     else if (name === 'heartbeat') leader.onHeartbeat(state);
     else if (name === 'news') state.leading.mustSendCommit = true;
-    else if (name === 'transfer') leader.onHandoverTimeout(state);
+    else if (name === 'transfer') handover.onHandoverTimeout(state);
     else if (name === 'recovery') {
       recovery.askForRecovery(state);
       if (recovery.lacksEntries(state)) repair.pollRepair(state);
@@ -399,7 +400,7 @@ function runDeadlines(state: RaftState, pausedMs: Millis): void {
       state.isStalled = state.disk.waitingSince !== undefined;
       if (!state.isStalled) continue;
       recordStall(state, pausedMs);
-      leader.escape(state);
+      handover.resign(state);
     }
   }
 }
@@ -409,7 +410,7 @@ function endStep(state: RaftState): void {
   const { disk } = state;
   if (state.role === 'leader') {
     reads.prepareReads(state);
-    leader.continueHandover(state);
+    handover.continueHandover(state);
     leader.replicate(state);
   }
   follower.acknowledge(state);

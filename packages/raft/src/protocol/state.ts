@@ -329,7 +329,7 @@ export class LeadingState {
   }
 }
 
-/** The state of leadership handovers. A "transfer" is a handover that a caller has requested. See leader.ts. */
+/** The state of leadership handovers. A "transfer" is a handover that a caller has requested. See handover.ts. */
 class HandoverState {
   /** Set during a handover. Proposals are refused meanwhile, so that the target can catch up with the log. */
   target: HandoverTarget | undefined;
