@@ -83,8 +83,7 @@ export function trustAgain({ election: { doubted }, peerBackoff, now }: RaftStat
 export function postponeElection(state: RaftState, pausedMs: Millis): void {
   const { deadlines, now, config, election } = state;
   if ((deadlines.get('election') ?? Infinity) > now || election.postponedMs >= config.electionTimeoutMs) return;
-  const leastMs = pausedMs > config.heartbeatMs ? config.heartbeatMs : 0;
-  const waitMs = Math.min(Math.max(pausedMs, leastMs), config.electionTimeoutMs - election.postponedMs);
+  const waitMs = Math.min(pausedMs, config.electionTimeoutMs - election.postponedMs);
   election.postponedMs += waitMs;
   waitForElection(state, now + waitMs);
 }
