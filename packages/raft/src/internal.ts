@@ -10,7 +10,7 @@ export { ReplicaConsistency, type ConsistentState } from './managed/consistency.
 export type { FoundingAnswer, FoundingMemory, FoundingQuestion } from './managed/founding.ts';
 export type { GroupAdvice, GroupConflict } from './managed/group/conflict.ts';
 export type { PeerFacts, PeerQuestion, Verdict } from './managed/group/facts.ts';
-export { forkedMemory } from './managed/group/identity.ts';
+export { forkedMemory } from './managed/group/group-id.ts';
 export { GroupManager } from './managed/group/manager.ts';
 export type { RunningServer } from './managed/group/state.ts';
 export { votersMax, votersMin } from './managed/group/votes.ts';

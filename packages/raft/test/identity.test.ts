@@ -4,9 +4,12 @@ import { createWorld } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import { successorOf } from '../src/managed/group/copies.ts';
 import type { GroupFacts, GroupId, Verdict } from '../src/managed/group/facts.ts';
-import { admits, mustStartOver, nextGroupId, rivalOf, foreignServersOf } from '../src/managed/group/identity.ts';
+import { nextGroupId } from '../src/managed/group/group-id.ts';
+import { admits, mustStartOver } from '../src/managed/group/identity.ts';
+import { rivalOf, foreignServersOf } from '../src/managed/group/rivals.ts';
 import { nextSteps } from '../src/managed/group/leader.ts';
-import { ManagerMachine, verdictOn, viewOf, type GroupInput } from '../src/managed/group/machine.ts';
+import { ManagerMachine, type GroupInput } from '../src/managed/group/machine.ts';
+import { verdictOn, viewOf } from '../src/managed/group/own-facts.ts';
 import type { RaftStatus } from '../src/index.ts';
 
 const final: GroupId = { value: 'x', state: 'final' };

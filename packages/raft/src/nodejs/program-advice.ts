@@ -6,7 +6,7 @@
 import type { Clock, GrpError, Logger, Millis, OpenOptions } from '@grp/core';
 import { listText, firstNodeOf, warnThrough } from '@grp/core/internal';
 import { raftError } from '../errors.ts';
-import { hasQuorum } from '../managed/group/identity.ts';
+import { hasQuorum } from '../managed/group/rivals.ts';
 import { absenceLimits, votersMin } from '../managed/group/votes.ts';
 import type { NotReady } from '../managed/readiness.ts';
 import { allServers } from '../protocol/configurations.ts';

@@ -12,7 +12,7 @@ import { firstIdentity, type FounderOptions } from '../../src/nodejs/founder.ts'
 import type { ManagedServer } from '../../src/nodejs/managed-server.ts';
 import { continueAlone, restoreInto } from '../../src/nodejs/new-group.ts';
 import type { Identity, ServerFolder } from '../../src/nodejs/server-folder.ts';
-import { forkedMemory } from '../../src/managed/group/identity.ts';
+import { forkedMemory } from '../../src/managed/group/group-id.ts';
 import type { GroupManager } from '../../src/managed/group/manager.ts';
 import { votersMax, votersMin } from '../../src/managed/group/votes.ts';
 import { SessionedStateMachine } from '../../src/protocol.ts';

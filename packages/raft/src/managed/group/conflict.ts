@@ -1,8 +1,8 @@
 // Works out why a server must not serve although its log is open, and what an operator can do about it. The result is
-// plain data, which the host turns into a message. The rules themselves are in copies.ts, identity.ts and takeover.ts.
+// plain data, which the host turns into a message. The rules themselves are in copies.ts, rivals.ts and takeover.ts.
 import { successorOf } from './copies.ts';
-import { maySucceed, rivalOf, foreignServersOf, viewNow } from './identity.ts';
-import { viewOf } from './machine.ts';
+import { maySucceed, rivalOf, foreignServersOf, viewNow } from './rivals.ts';
+import { viewOf } from './own-facts.ts';
 import type { GroupState } from './state.ts';
 import { hasLostTo, unreplacedRival } from './takeover.ts';
 

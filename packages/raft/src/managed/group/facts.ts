@@ -16,7 +16,7 @@ import { isRecord, type NodeName } from '@grp/core/internal';
 import type { LogIndex, ServerId } from '../../protocol/types.ts';
 import { isListOf, isOptional, isText, isWhole } from '../shapes.ts';
 
-/** Tells apart groups that have the same name. identity.ts explains how the voters agree on it. */
+/** Tells apart groups that have the same name. group-id.ts explains how the voters agree on it. */
 export interface GroupId {
   /**
    * The creation time and random digits. After a recovery, a suffix also names the former group. Once the ids are

@@ -10,8 +10,7 @@
 //   holds the peer's facts and its "verdict", which says what the peer knows about this server (facts.ts).
 //
 // Each step first records its inputs (`handleInput`). Then `decide` works out what to do from the state alone: ask
-// peers, store something, or change the configuration. The functions at the end of the file, from `viewOf` on, build
-// this server's facts and verdicts.
+// peers, store something, or change the configuration. own-facts.ts builds this server's facts and verdicts.
 //
 // Terms that the rules use:
 // - `state.memory` is what this server has stored about its group: the group's id, which is "final" once all voters
@@ -27,7 +26,7 @@
 // (`gaveWay`). Or its directory is, or may be, a copy: a "twin" with the same id runs elsewhere, and is the `original`.
 import type { Machine, Millis, Random, Wake } from '@grp/core';
 import { firstNodeOf } from '@grp/core/internal';
-import { allServers, allVoters, majority } from '../../protocol/configurations.ts';
+import { allServers } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { isFromPreview } from '../old-data.ts';
@@ -40,25 +39,22 @@ import {
   serversWithId,
 } from './copies.ts';
 import {
-  referralsMax,
   removalsMax,
-  type GroupFacts,
   type GroupMemory,
   type LeaderList,
   type PeerAnswer,
   type PeerFacts,
   type PeerQuestion,
-  type Verdict,
 } from './facts.ts';
-import { isChecking, mayBeInGroup, mustStartOver, nextGroupId, peerOf, supersedes } from './identity.ts';
+import { nextGroupId } from './group-id.ts';
+import { isChecking, mayBeInGroup, mustStartOver, peerOf } from './identity.ts';
 import { invitationFor, invitesThisServer, mayBeOtherServer } from './invitations.ts';
-import { isChangePending, mayLeave, nextSteps, noteAbsences } from './leader.ts';
+import { isChangePending, nextSteps, noteAbsences } from './leader.ts';
+import { viewOf, factsOf } from './own-facts.ts';
 import { busyMs, duePeers, needsMemory, needsProgress, plansAtPolls, pollPause } from './pace.ts';
 import { isAwaited, settledPins } from './pinned.ts';
 import {
   hasServer,
-  isFull,
-  isMoved,
   knownPeers,
   phaseOf,
   type GroupEffect,
@@ -69,7 +65,6 @@ import {
   type Surroundings,
 } from './state.ts';
 import { voterAddressesOfRivalGroups, nextReplaced, noteDefeat, replacementIn } from './takeover.ts';
-import { isUnused, reportedCommandIndex } from './unused.ts';
 
 /** An input of `ManagerMachine`. */
 export type GroupInput =
@@ -103,8 +98,6 @@ export type GroupInput =
 
 /** How long a peer is remembered after the last reason to ask it has gone. */
 const keepMs: Millis = 30_000;
-/** How long a leaving server waits for a leader that can take its vote. */
-const electionMs: Millis = 2_000;
 /** How many peers are tracked. Further addresses are ignored until others have been forgotten. */
 export const peersMax = 1_024;
 
@@ -513,125 +506,4 @@ function updateMemory(state: GroupState): void {
 function save(state: GroupState, memory: GroupMemory): void {
   state.isSaving = true;
   state.effects.push({ type: 'save', memory });
-}
-
-/** The servers of the configuration that respond, including this one. */
-export function runningServers(state: GroupState): readonly ServerId[] {
-  const { status } = state;
-  if (status === undefined) return [];
-  return allServers(status.configuration).filter((id) => id === status.id || peerOf(state, id)?.reach === 'answers');
-}
-
-function voterAddresses(state: GroupState): readonly string[] {
-  const { options, status } = state;
-  if (status === undefined) return [];
-  return allVoters(status.configuration).flatMap((id) => {
-    if (id === status.id) return options.address;
-    return peerOf(state, id)?.facts.peer ?? status.configuration.addresses[id] ?? [];
-  });
-}
-
-/** This server's view of itself and its group, which is the main part of its facts. */
-export function viewOf(state: GroupState): GroupFacts {
-  const { options, status, identity, memory } = state;
-  const leader = status?.leader;
-  return {
-    ...memory,
-    phase: phaseOf(state),
-    label: options.label,
-    lineage: identity?.lineage,
-    lastIndex: status?.lastIndex ?? 0,
-    commandIndex: reportedCommandIndex(state),
-    isUnused: isUnused(state) || undefined,
-    leader,
-    leaderlessMs: leader === undefined ? Math.ceil(state.now - state.ledAt) : 0,
-    isMoved: isMoved(state),
-    startedAt: options.voters === undefined ? Math.max(0, Math.floor(state.startedAt + state.wallOffsetMs)) : undefined,
-    configurationIndex: status?.configurationIndex,
-    isRecovering: status?.isRecovering,
-    isFull: isFull(state),
-    isAside: state.surroundings.isAside,
-    isCaughtUp: status?.isCaughtUp === true && !status.isRecovering && options.neverVotes !== true,
-    neverVotes: options.neverVotes === true,
-    isLeaving: state.leavingSince !== undefined,
-    isRetiring: state.isRetiring === true || undefined,
-    hasSeeds: options.hasSeeds,
-    votersMin: options.voters?.min ?? 0,
-    runningCount: state.isRemoved ? 0 : runningServers(state).length,
-    voters: voterAddresses(state).slice(0, referralsMax),
-  };
-}
-
-/** What this server says about itself. */
-export function factsOf(state: GroupState): PeerFacts {
-  const { options, identity } = state;
-  const view = viewOf(state);
-  // A copy reports no id, so that no peer mistakes it for the original.
-  const id = state.original === undefined ? (identity?.id ?? null) : null;
-  return { node: options.name, id, peer: options.address, wantsIn: view.phase === 'new', view };
-}
-
-/** What this server says about the sender of a request. */
-export function verdictOn(state: GroupState, request: PeerQuestion): Verdict {
-  const { status, identity } = state;
-  const { id, from } = request;
-  if (id === undefined) return { hasRemovedYou: false };
-  const isOtherLineage = from?.view !== undefined && from.view.lineage !== identity?.lineage;
-  const isTwin = from !== undefined && serversWithId(state, id).some(({ facts }) => facts.peer === from.peer);
-  const isLeaving = from?.view?.isLeaving === true && status?.role === 'leader';
-  return {
-    hasRemovedYou: !isOtherLineage && hasRemoved(state, id, request),
-    isSuperseded: from !== undefined && supersedes(state, id, from),
-    twinAt: isTwin ? serversWithId(state, id).find(({ facts }) => facts.peer !== from.peer)?.facts.peer : undefined,
-    hasYou: hasServer(state, id),
-    isVoter: status !== undefined && allVoters(status.configuration).includes(id),
-    mayLeave: isLeaving && mayLeave(state, status, id),
-  };
-}
-
-/** Whether to tell the sender of a request that it was removed from the group and will not be added again. */
-function hasRemoved(state: GroupState, id: ServerId, request: PeerQuestion): boolean {
-  const { status, memory, options } = state;
-  if (status === undefined || request.configurationIndex === undefined) return false;
-  const { index, configuration } = status.committedConfiguration;
-  // This server cannot know of a removal if the group still has its first configuration (index 0), or if the sender's
-  // configuration is newer than what is committed here. The sender's index may be that of a snapshot, so it is compared
-  // with the commit index and not with `index`.
-  const isOutdated = index === 0 || status.commitIndex < request.configurationIndex;
-  if (isOutdated || allServers(configuration).includes(id)) return false;
-
-  const view = request.from?.view;
-  // A new server may have been added by the time that it gets this response.
-  if (view !== undefined && view.phase !== 'member') return false;
-  const theirs = view?.groupId;
-  // Without the group's id, the sender cannot prove that it belongs here, so the leader won't add it again. An
-  // `assigned` id is no proof, because it only stands in for an id that the sender may not know.
-  if (theirs === undefined || theirs.state === 'assigned') return true;
-  if (theirs.value !== memory.groupId?.value) return false;
-  // If the leader manages the servers, it adds a dropped server again unless an operator has removed it.
-  return options.voters === undefined || memory.removals?.ids.includes(id) === true;
-}
-
-/** Whether a leaving server can stop now: it has given up its vote, or no change of the voters can be expected. */
-export function hasLeft(state: GroupState): boolean {
-  const { status, leavingSince, now, ledAt, options } = state;
-  if (status === undefined || leavingSince === undefined || options.voters === undefined) return true;
-  if (state.isRemoved || isIsolated(state) || !hasServer(state, status.id)) return true;
-
-  const running = runningServers(state);
-  const voters = allVoters(status.configuration);
-  const isHeard = (id: ServerId): boolean => running.includes(id) || status.followers[id]?.mode === 'replicate';
-  const hasMajority = voters.filter(isHeard).length >= majority(voters.length);
-  if (status.role === 'leader') return !hasMajority || mayLeave(state, status, status.id);
-  // Without a leader, a voter waits briefly for an election, provided that one can succeed.
-  if (status.leader === undefined) {
-    const hasVote = [...voters, ...allVoters(status.committedConfiguration.configuration)].includes(status.id);
-    return !hasVote || !hasMajority || now - ledAt >= electionMs;
-  }
-
-  // A follower waits for the leader's permission.
-  const leader = peerOf(state, status.leader);
-  // A leader that does not respond to polls cannot give it, so wait only briefly.
-  if (leader === undefined) return now - leavingSince >= electionMs || knownPeers(state).length === 0;
-  return leader.heardAt >= leavingSince && leader.verdict?.mayLeave === true;
 }

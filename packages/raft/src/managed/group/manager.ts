@@ -40,8 +40,8 @@ import { statusOf } from '../status.ts';
 import { conflictOf, type GroupConflict } from './conflict.ts';
 import { isCheckingMove, isIsolated } from './copies.ts';
 import { type GroupFacts, type GroupMemory, type PeerAnswer, type PeerFacts, type PeerQuestion } from './facts.ts';
+import { addingGroup, newGroupId } from './group-id.ts';
 import {
-  addingGroup,
   admits,
   awaitedFounders,
   greetingOf,
@@ -50,13 +50,13 @@ import {
   isChecking,
   isCountedAsVoter,
   listedBeginning,
-  newGroupId,
   nodeOf,
   peerOf,
-  rivalOf,
-  foreignServersOf,
 } from './identity.ts';
-import { factsOf, ManagerMachine, hasLeft, runningServers, verdictOn, viewOf, type GroupInput } from './machine.ts';
+import { rivalOf, foreignServersOf } from './rivals.ts';
+import { hasLeft } from './leaving.ts';
+import { ManagerMachine, type GroupInput } from './machine.ts';
+import { factsOf, runningServers, verdictOn, viewOf } from './own-facts.ts';
 import { hasHeardMajority, listsAfter, missingMajority, votersAfter } from './operator-changes.ts';
 import { isPinned, listAfter, neverVotes, serversMeant } from './pinned.ts';
 import { awaitsOthers, reportsOf } from './reports.ts';

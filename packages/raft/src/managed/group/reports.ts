@@ -11,9 +11,10 @@ import type { ServerId } from '../../protocol/types.ts';
 import { conflictOf } from './conflict.ts';
 import { isCheckingMove } from './copies.ts';
 import type { GroupFacts } from './facts.ts';
-import { isChecking, nodeOf, peerOf, foreignServersOf } from './identity.ts';
+import { isChecking, nodeOf, peerOf } from './identity.ts';
+import { foreignServersOf } from './rivals.ts';
 import { healthIn } from './leader.ts';
-import { viewOf } from './machine.ts';
+import { viewOf } from './own-facts.ts';
 import { hasServer, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
 
 function stateIn({ phase, lastIndex, isRecovering }: GroupFacts): ServerReport['state'] {

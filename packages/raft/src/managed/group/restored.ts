@@ -4,7 +4,7 @@
 // Users who know etcd tend to restore a backup on every server. In grp, that gives each server a group of its own. When
 // these groups meet, one of them continues and the others are fenced (they stop serving), so any writes that those have
 // acknowledged are lost. Between otherwise equal groups, the one with the oldest group id wins. An id begins with the
-// time of its creation, and is only a proposal until it becomes "final" (identity.ts).
+// time of its creation, and is only a proposal until it becomes "final" (group-id.ts).
 //
 // A restored server therefore waits until its own id is final, then polls each contact (each address that is known to
 // belong to the cluster) again, and waits for the final id of every restored server that responds. It need not wait for

@@ -20,7 +20,7 @@
 // | ---------------------------------------- | ------------- | ------------------------------------- | ------------- |
 // | fenced, as a clone of a running server   | `original`    | its process ends                      | `copies.ts`   |
 // | fenced, because its group was replaced   | `gaveWay`     | its directory gets another lineage    | `takeover.ts` |
-// | fenced by a stronger group of its name   | `rivalOf`     | that group is weaker, or is forgotten | `identity.ts` |
+// | fenced by a stronger group of its name   | `rivalOf`     | that group is weaker, or is forgotten | `rivals.ts`   |
 // | removed by an operator                   | `isRemoved`   | it is added again                     | `machine.ts`  |
 // | quarantined, because its replica differs | `isAside`     | its replica equals the majority's     | `../check/`   |
 //

@@ -14,16 +14,8 @@
 // `memory.defeats` if it may yet serve on its own (`noteDefeat`).
 import type { Millis } from '@grp/core';
 import { replacedMax, type GroupFacts, type PeerFacts, type Replacement } from './facts.ts';
-import {
-  compareGroups,
-  groupKey,
-  hasData,
-  hasQuorum,
-  maySucceed,
-  rivalOf,
-  foreignServersOf,
-  viewNow,
-} from './identity.ts';
+import { groupKey } from './identity.ts';
+import { compareGroups, hasData, hasQuorum, maySucceed, rivalOf, foreignServersOf, viewNow } from './rivals.ts';
 import { knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
 
 /**

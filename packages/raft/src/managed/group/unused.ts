@@ -1,5 +1,5 @@
 // Decides whether a group reports that it has data. This matters when two groups of the same name meet, because a group
-// with data beats one without (`compareGroups` in identity.ts).
+// with data beats one without (`compareGroups` in rivals.ts).
 //
 // A server reports the index of the last applied command as `commandIndex`, where 0 means no data. But some groups
 // write commands for their own bookkeeping: each file server, for example, registers itself in the log. A group that
