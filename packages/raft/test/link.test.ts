@@ -25,7 +25,7 @@ function dialingLink() {
     onOpen: () => events.push('open'),
     onBroken: () => events.push('broken'),
   });
-  const fire = (event: 'onOpen' | 'onClose'): void => (dials.at(-1)?.[event] as () => void)();
+  const fire = (event: 'onOpen' | 'onClose'): void => (dials.at(-1) as Record<typeof event, () => void>)[event]();
   const send = (): boolean => link.send((writer) => writer.varint(1));
   return { world, link, dials, events, fire, send };
 }

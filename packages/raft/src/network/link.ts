@@ -1,11 +1,11 @@
 // `Link` maintains the outgoing stream that carries one group's Raft messages to one peer, and `PeerAddresses` lists
 // the addresses that it tries. network.ts creates one of each for every peer, and calls `tick` twice a second.
 //
-// A link cycles through three states until it is closed:
-// - Dialing: it is connecting to one of the peer's addresses. Messages are dropped, and Raft retransmits them.
-// - Open: it sends messages, and the peer acknowledges the traffic with keep-alives.
-// - Waiting: the stream has ended, and the link dials again after an exponential backoff. If the stream never worked,
-//   it moves on to the next address.
+// A link alternates between two phases until it is `closed`:
+// - `connecting`: it dials one of the peer's addresses. After a stream has ended, it first waits for an exponential
+//   backoff, and moves on to the next address if the stream never worked. Messages are dropped, and Raft retransmits
+//   them.
+// - `open`: it sends messages, and the peer acknowledges the traffic with keep-alives.
 //
 // The link aborts a stream on which the peer has been silent for 1.5 s. Left to itself, TCP can wait after a network
 // outage for as long as the outage lasted before it retransmits (ADR 13).
@@ -57,12 +57,12 @@ interface Connection {
   readonly frames: FrameSender;
   /** The peer has responded with a keep-alive. */
   hasResponded: boolean;
-  /** This side has sent a keep-alive. From then on, the peer closes the stream if this side falls silent. */
-  isWatched: boolean;
+  /** After the first keep-alive, the peer closes the stream if this side falls silent. */
+  hasSentKeepalive: boolean;
   /** This side has written something since the last tick. */
   hasSent: boolean;
   /** The peer has sent something since the last tick. */
-  isHeard: boolean;
+  hasReceived: boolean;
   silentTicks: number;
   /** The stream was opened with a key that is no longer the primary one. */
   hasOldKey: boolean;
@@ -70,12 +70,12 @@ interface Connection {
 
 export class Link {
   readonly #options: LinkOptions;
+  #phase: 'connecting' | 'open' | 'closed' = 'connecting';
+  /** The stream that is open or being dialed. Undefined during a backoff. */
   #connection: Connection | undefined;
   /** The stream that is being dialed to replace `#connection`, which is open but has an old key. */
   #successor: Connection | undefined;
   #address = '';
-  isOpen = false;
-  #isClosed = false;
   /** The number of failed attempts in a row, which selects the next address to try. */
   #attempt = 0;
   #redialMs = redialMinMs;
@@ -91,6 +91,10 @@ export class Link {
   constructor(options: LinkOptions) {
     this.#options = options;
     this.#dial();
+  }
+
+  get isOpen(): boolean {
+    return this.#phase === 'open';
   }
 
   /** The address of the stream or of the next attempt. */
@@ -129,13 +133,13 @@ export class Link {
     if (!this.isOpen || connection === undefined) return;
 
     const isExpected = this.#expectsResponses && !this.#isDormant;
-    connection.silentTicks = connection.isHeard || !isExpected ? 0 : connection.silentTicks + 1;
-    connection.isHeard = false;
+    connection.silentTicks = connection.hasReceived || !isExpected ? 0 : connection.silentTicks + 1;
+    connection.hasReceived = false;
     if (connection.silentTicks >= silentTicksMax) return this.#giveUp(connection);
 
     // The peer responds to any traffic, so skip the keep-alive if messages were sent since the last tick. The first
     // keep-alive is never skipped, because it makes the peer watch this stream for silence.
-    if (connection.hasResponded && !(connection.hasSent && connection.isWatched)) this.#keepAlive(connection);
+    if (connection.hasResponded && !(connection.hasSent && connection.hasSentKeepalive)) this.#keepAlive(connection);
     connection.hasSent = false;
     this.#replaceOldKey();
   }
@@ -146,8 +150,7 @@ export class Link {
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.isOpen = false;
+    this.#phase = 'closed';
     this.#cancelRedial();
     this.#dropSuccessor();
     this.#connection?.frames.flush();
@@ -160,7 +163,7 @@ export class Link {
 
   #keepAlive(connection: Connection): void {
     if (!this.isOpen || this.#isDormant || connection.frames.waitingBytes > queueBytesMax) return;
-    connection.isWatched = true;
+    connection.hasSentKeepalive = true;
     connection.frames.frame((writer) => writer.raw(keepalive));
   }
 
@@ -227,9 +230,9 @@ export class Link {
       stream,
       frames,
       hasResponded: false,
-      isWatched: false,
+      hasSentKeepalive: false,
       hasSent: false,
-      isHeard: false,
+      hasReceived: false,
       silentTicks: 0,
       hasOldKey: false,
     };
@@ -238,8 +241,9 @@ export class Link {
   }
 
   #onOpen(): void {
-    this.isOpen = !this.#isClosed;
-    if (this.isOpen) this.#options.onOpen();
+    if (this.#phase === 'closed') return;
+    this.#phase = 'open';
+    this.#options.onOpen();
   }
 
   /** Makes the successor the link's stream, if the peer has responded on it. Returns whether it did. */
@@ -252,7 +256,7 @@ export class Link {
 
   /** The peer sends only keep-alives, so the bytes need no parsing. Any byte shows that it is reading the stream. */
   #onData(connection: Connection): void {
-    connection.isHeard = true;
+    connection.hasReceived = true;
     // The peer still responds on the old stream after it has responded on the successor, so both lead to the same
     // process, and Raft need not know of the switch. A reported reconnection would shorten its election timeout.
     if (this.#takeSuccessor()) {
@@ -276,9 +280,9 @@ export class Link {
     }
     const wasOpen = this.isOpen;
     this.#connection = undefined;
-    this.isOpen = false;
+    if (wasOpen) this.#phase = 'connecting';
     this.#dropSuccessor();
-    if (this.#isClosed) return;
+    if (this.#phase === 'closed') return;
 
     // Move on to the next address if this stream never worked.
     if (!hasResponded) this.#attempt++;
