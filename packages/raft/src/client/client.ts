@@ -187,7 +187,7 @@ export const clientChecks: OptionChecks<RaftClientOptions> = {
 
 // The backoff between attempts. It can be short, because all waiting requests share one attempt, and an election takes
 // only a few hundred milliseconds.
-const pauses = { firstMs: 10, maxMs: 40 };
+const backoffTimings = { firstMs: 10, maxMs: 40 };
 /** The session fields of a command that is sent without a session. */
 const noSession = { id: 0, sequence: 0, acknowledged: 0 };
 const untraced = new WeakSet<object>();
@@ -230,12 +230,11 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   readonly #session: ClientSession;
   /** The connection for new requests. */
   #current: ClientConnection | undefined;
-  /** "Retired" connections, which get no new requests. Each stays open until its pending requests have ended. */
-  readonly #old = new Set<ClientConnection>();
-  /** Requests that wait for the backoff to end. */
-  #waiting: Asked[] = [];
-  /** Set while a backoff is running. New requests then join `#waiting`. */
-  #cancelPause: Cancel | undefined;
+  /** These connections get no new requests. Each stays open until its pending requests have ended. */
+  readonly #retired = new Set<ClientConnection>();
+  /** Requests that wait for the backoff to end. New requests join them while it is running. */
+  #backoffQueue: Asked[] = [];
+  #cancelBackoff: Cancel | undefined;
   #cancelSweep: Cancel | undefined;
   #isClosed = false;
   readonly #logger: Logger;
@@ -270,7 +269,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       },
     );
     this.#failoverLog = new FailoverLog(checked.logger, ports.clock, 'raft');
-    this.#backoff = new FailoverBackoff({ ...pauses, random });
+    this.#backoff = new FailoverBackoff({ ...backoffTimings, random });
     this.#group = group;
     this.#label = options.label;
     this.#timeoutMs = timeoutMs;
@@ -366,13 +365,13 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   close(): Promise<void> {
     return this.#ending.end(() => {
       this.#isClosed = true;
-      this.#cancelPause?.();
+      this.#cancelBackoff?.();
       this.#cancelSweep?.();
       this.#stalls.stop();
       this.#store.close();
-      for (const connection of [this.#current, ...this.#old]) connection?.close();
-      this.#old.clear();
-      for (const asked of this.#waiting.splice(0)) this.#failIfObsolete(asked);
+      for (const connection of this.#connections()) connection.close();
+      this.#retired.clear();
+      for (const asked of this.#backoffQueue.splice(0)) this.#failIfObsolete(asked);
       this.#events.close();
       return this.#ports.ownsStreams === true ? this.#ports.streams.close() : undefined;
     });
@@ -425,24 +424,28 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#stalls.set(this.#stall, true);
     if (signal === undefined) return promise;
     const abort = (): void => {
-      asked.deadline = -Infinity; // makes the next sweep discard the request
+      markEnded(asked);
       fail(signal.reason);
     };
     signal.addEventListener('abort', abort, { once: true });
     return promise.finally(() => signal.removeEventListener('abort', abort));
   }
 
+  get #isBackingOff(): boolean {
+    return this.#cancelBackoff !== undefined;
+  }
+
   /** Sends a request now, or queues it if a backoff is running. */
   #send(asked: Asked): void {
     if (this.#failIfObsolete(asked)) return;
-    if (this.#cancelPause === undefined) {
+    if (!this.#isBackingOff) {
       const leader = isQuery(asked) ? undefined : this.#ports.leader?.();
       return this.#sendTo(leader as Address | undefined, asked);
     }
-    if (this.#waiting.length >= waitingMax) {
+    if (this.#backoffQueue.length >= waitingMax) {
       return asked.fail(unlessUncertain(raftError('RAFT_OVERLOADED', { context: { id: 'client' } }), asked));
     }
-    this.#waiting.push(asked);
+    this.#backoffQueue.push(asked);
   }
 
   /**
@@ -464,9 +467,14 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   #sendTo(to: Address | undefined, asked: Asked): void {
     const connection = this.#useConnection(to);
     if (asked.keptAs !== undefined) {
-      for (const old of this.#old) if (old.address === connection.address && old.resume(asked)) return;
+      for (const retired of this.#retired) if (retired.address === connection.address && retired.resume(asked)) return;
     }
     connection.ask(asked);
+  }
+
+  /** Returns the current and the retired connections, in a list that stays the same if some of them are closed. */
+  #connections(): readonly ClientConnection[] {
+    return this.#current === undefined ? [...this.#retired] : [this.#current, ...this.#retired];
   }
 
   /** Returns the current connection. Opens a new one first if there is none, or if `to` is a different server. */
@@ -495,7 +503,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
         opened: () => this.#emit('connected', address),
         oldKey: (connection) => connection === this.#current && this.#retireCurrent(),
         gone: (connection, wasOpen) => {
-          this.#old.delete(connection);
+          this.#retired.delete(connection);
           this.#servers.failed(address);
           if (this.#current === connection) this.#current = undefined;
           if (connection.size > 0) {
@@ -519,8 +527,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       !store.isOfNode && (store.given.includes(address) || address === this.#ports.leader?.());
     store.record(named.address, named.storeName, isGiven(named.address));
 
-    for (const connection of [this.#current, ...this.#old]) {
-      if (connection === undefined) continue;
+    for (const connection of this.#connections()) {
       const { address, storeName } = connection;
       if (isGiven(address) || isExpectedStore(storeName, store.id)) continue;
 
@@ -536,12 +543,12 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
 
   /** Called when the group has been replaced. Closes all connections, and continues at a server of the new group. */
   #leaveFormerStore(successor: string): void {
-    for (const connection of [this.#current, ...this.#old]) if (connection !== undefined) this.#disconnect(connection);
+    for (const connection of this.#connections()) this.#disconnect(connection);
     this.#servers.lead(successor);
   }
 
   #disconnect(connection: ClientConnection): void {
-    this.#old.delete(connection);
+    this.#retired.delete(connection);
     if (connection === this.#current) this.#current = undefined;
     connection.close();
   }
@@ -550,7 +557,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   #retireCurrent(): void {
     const former = this.#current;
     this.#current = undefined;
-    if (former !== undefined && former.size > 0) this.#old.add(former);
+    if (former !== undefined && former.size > 0) this.#retired.add(former);
     else former?.close();
   }
 
@@ -608,7 +615,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     // that, because the server knows its group.
     if (this.#ports.leader === undefined) this.#store.used();
     this.#stalls.progress();
-    asked.deadline = -Infinity; // makes the next sweep discard copies that are pending at other servers
+    markEnded(asked);
     asked.done(response);
   }
 
@@ -627,16 +634,16 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    */
   #retry(asked: Asked, leader?: Address): void {
     if (this.#failIfObsolete(asked)) return;
-    if (leader !== undefined && this.#cancelPause === undefined && leader !== this.#current?.address) {
+    if (leader !== undefined && !this.#isBackingOff && leader !== this.#current?.address) {
       return this.#sendTo(leader, asked);
     }
     const { clock } = this.#ports;
-    this.#cancelPause ??= clock.wakeAt(clock.now() + this.#backoff.next(), () => {
-      this.#cancelPause = undefined;
+    this.#cancelBackoff ??= clock.wakeAt(clock.now() + this.#backoff.next(), () => {
+      this.#cancelBackoff = undefined;
       this.#retireCurrent();
-      for (const one of this.#waiting.splice(0)) this.#send(one);
+      for (const one of this.#backoffQueue.splice(0)) this.#send(one);
     });
-    this.#waiting.push(asked);
+    this.#backoffQueue.push(asked);
   }
 
   /**
@@ -649,12 +656,11 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       this.#cancelSweep = undefined;
       const now = clock.now();
       const isLate = ({ deadline }: Asked): boolean => deadline <= now;
-      for (const asked of this.#waiting.filter(isLate)) this.#failTimedOut(asked);
-      this.#waiting = this.#waiting.filter((asked) => !isLate(asked));
+      for (const asked of this.#backoffQueue.filter(isLate)) this.#failTimedOut(asked);
+      this.#backoffQueue = this.#backoffQueue.filter((asked) => !isLate(asked));
 
-      let pendingCount = this.#waiting.length;
-      for (const connection of [this.#current, ...this.#old]) {
-        if (connection === undefined) continue;
+      let pendingCount = this.#backoffQueue.length;
+      for (const connection of this.#connections()) {
         for (const asked of connection.drop(isLate)) this.#failTimedOut(asked, connection);
         pendingCount += connection.size;
         this.#checkProgress(connection);
@@ -679,7 +685,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       // server could answer. Those are sent elsewhere too, and the first success wins. Pending commands stay here.
       this.#giveUp(connection, connection.shareQueries());
     } else if (connection === this.#current) this.#leaveIfSlow(connection);
-    if (connection.size === 0 && this.#old.delete(connection)) connection.close();
+    if (connection.size === 0 && this.#retired.delete(connection)) connection.close();
   }
 
   /** If a query takes too long here, sends new requests to a server that may be faster. Pending queries stay here. */
@@ -735,6 +741,11 @@ const finalRefusals: Partial<Record<ClientRefusal, Parameters<typeof raftError>[
   'no-clients': 'RAFT_CLIENTS_REFUSED',
   'no-queries': 'RAFT_QUERIES_REFUSED',
 };
+
+/** Makes the next sweep discard a request that has succeeded or was aborted, wherever it is still pending. */
+function markEnded(asked: Asked): void {
+  asked.deadline = -Infinity;
+}
 
 /** Rewords a timeout error to say that data was still being transferred. The code stays the same. */
 function asSlowLinkError({ code, kind, traits, context, hint }: GrpError, address: Address): GrpError {
