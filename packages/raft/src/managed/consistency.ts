@@ -176,7 +176,7 @@ export class ReplicaConsistency implements ReplicaGuard {
     const { difference, isAside } = check;
     const isNews = difference !== this.#reported;
     this.#reported = difference;
-    this.#server?.standAside(isAside ? problem : undefined);
+    this.#server?.setQuarantine(isAside ? problem : undefined);
     if (difference === undefined || problem === undefined) {
       logger.log('info', 'raft.replicas-agree', { group: group().name });
       return this.#server?.emit({ type: 'agree' });

@@ -106,7 +106,7 @@ export interface GuardedServer {
    * Quarantines the server: it doesn't lead, and its reads fail with `why`, but it still stores entries and votes. Pass
    * undefined to end the quarantine.
    */
-  standAside(why: GrpError | undefined): void;
+  setQuarantine(why: GrpError | undefined): void;
   /** Delivers an event to the server's listeners. */
   emit(event: RaftEvent): void;
 }

@@ -18,15 +18,7 @@
 // - `budget` sits in front of `Replica.propose`, and refuses commands for which the state has no memory left.
 // - `onDisk` is set if the state machine keeps its state on disk. At startup, it decides whether to keep that state.
 // - `groupId` tells this group from others of the same name.
-import {
-  systemClock,
-  systemRandom,
-  type Cancel,
-  GrpError,
-  type IterateOptions,
-  type Millis,
-  type Report,
-} from '@grp/core';
+import { systemClock, systemRandom, type Cancel, type GrpError, type IterateOptions, type Report } from '@grp/core';
 import {
   causeText,
   Events,
@@ -83,6 +75,7 @@ import type { Restored } from '../protocol/state.ts';
 import { Replica, type ReadEnded } from './replica.ts';
 import { Scrubber } from './scrubber.ts';
 import { serveClient, type Serving } from './serve-client.ts';
+import { SnapshotFailures } from './snapshot-failures.ts';
 import { hasOtherVoters } from '../state/disk-state.ts';
 import { SessionedStateMachine, type StateMachine } from '../state/state-machine.ts';
 import { sessionRules } from '../state/sessions.ts';
@@ -100,14 +93,6 @@ import type {
 } from './api.ts';
 
 export type { WaitOptions };
-
-/**
- * The delay before retrying a failed snapshot that the application requested. The machine retries the snapshots that it
- * schedules itself.
- */
-const snapshotRetryMs: Millis = 5_000;
-/** A snapshot that keeps failing for the same reason is reported this often. */
-const snapshotReportMs: Millis = 60_000;
 
 /**
  * Creates one server of a Raft group. Call `start()` afterwards.
@@ -191,6 +176,7 @@ class RaftNode implements Raft {
   readonly #events: Events<RaftEvent>;
   readonly #payloads = new PayloadCodec();
   readonly #report: Report;
+  readonly #snapshotFailures: SnapshotFailures;
   /** Runs the last cleanup once, and then resolves `closed`. */
   readonly #ending = new Ending();
   /** The size limit for commands. It is `commandBytesMax`, or less if the log only accepts smaller entries. */
@@ -205,11 +191,6 @@ class RaftNode implements Raft {
   #isRestoring = false;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
-  /** The applied index at the last call of `snapshot`. Failed snapshots are retried until one reaches this index. */
-  #wantedSnapshotIndex = 0;
-  #cancelSnapshotRetry: Cancel = () => {};
-  /** The last snapshot failure that was reported, to avoid repeating the report too often. */
-  #snapshotProblem = { reason: '', reportedAt: -Infinity };
   readonly closed = this.#ending.closed;
 
   constructor(ports: RaftPorts, options: RaftOptions & ManagedParts) {
@@ -226,6 +207,12 @@ class RaftNode implements Raft {
     this.#config = raftConfig.resolve({ ...raftPresets[options.preset ?? 'lan'], ...options.config });
     this.#commandBytesMax = Math.min(commandBytesMax, (log.entryBytesMax ?? Infinity) - commandHeadBytesMax);
     this.#events = new Events((cause) => this.#report(callbackError('A listener of raft', cause)), eventNames);
+    this.#snapshotFailures = new SnapshotFailures({
+      id: options.id,
+      clock,
+      report: this.#report,
+      replica: () => this.#parts?.replica,
+    });
   }
 
   /** This is static so that it doesn't appear as a method on the object that applications receive. */
@@ -362,7 +349,7 @@ class RaftNode implements Raft {
 
   #attachOverseer(replica: Replica): void {
     this.#options.overseer?.attach({
-      standAside: (why) => {
+      setQuarantine: (why) => {
         this.#quarantineReason = why;
         replica.standAside(why !== undefined);
       },
@@ -471,7 +458,7 @@ class RaftNode implements Raft {
 
   snapshot(): void {
     const { replica, storage } = this.#running();
-    this.#wantedSnapshotIndex = replica.status().appliedIndex;
+    this.#snapshotFailures.retryUntil(replica.status().appliedIndex);
     // Snapshots are normally written with pauses, so that they don't delay requests. Write this one at full speed.
     storage.hurry();
     replica.snapshot();
@@ -508,7 +495,7 @@ class RaftNode implements Raft {
   #end(reason: string): void {
     this.#endReason ??= reason;
     const parts = this.#parts;
-    this.#cancelSnapshotRetry();
+    this.#snapshotFailures.stop();
     parts?.scrubber.stop();
     parts?.replica.stop();
     parts?.storage.close();
@@ -533,26 +520,10 @@ class RaftNode implements Raft {
     });
   }
 
-  /** Reports a failed snapshot, and schedules a retry in case the application is still waiting for one. */
   #snapshotFailed(cause: unknown): void {
     if (this.#endReason !== undefined) return;
     this.#options.overseer?.onSnapshotFailed?.(cause);
-    const { clock } = this.#ports;
-    this.#cancelSnapshotRetry();
-    this.#cancelSnapshotRetry = clock.wakeAt(clock.now() + snapshotRetryMs, () => {
-      const replica = this.#parts?.replica;
-      if (replica !== undefined && replica.status().snapshotIndex < this.#wantedSnapshotIndex) replica.snapshot();
-    });
-    const reason = causeText(cause);
-    const last = this.#snapshotProblem;
-    // Each attempt uses a different temporary file, so ignore its name when comparing failures.
-    const problem = reason.replace(/[\d-]+\.snapshot\.\d+\.tmp/g, '');
-    if (problem === last.reason && clock.now() < last.reportedAt + snapshotReportMs) return;
-    this.#snapshotProblem = { reason: problem, reportedAt: clock.now() };
-    const context = { id: this.#options.id, reason };
-    const isUnwritable = cause instanceof GrpError && cause.code === 'VALUE_NOT_JSON';
-    const hint = isUnwritable ? `${cause.hint} No data is lost, but the log grows until then.` : undefined;
-    this.#report(raftError('RAFT_SNAPSHOT_FAILED', { context, cause, hint }));
+    this.#snapshotFailures.record(cause);
   }
 
   /** Collects what `serveClient` needs to handle requests from remote clients. Also attaches the budget, if any. */
