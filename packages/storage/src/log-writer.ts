@@ -103,12 +103,12 @@ export class LogWriter {
   /** The buffers of finished batches, kept for reuse. */
   readonly #buffers: Uint8Array[] = [];
   /** The segment of the last synced batch. */
-  #durableId = 0;
+  #syncedId = 0;
   /**
    * The segment recorded in the state file. Without this record, recovery would not notice a missing newest segment.
    */
   #savedId = 0;
-  /** The offset after the last synced frame in segment `#durableId` that changes entries, or 0 if there is none. */
+  /** The offset after the last synced frame in segment `#syncedId` that changes entries, or 0 if there is none. */
   #syncedEnd = 0;
   /**
    * The value of `#syncedEnd` recorded in the state file. Without this record, zeros in place of the newest batches
@@ -190,7 +190,7 @@ export class LogWriter {
     this.#openBatch = undefined;
     await disk.write(segment.file, batch.start, batch.finish());
     await disk.sync(segment.file);
-    this.#durableId = segment.id;
+    this.#syncedId = segment.id;
     this.#syncedEnd = batch.changesEnd;
     this.#syncedIndex = image.index.last;
     this.queuedBytes = 0;
@@ -201,7 +201,7 @@ export class LogWriter {
   async saveState(): Promise<void> {
     const { image, state } = this.#parts;
     const { compacted, hardState } = image;
-    const [activeId, syncedEnd] = [this.#durableId, this.#syncedEnd];
+    const [activeId, syncedEnd] = [this.#syncedId, this.#syncedEnd];
     await state.write({ activeId, syncedEnd, syncedLast: this.#syncedLast(), compacted, hardState });
     this.#savedId = activeId;
     this.#savedEnd = syncedEnd;
@@ -227,7 +227,7 @@ export class LogWriter {
     this.#makeRoom(frameBytes(content.payload.length));
     const position = this.#put(content);
     image.apply(content, position);
-    if (content.type === frameTypes.hardState) this.#ensureBatch().hasHardState = true;
+    if (content.type === frameTypes.hardState) this.requestStateWrite();
   }
 
   /** Closes the open batch if it has reached `batchBytesMax`. This may spread one change over several batches. */
@@ -238,12 +238,12 @@ export class LogWriter {
   /** Stores a hard state in the state file only. This is the fallback when the segments have no space for its frame. */
   addToState(sequence: number, bytes: Uint8Array): void {
     this.#parts.image.hardState = { sequence, bytes };
-    this.#ensureBatch().hasHardState = true;
+    this.requestStateWrite();
   }
 
   /** Makes the open batch write the state file too. */
-  touchState(): void {
-    this.#ensureBatch().hasHardState = true;
+  requestStateWrite(): void {
+    this.#ensureBatch().needsStateWrite = true;
   }
 
   /** Returns a ticket for the frames added since the last commit, and schedules their write. */
@@ -285,7 +285,7 @@ export class LogWriter {
 
   // Whether the state file already says how far the log is synced.
   get #isNoted(): boolean {
-    return this.#savedId === this.#durableId && this.#savedEnd === this.#syncedEnd;
+    return this.#savedId === this.#syncedId && this.#savedEnd === this.#syncedEnd;
   }
 
   // Skips the note if the state file is lost or cannot be checked. Writing would recreate the file and hide its loss
@@ -309,7 +309,7 @@ export class LogWriter {
     const isNeeded = await this.#needsNote();
     this.#cancelNote = undefined;
     if (!isNeeded) return;
-    this.touchState();
+    this.requestStateWrite();
     this.#startNextWrite();
   }
 
@@ -371,9 +371,12 @@ export class LogWriter {
   }
 
   #ensureBatch(): Batch {
-    const buffer = this.#openBatch === undefined ? (this.#buffers.pop() ?? new Uint8Array(65_536)) : undefined;
-    if (buffer !== undefined) this.#openBatch = new Batch(this.#active as SegmentFile, this.#offset, buffer);
-    return this.#openBatch as Batch;
+    this.#openBatch ??= new Batch(
+      this.#active as SegmentFile,
+      this.#offset,
+      this.#buffers.pop() ?? new Uint8Array(65_536),
+    );
+    return this.#openBatch;
   }
 
   // Queues the open batch for writing. If it has frames that `commit` has not covered yet, a later batch will carry
@@ -399,7 +402,7 @@ export class LogWriter {
 
   // Makes one attempt to write the batch, and then finishes it, schedules a retry, or fails the log.
   async #flush(batch: Batch): Promise<void> {
-    const needsStateWrite = batch.hasHardState || this.#savedId !== this.#durableId;
+    const needsStateWrite = batch.needsStateWrite || this.#savedId !== this.#syncedId;
     const problems: unknown[] = [];
     // Write the batch and the state file concurrently. Wait for both even if one fails, so that a retry cannot overlap
     // with this attempt. If both fail, the batch's error takes precedence.
@@ -443,9 +446,9 @@ export class LogWriter {
   #finish(batch: Batch): void {
     this.#inFlight = undefined;
     // `#syncedEnd` is an offset in one segment, so a new segment resets it, even if this batch changes no entries.
-    if (batch.changesEnd > 0 || batch.segment.id !== this.#durableId) this.#syncedEnd = batch.changesEnd;
+    if (batch.changesEnd > 0 || batch.segment.id !== this.#syncedId) this.#syncedEnd = batch.changesEnd;
     if (batch.changesEnd > 0) this.#syncedIndex = batch.lastIndex;
-    this.#durableId = batch.segment.id;
+    this.#syncedId = batch.segment.id;
     this.#noteLater();
     this.queuedBytes -= batch.usedBytes;
     const { ticket, lastIndex, buffer } = batch;
@@ -491,8 +494,8 @@ class Batch {
   ticket: Ticket = 0;
   /** The last entry in the log after this batch. */
   lastIndex = 0;
-  /** Whether the state file must be written with this batch, because of a new hard state or `touchState`. */
-  hasHardState = false;
+  /** Whether the state file must be written with this batch, as it must after a new hard state. */
+  needsStateWrite = false;
 
   constructor(segment: SegmentFile, start: number, buffer: Uint8Array) {
     this.segment = segment;

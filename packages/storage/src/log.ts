@@ -456,7 +456,7 @@ export class OpenLog implements Log, LogOwner {
     const segments = this.#segments.filter((segment) => gone.has(segment)).map(({ file }) => file);
     if (this.#state === 'open' && (segments.length > 0 || state !== undefined)) {
       if (gone.has(this.#segments.at(-1) as SegmentFile) && this.#pool.next !== undefined) writer.endSegment();
-      writer.touchState();
+      writer.requestStateWrite();
       this.#planDrop(writer.commit());
     }
     return { segments, snapshot, state };
