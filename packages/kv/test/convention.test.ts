@@ -255,6 +255,8 @@ test('without a majority, each request ends with its timeoutMs or its signal', a
   for (const call of calls) {
     expect(await after(600, call({ timeoutMs: 500 })), `at ${call.toString()}`).toBe('KV_UNAVAILABLE');
     const stop = new AbortController();
+    const withBoth = call({ timeoutMs: 500, signal: stop.signal });
+    expect(await after(600, withBoth), `at ${call.toString()}`).toBe('KV_UNAVAILABLE');
     const waiting = call({ signal: stop.signal });
     stop.abort('enough');
     expect(await after(0, waiting), `at ${call.toString()}`).toBe('enough');

@@ -25,10 +25,6 @@ export class TimedBackend implements KvBackend {
   }
 
   execute<Request extends CommandRequest>(request: Request, options?: ExecuteOptions): Promise<Carried<Request>> {
-    // A `KvLease` needs no second timer for its renewals, because it aborts their signal when its time runs out.
-    if (request.case === 'leaseKeepAlive' && options?.signal !== undefined) {
-      return this.#backend.execute(request, options);
-    }
     return this.#limit(() => this.#backend.execute(request, options), options);
   }
 
