@@ -6,6 +6,7 @@ import { utf8 } from '../src/bytes.ts';
 import {
   AuthenticateRequestSchema,
   AuthenticateResponseSchema,
+  LockRequestSchema,
   WatchRequestSchema,
   WatchResponseSchema,
 } from './gen/grp/kv/v1/etcd_pb.ts';
@@ -434,6 +435,16 @@ test('a lock whose request was cancelled before its response is free', async () 
   resume();
   await expect.poll(() => service.store.keyCount).toBe(0);
 });
+
+test.each(['/v3lockpb.Lock/Lock', '/v3electionpb.Election/Campaign'])(
+  '%s without a lease holds for 60 seconds, as in etcd',
+  async (path) => {
+    const { client, service } = await start();
+    await ask(client, path, [LockRequestSchema, { name: utf8('a') }]);
+    const [ID = 0n] = await service.leases();
+    expect((await service.timeToLive({ ID, keys: false })).value.grantedTTL).toBe(60n);
+  },
+);
 
 test('the cluster id changes when an empty server joins a restored group, and only then', async () => {
   const cluster = { ...aloneInCluster };

@@ -10,7 +10,7 @@
 //
 // A "revision" is a value of the store's change counter. Each handler returns one, for the header of its response.
 import { crc32 } from 'node:zlib';
-import type { TokenCheck } from '@grp/core';
+import type { Millis, TokenCheck } from '@grp/core';
 import { create, decodeShape, encodeShape } from '@grp/core/internal';
 import { ByteReader, ByteWriter, type Shape } from '@grp/core/wire';
 import { type GrpcStatus, status, StatusError } from '@grp/grpc';
@@ -345,8 +345,8 @@ function hashOfStore(store: Store, revision: number): number {
   return hash;
 }
 
-/** The TTL in seconds of the lease that is created for a lock request without a lease, as in etcd. */
-const defaultTtl = 60;
+/** The TTL of the lease that is created for a lock request without a lease, as in etcd. */
+const defaultTtlMs: Millis = 60_000;
 
 /** A client that asks for a lock or campaigns in an election. `lease` is 0 if it has not supplied a lease. */
 interface Candidate {
@@ -421,7 +421,7 @@ export function observeCall({ service }: CallParts): StreamedCall {
 
 /** Adds the candidate's key to the queue of a lock or election, and waits until no older key is left. */
 async function campaign(service: KvService, { name, lease: givenLease, value }: Candidate, signal: AbortSignal) {
-  const lease = givenLease === 0n ? (await grantLease(service, defaultTtl)).id : givenLease;
+  const lease = givenLease === 0n ? (await grantLease(service, defaultTtlMs)).id : givenLease;
   const key = utf8(`${name}/${leaseText(lease)}`);
   const { value: enqueued, revision } = await service.execute({
     case: 'txn',
